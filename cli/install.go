@@ -88,10 +88,12 @@ absolute paths in them.`,
 	cmd.Flags().Func("upgrade-key",
 		"`file` with a minisign public key; holt upgrade then requires a binary signed with it; can be repeated",
 		func(file string) error {
-			// An error makes flag parsing fail, so the keys are then never used.
 			keys, err := upgrade.ReadKeys(file)
+			if err != nil {
+				return err
+			}
 			i.UpgradeKeys = append(i.UpgradeKeys, keys...)
-			return err
+			return nil
 		})
 	addSettings(cmd.Flags(), i.Settings)
 	return cmd
@@ -110,8 +112,9 @@ func addSettings(flags *pflag.FlagSet, settings map[string]any) {
 			if earlier, ok := settings[f.Name].(string); ok && isList {
 				value = earlier + "," + value
 			}
-			// An invalid value makes flag parsing fail, so the settings are then never used.
-			err := f.Value.Set(value)
+			if err := f.Value.Set(value); err != nil {
+				return err
+			}
 			settings[f.Name] = value
 			if kind == "bool" {
 				settings[f.Name] = f.Value.String() == "true"
@@ -122,7 +125,7 @@ func addSettings(flags *pflag.FlagSet, settings map[string]any) {
 			if _, ok := f.Value.(durationPairs); ok {
 				settings[f.Name] = daysToHours(value) // for the same reason
 			}
-			return err
+			return nil
 		})
 		added := flags.Lookup(f.Name)
 		added.NoOptDefVal = f.NoOptDefVal

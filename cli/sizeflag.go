@@ -18,13 +18,16 @@ func (s *sizeFlag) String() string {
 }
 
 func (s *sizeFlag) Set(text string) error {
-	// A parse error gets the same message as a size that is out of range, so it is checked with those below.
+	const hint = "use 0, or a size such as 500Mi or 20Gi"
 	q, err := resource.ParseQuantity(text)
+	if err != nil {
+		return errors.New(hint) // the parser's own message is little more than a regular expression
+	}
 	// A size below 1Ki, such as 20 or 500m, is almost certainly a missing or mistyped unit.
 	tooSmall := !q.IsZero() && q.CmpInt64(1<<10) < 0
 	tooLarge := q.CmpInt64(1<<60) > 0
-	if err != nil || tooSmall || tooLarge {
-		return errors.New("use 0, or a size such as 500Mi or 20Gi")
+	if tooSmall || tooLarge {
+		return errors.New(hint)
 	}
 	*s = sizeFlag(q.Value())
 	return nil

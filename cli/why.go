@@ -132,6 +132,9 @@ func fetchFromOlderServer(ctx context.Context, c *client.Client, kind, namespace
 	case "pod":
 		var e whyapi.Explanation
 		err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.PathWhy + object}, &e)
+		if err != nil {
+			return d, err
+		}
 		d.State = e.Status
 		d.Placement = &e
 		d.Checked = []string{"the scheduler's filters"}
@@ -145,6 +148,9 @@ func fetchFromOlderServer(ctx context.Context, c *client.Client, kind, namespace
 	case "ingress":
 		var e whyapi.IngressExplanation
 		err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.PathWhyIngress + object}, &e)
+		if err != nil {
+			return d, err
+		}
 		d.State = fmt.Sprintf("served at %d addresses", len(e.Addresses))
 		d.Checked = []string{"routes", "endpoints", "certificates"}
 		d.Hosts = e.Hosts

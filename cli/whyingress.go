@@ -60,17 +60,16 @@ func (p siteProber) probeHost(ctx context.Context, host string, addresses []stri
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	name := strings.Replace(host, "*", "holt-why", 1) // any label matches a wildcard
-	// A failed lookup becomes a finding below, and foreign is then ignored.
 	found, err := p.lookup(ctx, name)
-	foreign := slices.DeleteFunc(found, func(address string) bool { return slices.Contains(addresses, address) })
-	switch {
-	case err != nil:
+	if err != nil {
 		return whyapi.Finding{
 			Severity: whyapi.Error,
 			Cause:    fmt.Sprintf("%s has no address in DNS (%v)", host, err),
 			Next:     "add A or AAAA records with the addresses that kubectl get ingress shows",
 		}
-	case len(foreign) > 0:
+	}
+	foreign := slices.DeleteFunc(found, func(address string) bool { return slices.Contains(addresses, address) })
+	if len(foreign) > 0 {
 		return whyapi.Finding{
 			Severity: whyapi.Warning,
 			Cause:    fmt.Sprintf("%s resolves to %s, but no serving node has that address", host, strings.Join(foreign, ", ")),

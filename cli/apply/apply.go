@@ -89,12 +89,18 @@ func (a *Applier) adopt(ctx context.Context, u *unstructured.Unstructured) error
 		return nil
 	}
 	live, err := a.Get(ctx, u)
-	if live == nil { // Get failed, or there is no object to adopt and err is nil
+	if err != nil {
 		return err
 	}
+	if live == nil {
+		return nil // there is no object to adopt
+	}
 	patch, err := csaupgrade.UpgradeManagedFieldsPatch(live, sets.New(a.Adopt...), a.manager)
-	if patch == nil { // that failed, or no field needs a new manager and err is nil
+	if err != nil {
 		return err
+	}
+	if patch == nil {
+		return nil // no field needs a new manager
 	}
 	return a.doAt(ctx, u, client.Request{Method: http.MethodPatch, ContentType: string(types.JSONPatchType), Body: patch}, nil)
 }

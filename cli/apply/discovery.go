@@ -46,14 +46,16 @@ func (a *Applier) discover(ctx context.Context, version schema.GroupVersion) err
 		root = "/apis/" + url.PathEscape(version.Group) + "/"
 	}
 	var list metav1.APIResourceList
-	// If the request fails, the list is empty, and the error is returned below.
 	err := a.Do(ctx, client.Request{Method: http.MethodGet, Path: root + url.PathEscape(version.Version)}, &list)
+	if err != nil {
+		return err
+	}
 	for _, r := range list.APIResources {
 		if !strings.Contains(r.Name, "/") {
 			a.resources[version.WithKind(r.Kind)] = resource{version.WithResource(r.Name), r.Namespaced}
 		}
 	}
-	return err
+	return nil
 }
 
 // anyVersion finds a kind in the first version of its group that has it.

@@ -66,35 +66,40 @@ func (f *directory) read(name string) error {
 	if err != nil {
 		return err
 	}
-	// If Stat fails, readMounted reports the problem. Its content is empty after an error, so it adds nothing to the size.
+	// If Stat fails, readMounted reports the problem.
 	if info, err := os.Stat(full); err == nil && info.IsDir() {
 		return f.readDirectory(name, full)
 	}
 	content, err := readMounted(full)
-	f.size += len(content.data)
-	if f.size > maxBytes || errors.Is(err, errTooLarge) {
+	if errors.Is(err, errTooLarge) {
 		return errTooLarge
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", filepath.Base(full), err)
+	}
+	f.size += len(content.data)
+	if f.size > maxBytes {
+		return errTooLarge
 	}
 	f.files[name] = content
 	return nil
 }
 
 func (f *directory) readDirectory(name, full string) error {
-	// ReadDir may return some entries along with an error. Both paths below return that error.
 	entries, err := os.ReadDir(full)
+	if err != nil {
+		return err
+	}
 	if len(entries) == 0 || path.Base(name) == ".git" {
 		f.skipped = append(f.skipped, name)
-		return err
+		return nil
 	}
 	for _, e := range entries {
 		if err := f.read(path.Join(name, e.Name())); err != nil {
 			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // resolve follows links within the directory. Docker would not show the container the target of any other link.
@@ -103,10 +108,12 @@ func (f *directory) resolve(name string) (string, error) {
 		return "", fmt.Errorf("the name %q is not in UTF-8", name)
 	}
 	full, err := filepath.EvalSymlinks(filepath.Join(f.root, filepath.FromSlash(name)))
-	// If the root cannot be resolved, the error ends the whole walk, so f.root is not used again.
 	if name == "." {
+		if err != nil {
+			return "", err
+		}
 		f.root = full
-		return full, err
+		return full, nil
 	}
 	if inside, relErr := filepath.Rel(f.root, full); err != nil || relErr != nil || !filepath.IsLocal(inside) {
 		return "", fmt.Errorf("the link %.200s does not resolve to a path inside the directory", name)

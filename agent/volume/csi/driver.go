@@ -66,13 +66,14 @@ func (d *driver) change(ctx context.Context, method string, request any) error {
 // capabilities asks each time, because a driver can be upgraded while its registrar keeps running.
 func (d *driver) capabilities(ctx context.Context) (map[capability]bool, error) {
 	var answer capabilitiesAnswer
-	// If the call fails, the map is returned with the error and must not be used.
-	err := d.call(ctx, "NodeGetCapabilities", grpc.Empty{}, &answer)
+	if err := d.call(ctx, "NodeGetCapabilities", grpc.Empty{}, &answer); err != nil {
+		return nil, err
+	}
 	can := map[capability]bool{}
 	for _, c := range answer.Capabilities {
 		can[c.RPC.Type] = true
 	}
-	return can, err
+	return can, nil
 }
 
 func (d *driver) readInfo(ctx context.Context) (info infoAnswer, err error) {

@@ -26,17 +26,20 @@ func (n *Node) expand(ctx context.Context, v *Volume) error {
 	if err := n.cfg.API.Get(ctx, claimsGVR, ref.Namespace, ref.Name, claim); err != nil {
 		return err
 	}
-	// If this fails, nothing that is computed from its results is acted on, and the error is returned below.
 	size, pending, err := n.pendingSize(ctx, claim)
+	if err != nil {
+		v.size = *claim.Status.Capacity.Storage()
+		return err
+	}
 	// The claim of a shared volume looks finished once the first node has expanded it, but each node must expand its own
 	// mount.
 	shared := slices.Contains(claim.Spec.AccessModes, corev1.ReadWriteMany)
 	larger := !v.size.IsZero() && size.Cmp(v.size) > 0
 	grownElsewhere := shared && larger && !metav1.HasAnnotation(claim.ObjectMeta, noNodeExpansion)
 	needsExpansion := pending || grownElsewhere
-	if err != nil || !needsExpansion {
+	if !needsExpansion {
 		v.size = *claim.Status.Capacity.Storage()
-		return err
+		return nil
 	}
 	if v.readOnly() {
 		n.report(v, claim, corev1.EventTypeWarning, "FileSystemResizeFailed", "failed for volume %q: requested read-only file system", v.Name())

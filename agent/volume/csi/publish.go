@@ -38,17 +38,17 @@ func (n *Node) Publish(ctx context.Context, v *Volume) (string, error) {
 
 // Refresh publishes a published volume again if its driver requires that, and expands it if its claim has grown.
 func (n *Node) Refresh(ctx context.Context, v *Volume) error {
-	// If the lookup fails, spec is empty and nothing is published. The volume is expanded even after an error, and the
-	// errors are returned together.
 	spec, err := n.driverSpec(ctx, v.id().Driver)
-	if ptr.Deref(spec.RequiresRepublish, false) {
+	if err == nil && ptr.Deref(spec.RequiresRepublish, false) {
 		var p *publication
 		p, err = n.prepare(ctx, v)
 		if err == nil {
 			err = n.publish(ctx, p, false)
 		}
 	}
-	return errors.Join(err, n.expand(ctx, v))
+	// The expansion does not depend on the calls above, so try it even if one of them has failed.
+	expandErr := n.expand(ctx, v)
+	return errors.Join(err, expandErr)
 }
 
 func (n *Node) publish(ctx context.Context, p *publication, stage bool) (err error) {

@@ -12,15 +12,22 @@ import (
 // Usage asks the driver how full a published volume is. name is that of Volume.Name. It returns nil if the driver cannot tell.
 func (n *Node) Usage(ctx context.Context, pod types.UID, name string) (*nodestats.FS, error) {
 	r, err := readRecord(n.publishDir(pod, name))
-	if r == nil { // the record is unreadable, or it is missing and err is nil
+	if err != nil {
 		return nil, err
+	}
+	if r == nil {
+		return nil, nil
 	}
 	d, err := n.driver(ctx, r.Driver)
 	if err != nil {
 		return nil, err
 	}
-	if can, err := d.capabilities(ctx); !can[canMeasure] { // the call has failed, or the driver cannot measure and err is nil
+	can, err := d.capabilities(ctx)
+	if err != nil {
 		return nil, err
+	}
+	if !can[canMeasure] {
+		return nil, nil
 	}
 	var answer statsAnswer
 	request := statsRequest{r.Handle, n.cfg.Paths.ForPods(r.Target), n.cfg.Paths.ForPods(r.Staging)}

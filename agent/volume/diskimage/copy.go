@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 
@@ -26,18 +27,20 @@ func Reflink(path, scratch string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = os.Remove(scratch)
-	if err == nil {
-		err = unix.IoctlFileClone(int(to.Fd()), int(from.Fd()))
+	if err := os.Remove(scratch); err != nil {
+		to.Close()
+		return nil, err
 	}
-	switch err {
-	case nil:
+	err = unix.IoctlFileClone(int(to.Fd()), int(from.Fd()))
+	if err == nil {
 		return to, nil
-	case unix.EOPNOTSUPP, unix.ENOTTY, unix.EXDEV, unix.EINVAL:
-		err = ErrNoReflink
 	}
 	to.Close()
-	return nil, err
+	switch err {
+	case unix.EOPNOTSUPP, unix.ENOTTY, unix.EXDEV, unix.EINVAL:
+		return nil, ErrNoReflink
+	}
+	return nil, fmt.Errorf("create a reflink of %s: %w", path, err)
 }
 
 // CanReflink reports whether Reflink works in the directory of scratch.
@@ -77,7 +80,7 @@ func Copy(ctx context.Context, to, from *os.File) error {
 
 	memory, err := unix.Mmap(-1, 0, 2*chunkSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // aligned for O_DIRECT
 	if err != nil {
-		return err
+		return fmt.Errorf("allocate a buffer for the copy: %w", err)
 	}
 	defer func() { _ = unix.Munmap(memory) }()
 	buffer := memory[:chunkSize]

@@ -38,7 +38,7 @@ func Run(program string, args ...string) error {
 func Output(program string, args ...string) (string, error) {
 	fd, err := unix.MemfdCreate(program, unix.MFD_CLOEXEC)
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("create a file for the output: %w", err)
 	}
 	out := os.NewFile(uintptr(fd), program)
 	defer out.Close()

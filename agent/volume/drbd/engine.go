@@ -241,8 +241,11 @@ func extend(r Resource) error {
 		return err
 	}
 	disk, err := loop.Find(r.Image)
-	if disk == "" { // the search has failed, or there is no loop device to resize and err is nil
+	if err != nil {
 		return err
+	}
+	if disk == "" {
+		return nil // there is no loop device to resize
 	}
 	return loop.Resize(disk)
 }

@@ -108,8 +108,11 @@ func eachDevice(dataDir string, f func(Resource, Status) error) error {
 	if !ownedBy(dataDir) {
 		return nil
 	}
-	// If Status fails, there are no devices to visit, and its error is returned. A failure of f does not stop the loop.
 	devices, err := new(Engine).Status()
+	if err != nil {
+		return err
+	}
+	// A failure of f does not stop the loop, and all failures are returned together.
 	for minor, status := range devices {
 		if isHolts(minor) {
 			err = errors.Join(err, f(Resource{Minor: minor}, status))

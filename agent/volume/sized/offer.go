@@ -120,8 +120,11 @@ func (m *Manager) offer(oldBytes int64) (copies.Offer, error) {
 		offer.NoReplicated = cmp.Or(offer.NoReplicated, errNoReplication.Error())
 	}
 	room, step, err := m.room()
+	if err != nil {
+		return copies.Offer{}, err
+	}
 	offer.Bytes = coarse(room+m.reserved(), oldBytes, step)
-	return offer, err // the caller discards the offer if room has failed
+	return offer, nil
 }
 
 // reserved returns the space taken by the images that have a record. The scheduler does not know about other images, so

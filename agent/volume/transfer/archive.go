@@ -59,12 +59,17 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 	if c.block {
 		return c.fill(ctx, r.Body)
 	}
-	// begin runs even if the check fails. Serve then removes the work directory that it has created.
-	if err := errors.Join(checkNoMount(c.path), s.begin(v)); err != nil {
+	if err := checkNoMount(c.path); err != nil {
+		return err
+	}
+	if err := s.begin(v); err != nil {
 		return err
 	}
 	if v.kind == transfer.Image { // the empty directory tells a restarted agent to look inside the volume
-		if err := errors.Join(os.MkdirAll(s.stagingOf(v), 0o700), datadir.Sync(s.workDir(v))); err != nil {
+		if err := os.MkdirAll(s.stagingOf(v), 0o700); err != nil {
+			return err
+		}
+		if err := datadir.Sync(s.workDir(v)); err != nil {
 			return err
 		}
 		defer func() {
@@ -88,10 +93,14 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 		if err != nil {
 			return err
 		}
-		return errors.Join(in.ExtractImage(ctx, f), f.Close())
+		extractErr := in.ExtractImage(ctx, f)
+		return errors.Join(extractErr, f.Close())
 	}
 	next := filepath.Join(c.staging, "content")
-	if err := errors.Join(os.RemoveAll(c.staging), os.MkdirAll(next, 0o700)); err != nil {
+	if err := os.RemoveAll(c.staging); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(next, 0o700); err != nil {
 		return err
 	}
 	defer os.RemoveAll(c.staging) // if this fails, settle removes it later
@@ -101,8 +110,11 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 	renameFlags := uint(unix.RENAME_NOREPLACE)
 	if unix.Stat(c.path, &old) == nil {
 		renameFlags = unix.RENAME_EXCHANGE
-		if err := errors.Join(unix.Chown(next, int(old.Uid), int(old.Gid)), unix.Chmod(next, old.Mode&0o7777)); err != nil {
+		if err := os.Chown(next, int(old.Uid), int(old.Gid)); err != nil {
 			return err
+		}
+		if err := unix.Chmod(next, old.Mode&0o7777); err != nil {
+			return fmt.Errorf("chmod %s: %w", next, err)
 		}
 	}
 	if err := in.ExtractDir(ctx, next); errors.Is(err, unix.ENOSPC) {
@@ -113,7 +125,10 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 	if err := unix.Renameat2(unix.AT_FDCWD, next, unix.AT_FDCWD, c.path, renameFlags); err != nil {
 		return fmt.Errorf("rename %s to %s: %w", next, c.path, err)
 	}
-	return errors.Join(datadir.Sync(filepath.Dir(c.path)), datadir.Sync(c.staging))
+	if err := datadir.Sync(filepath.Dir(c.path)); err != nil {
+		return err
+	}
+	return datadir.Sync(c.staging)
 }
 
 // checkNoMount fails if anything is mounted inside a directory, because removing it would then delete files on another file

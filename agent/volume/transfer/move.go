@@ -66,8 +66,10 @@ func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) e
 	if err != nil {
 		return err
 	}
-	// begin runs even if the check fails. Serve then removes the work directory that it has created.
-	if err := errors.Join(checkNoMount(pv.Spec.Local.Path), s.begin(v)); err != nil {
+	if err := checkNoMount(pv.Spec.Local.Path); err != nil {
+		return err
+	}
+	if err := s.begin(v); err != nil {
 		return err
 	}
 	err = s.API.Update(ctx, volumes, localvolume.WithMove(pv, m), "")
@@ -82,7 +84,8 @@ func (s *Service) withImage(ctx context.Context, name string, use func(content) 
 	if err != nil {
 		return err
 	}
-	return errors.Join(use(content{path: file, block: true}), release())
+	useErr := use(content{path: file, block: true})
+	return errors.Join(useErr, release())
 }
 
 // awaitArrival waits for the Joining copy, which the command adds when it has read the Info.
@@ -125,17 +128,23 @@ func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) err
 	if m := localvolume.MoveOf(pv); !m.Active || m.To != s.Node || m.ID != r.URL.Query().Get("move") {
 		return conflictf("the move was cancelled")
 	}
-	if exists(target.path) && !exists(s.workDir(v)) {
+	leftByMove, err := s.hasWorkDir(v)
+	if err != nil {
+		return err
+	}
+	if !leftByMove && exists(target.path) { // a path that cannot be examined counts as existing, and is kept
 		return conflictf("node %s already has a directory %s that was not left by a move; remove or rename it", s.Node, target.path)
 	}
-	// removeDir runs even if begin fails. That is safe, because any directory here was left by an earlier move.
-	if err := errors.Join(s.begin(v), s.removeDir(v.name)); err != nil {
+	if err := s.begin(v); err != nil {
+		return err
+	}
+	if err := s.removeDir(v.name); err != nil {
 		return err
 	}
 	neededBytes, _ := strconv.ParseUint(r.URL.Query().Get("bytes"), 10, 63) // without an estimate, a full disk fails the move later
 	var disk unix.Statfs_t
 	if err := unix.Statfs(s.Dir, &disk); err != nil {
-		return err
+		return fmt.Errorf("measure the free space in %s: %w", s.Dir, err)
 	}
 	if free := disk.Bavail * uint64(disk.Bsize); neededBytes > free {
 		return conflictf("the volume takes %d MiB, but node %s has only %d MiB free", neededBytes>>20, s.Node, free>>20)

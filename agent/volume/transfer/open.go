@@ -46,7 +46,10 @@ func (s *Service) open(ctx context.Context, v subject, write bool) (content, err
 		return content{}, conflictf("the volume is being moved; try again after the move")
 	}
 	path, release, err := s.Images.Hold(ctx, v.name, write)
-	return content{path, record.Spec.FSType == "", stagingBeside(path), release}, err
+	if err != nil {
+		return content{}, err
+	}
+	return content{path, record.Spec.FSType == "", stagingBeside(path), release}, nil
 }
 
 func (s *Service) stagingOf(v subject) string { return filepath.Join(s.workDir(v), "staging") }
@@ -73,11 +76,13 @@ func (s *Service) ownLocalVolume(ctx context.Context, name string) (*corev1.Pers
 		return s.API.Update(ctx, volumes, next, "")
 	}
 	dirs := volume.LocalDirs{Dir: s.Dir, Node: s.Node, Update: update}
-	err = dirs.Make(ctx, pv)
-	if err == nil && !exists(pv.Spec.Local.Path) {
-		err = conflictf("the directory %s is missing on node %s, so its data is lost; import a backup into a new claim", pv.Spec.Local.Path, s.Node)
+	if err := dirs.Make(ctx, pv); err != nil {
+		return nil, err
 	}
-	return pv, err
+	if !exists(pv.Spec.Local.Path) { // a path that cannot be examined counts as existing, and fails when it is used
+		return nil, conflictf("the directory %s is missing on node %s, so its data is lost; import a backup into a new claim", pv.Spec.Local.Path, s.Node)
+	}
+	return pv, nil
 }
 
 func (c content) writeArchive(w io.Writer) error {

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"syscall"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -118,12 +119,41 @@ func (s *Service) checkUnused(ctx context.Context, name string) error {
 			}
 		}
 	}
-	// A force-deleted pod disappears from the API before its containers have stopped, so check the mounts too. Glob skips
-	// directories that it cannot read, and fails only on a malformed pattern.
-	if places, _ := fs.Glob(os.DirFS(s.PodsDir), "*/volume*/*/"+name); len(places) > 0 { // the name has no special characters
-		return conflictf("the volume is still mounted at %s; try again when its pod has stopped", filepath.Join(s.PodsDir, places[0]))
+	// A force-deleted pod disappears from the API before its containers have stopped, so check the mounts too.
+	places, err := s.mountPoints(name)
+	if err != nil {
+		return fmt.Errorf("check whether the volume is still mounted: %w", err)
+	}
+	if len(places) > 0 {
+		return conflictf("the volume is still mounted at %s; try again when its pod has stopped", places[0])
 	}
 	return nil
+}
+
+// mountPoints returns the paths in PodsDir that match */volume*/*/NAME. Unlike filepath.Glob, it fails if a directory cannot
+// be read, because overlooking a mount would let an import overwrite a volume that is in use.
+func (s *Service) mountPoints(name string) ([]string, error) {
+	paths := []string{s.PodsDir}
+	for _, pattern := range []string{"*", "volume*", "*", name} {
+		var matches []string
+		for _, dir := range paths {
+			entries, err := os.ReadDir(dir)
+			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+				continue
+			}
+			if err != nil {
+				return nil, err
+			}
+			for _, e := range entries {
+				// Match fails only on a malformed pattern, and a volume's name has no special characters.
+				if ok, _ := filepath.Match(pattern, e.Name()); ok {
+					matches = append(matches, filepath.Join(dir, e.Name()))
+				}
+			}
+		}
+		paths = matches
+	}
+	return paths, nil
 }
 
 func (s *Service) record(ctx context.Context, name string) (*copies.VolumeCopies, error) {
@@ -148,5 +178,18 @@ func (s *Service) begin(v subject) error {
 	if err := os.MkdirAll(s.workDir(v), 0o700); err != nil {
 		return err
 	}
-	return errors.Join(datadir.Sync(filepath.Join(s.Dir, WorkDir)), datadir.Sync(s.Dir))
+	if err := datadir.Sync(filepath.Join(s.Dir, WorkDir)); err != nil {
+		return err
+	}
+	return datadir.Sync(s.Dir)
+}
+
+// hasWorkDir reports whether a transfer of the volume has begun and is not settled yet. Unlike exists, it returns an error
+// if it cannot tell, because the work directory is what allows a move to remove the volume's directory.
+func (s *Service) hasWorkDir(v subject) (bool, error) {
+	_, err := os.Lstat(s.workDir(v))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
 }

@@ -74,6 +74,10 @@ func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err erro
 	if err := os.RemoveAll(s.stagingOf(v)); err != nil {
 		return false, err
 	}
+	begun, err := s.hasWorkDir(v)
+	if err != nil {
+		return false, err
+	}
 	// After NotFound or Forbidden, pv is empty, and the directory is never removed. Any other error is returned immediately.
 	pv, err := s.volume(ctx, v.name)
 	m := localvolume.MoveOf(pv)
@@ -84,7 +88,7 @@ func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err erro
 	case localvolume.NodeOf(pv) == s.Node && m.Active:
 		m.Active = false // this write changes the revision, so a late write of the command fails
 		return true, s.API.Update(ctx, volumes, localvolume.WithMove(pv, m), "")
-	case localvolume.NodeOf(pv) == s.Node, !exists(s.workDir(v)), !exists(dir):
+	case localvolume.NodeOf(pv) == s.Node, !begun, !exists(dir): // exists is false only if dir is certainly missing
 		return true, nil
 	case apierrors.IsNotFound(err), err == nil && m.From != s.Node && m.To != s.Node:
 		s.Log.Warn("a volume move has left a directory that belongs to no known volume; remove the directory if you do not need it", "dir", dir)
@@ -105,7 +109,10 @@ func (s *Service) removeDir(name string) error {
 	if err := checkNoMount(dir); err != nil {
 		return err
 	}
-	return errors.Join(os.RemoveAll(dir), datadir.Sync(s.Dir))
+	if err := os.RemoveAll(dir); err != nil {
+		return err
+	}
+	return datadir.Sync(s.Dir)
 }
 
 func (s *Service) settleImage(ctx context.Context, v subject) error {
@@ -125,5 +132,6 @@ func (s *Service) settleImage(ctx context.Context, v subject) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.RemoveAll(stagingBeside(dir)), release())
+	removeErr := os.RemoveAll(stagingBeside(dir))
+	return errors.Join(removeErr, release())
 }
