@@ -43,6 +43,8 @@ func (n *nodeFlags) addresses(flag, dataDir string, familyHint netip.Addr) (prim
 		return parsePair(flag, n.address, netip.ParseAddr)
 	}
 
+	// A certificate that cannot be read counts as missing, and the server or the agent reports it later. machineLacks is
+	// true only if the kernel says that the address is not available, so any other error keeps the previous address.
 	if previous := certifiedAddress(dataDir); previous.IsValid() {
 		if !machineLacks(previous) {
 			return previous, secondary, nil

@@ -22,7 +22,7 @@ func askYes(cmd *cobra.Command, question string) error {
 	if !terminal.Interactive() {
 		return errors.New("nothing was changed, because there is no terminal to ask for confirmation; pass --yes to proceed")
 	}
-	_, _ = fmt.Fprint(cmd.OutOrStdout(), question)
+	_, _ = fmt.Fprint(cmd.OutOrStdout(), question) // without the prompt, the user still has to type yes
 	answer, err := readLine(cmd.Context(), cmd.InOrStdin())
 	if err != nil || strings.TrimSpace(answer) != "yes" {
 		return errors.Join(errors.New("nothing was changed"), err)

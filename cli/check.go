@@ -40,6 +40,7 @@ fails only for problems that would keep Holt from running.`,
 			if output.isJSON() {
 				err = printJSON(cmd, report)
 			} else {
+				// Print ignores write errors. The exit code still reports the result.
 				report.Print(cmd.OutOrStdout())
 			}
 			// Failed checks take precedence over an error from printing. The command fails either way.

@@ -221,6 +221,7 @@ func markSaved(cmd *cobra.Command, c *client.Client, id string) {
 
 // markKeys records the marks for holt status, and returns the keys. It only warns about an error, because the command
 // has already done its work.
+// After an error, the listing is empty.
 func markKeys(cmd *cobra.Command, c *client.Client, marks keysapi.Marks) (keys keysapi.Listing) {
 	request := client.Request{Method: http.MethodPost, Path: keysapi.PathMarks, Query: marks.Query(), Idempotent: true}
 	err := c.Do(cmd.Context(), request, &keys)

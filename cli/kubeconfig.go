@@ -113,6 +113,7 @@ func (o *kubeconfigOptions) addresses() (a kubeconfig.Addresses, err error) {
 
 // issue returns the new kubeconfig. It binds the role only after the certificate has been issued, because a rejected
 // request would otherwise leave the user with permissions.
+// If a later step fails, the certificate and the role binding stay in the cluster, but the private key is discarded.
 func (o *kubeconfigOptions) issue(cmd *cobra.Command) ([]byte, error) {
 	ctx := cmd.Context()
 	addresses, err := o.addresses()

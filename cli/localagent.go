@@ -111,6 +111,7 @@ func (a *localAgent) runWithServer(ctx context.Context) error {
 	defer stopAgent()
 	wg.Go(func() {
 		defer stopServer()
+		// supervise logs each failure of the agent and restarts it.
 		a.supervise(ctx, notify)
 	})
 
@@ -210,6 +211,7 @@ func (a *localAgent) needsToken() bool {
 // ensureToken creates a join token if the agent needs one. Otherwise the agent starts without waiting for the server,
 // which may have no quorum.
 func (a *localAgent) ensureToken(ctx context.Context) error {
+	// needsToken returns true if it cannot read a certificate.
 	if !a.needsToken() {
 		return nil
 	}

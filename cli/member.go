@@ -58,6 +58,7 @@ Any server can answer, even when there is no leader. In that case, the list show
 				return printJSON(cmd, list)
 			}
 			if list.Leader == "" {
+				// This is only a hint, so a failed write does not fail the command.
 				_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "The server that responded has no leader, so the list shows only what that server can reach.")
 			}
 			return printMembers(cmd.OutOrStdout(), list)

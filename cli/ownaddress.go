@@ -86,6 +86,7 @@ func successor(lost netip.Addr) netip.Addr {
 	awaitTentative(isLongLived)
 	next := defaultAddress(lost)
 	isLongLivedNext := func(a netlink.Addr) bool { return a.IP.Equal(next.AsSlice()) && isLongLived(a) }
+	// If the addresses cannot be listed, machineHas returns false, so there is no successor.
 	if next == lost || !machineHas(isLongLivedNext) {
 		return netip.Addr{}
 	}

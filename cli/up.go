@@ -40,6 +40,7 @@ interrupt the command, the cluster is removed right away.`,
 			}
 			o.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{ReplaceAttr: withoutTime}))
 			o.Progress = cmd.ErrOrStderr()
+			// If Up fails, it removes the cluster unless --keep is set. After a later error, the cluster keeps running.
 			cluster, err := localcluster.Up(cmd.Context(), o)
 			if err != nil {
 				return err

@@ -57,6 +57,7 @@ You need permission to get the object, and you only see related objects that you
 			}
 			if probe {
 				prober := siteProber{lookup: net.DefaultResolver.LookupHost, dial: new(net.Dialer).DialContext}
+				// A failed lookup or connection becomes a finding in d, and does not fail the command.
 				prober.probe(cmd.Context(), &d)
 			}
 			if output.isJSON() {
@@ -103,6 +104,7 @@ func explainNotFound(err error, kind, namespace string) error {
 	return fmt.Errorf("%w in the namespace %q; to select another namespace, use -n", err, namespace)
 }
 
+// fetchDiagnosis asks a server to explain an object. If it returns an error, the diagnosis must not be used.
 func fetchDiagnosis(ctx context.Context, c *client.Client, kind, namespace, name string) (d whyapi.Diagnosis, err error) {
 	query := url.Values{"kind": {kind}, "namespace": {namespace}, "name": {name}}
 	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.Path, Query: query.Encode()}, &d)

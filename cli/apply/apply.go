@@ -38,6 +38,7 @@ func New(api *client.Client, manager string) *Applier {
 
 // All applies the objects in the order of Sorted, and prints a line for each. It stops at the first error.
 // Objects that do not specify a namespace get the given one.
+// After an error, the earlier objects stay applied. A line that cannot be printed is ignored.
 func (a *Applier) All(ctx context.Context, objects []*unstructured.Unstructured, namespace string, out io.Writer) error {
 	if err := a.SetNamespaces(ctx, objects, namespace); err != nil {
 		return err

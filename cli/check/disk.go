@@ -31,6 +31,7 @@ func disks(c *checker) {
 			c.add(Warning, "the "+r.Name+"'s data directory is not known in this network namespace", "give --"+r.Name+"-data-dir")
 			continue
 		}
+		// Check the nearest existing parent. A path that cannot be examined counts as missing.
 		for !machine.Exists(dir) {
 			dir = filepath.Dir(dir)
 		}

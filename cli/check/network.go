@@ -66,6 +66,7 @@ func routes(c *checker) {
 			c.add(Failure, fmt.Sprintf("no link has the configured address %s", ip), "give the machine that address permanently, or correct --bind or --node-ip")
 		}
 	}
+	// read returns "" for a setting that cannot be read, which counts as IPv6 being off.
 	for _, link := range []string{"lo", "default"} {
 		if c.agent && pods.For(netip.IPv6Loopback()).IsValid() && c.read("/proc/sys/net/ipv6/conf/"+link+"/disable_ipv6") != "0" {
 			c.add(Failure, "the cluster uses IPv6, which is off for "+link, "sysctl net.ipv6.conf."+link+".disable_ipv6=0, and boot without ipv6.disable=1")

@@ -32,6 +32,7 @@ func (s *service) bind(at key, v types.ServiceVolumeConfig) {
 		at.reject("nodes do not run Docker, so they have no %s: remove the service, and use %s for routing or holt console for management", base, extension)
 	case v.Source == "/etc/localtime", v.Source == "/etc/timezone":
 		at.note("ignored: the container keeps its image's time zone, unless you set the variable TZ")
+	// hasNoFiles is false for a directory that cannot be read, so it is not replaced with an empty volume.
 	case strings.HasPrefix(typed, "~/") && !strings.Contains(typed, ".") && !v.ReadOnly && hasNoFiles(v.Source):
 		s.bindClaim(at, v, path.Clean(typed))
 	case !inProject:

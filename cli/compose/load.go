@@ -164,6 +164,7 @@ func inDirectory(dir string, paths ...string) []string {
 
 // existing returns the paths of those names that exist as files in dir. It includes files that cannot be examined, so that
 // the attempt to read them reports the cause.
+// It returns nothing if dir itself cannot be examined.
 func existing(dir string, names ...string) []string {
 	if info, err := os.Stat(cmp.Or(dir, ".")); err != nil || !info.IsDir() {
 		return nil

@@ -25,8 +25,10 @@ const attachTimeout = 30 * time.Second
 
 // awaitAttachment lists the volume as in use, waits until it is attached, and returns the publish context. Package
 // attachment explains why it must happen in that order.
+// If it fails, the volume stays listed as in use until it is unstaged, which follows the last pod's Unpublish.
 func (n *Node) awaitAttachment(ctx context.Context, p *publication) (map[string]string, error) {
 	// Take the turn, or an unstaging that began before this pod arrived could clear the mark again.
+	// This fails only if ctx is done before the turn is free.
 	if err := p.shared.turn.with(ctx, func() error {
 		n.setInUse(p.shared, true)
 		return nil

@@ -86,6 +86,7 @@ func readRecord(dir string) (*record, error) {
 }
 
 // write puts the record into dir, unless the same record is there. It reports whether dir had no record.
+// If it returns an error, fresh is meaningless.
 func (r record) write(dir string) (fresh bool, err error) {
 	old, err := readRecord(dir)
 	switch {
@@ -109,6 +110,7 @@ func (r record) write(dir string) (fresh bool, err error) {
 // forget removes a path that a driver has given up, then the record in dir, and then the directories of both if they are
 // empty. Files that the driver has left stay. It fails if the path is still mounted.
 func (n *Node) forget(dir, path string) error {
+	// At returns false if it cannot tell. That is safe, because Remove fails on a mount point and never removes content.
 	if mounts.At(path) {
 		return fmt.Errorf("the driver has left %s mounted; see the driver's log", path)
 	}

@@ -29,6 +29,7 @@ var errTopology = errors.New("detected topology value collision")
 
 // syncDrivers announces the drivers that are missing from the cached Node, and withdraws those that are gone. Until
 // startGrace is over, it leaves the previous agent's drivers alone, because they may still register.
+// A driver that fails does not stop the others, and the error lists every failure.
 func (n *Node) syncDrivers(ctx context.Context, cached *corev1.Node, graceOver bool) error {
 	return n.announcing.with(ctx, func() (errs error) {
 		drivers, _ := n.currentDrivers()
@@ -67,6 +68,7 @@ func (n *Node) updateLimit(ctx context.Context, d *driver) error {
 }
 
 // announce writes a driver's node ID, topology and limit into the Node and the CSINode.
+// If it fails halfway, the earlier writes stay, and it is safe to call again.
 func (n *Node) announce(ctx context.Context, d *driver) error {
 	topology := d.info.Topology.Segments
 	node, err := n.changeNode(ctx, "", func(node *corev1.Node) error {

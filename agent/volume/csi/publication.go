@@ -33,6 +33,7 @@ type publication struct {
 }
 
 // prepare asks the API and the driver how the volume is to be published.
+// Its last step registers the pod as a user of the volume, so an error leaves nothing to undo.
 func (n *Node) prepare(ctx context.Context, v *Volume) (_ *publication, err error) {
 	p := &publication{Volume: v, source: v.csiSource()}
 	if p.driver, err = n.driver(ctx, p.source.Driver); err != nil {

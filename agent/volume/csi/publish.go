@@ -51,6 +51,8 @@ func (n *Node) Refresh(ctx context.Context, v *Volume) error {
 	return errors.Join(err, expandErr)
 }
 
+// publish waits for the attachment, stages the volume if stage is true, and publishes it. If it fails, the earlier steps are
+// not undone. Unpublish, and the unstaging that follows it, clean up after them.
 func (n *Node) publish(ctx context.Context, p *publication, stage bool) (err error) {
 	if p.record.Attachment != "" {
 		if p.context, err = n.awaitAttachment(ctx, p); err != nil {

@@ -101,6 +101,7 @@ func (n *Node) stage(ctx context.Context, p *publication) error {
 	if err != nil {
 		return err
 	}
+	// If this fails, the record stays, and unstage removes it once no pod uses the volume.
 	if err := makeDir(staged.Staging); err != nil {
 		return err
 	}
@@ -119,6 +120,7 @@ func (n *Node) stage(ctx context.Context, p *publication) error {
 
 // makeDir creates dir unless it is a mount point. It avoids touching a mount point, because its file system may hang.
 func makeDir(dir string) error {
+	// At returns false if it cannot tell, and MkdirAll then runs as usual.
 	if mounts.At(dir) {
 		return nil
 	}

@@ -44,6 +44,7 @@ func Reflink(path, scratch string) (*os.File, error) {
 }
 
 // CanReflink reports whether Reflink works in the directory of scratch.
+// Any error, even a temporary one, makes the answer false.
 func CanReflink(scratch string) bool {
 	empty, err := recreate(scratch)
 	if err != nil {
@@ -65,6 +66,7 @@ func OpenDevice(device string) (*os.File, error) {
 const chunkSize = 1 << 20
 
 // Copy writes the content of a file or device into a new image, which is all zeros. It reads only the written parts of a file.
+// If it fails, the image is incomplete, and the caller must discard it.
 func Copy(ctx context.Context, to, from *os.File) error {
 	size, err := from.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -82,7 +84,7 @@ func Copy(ctx context.Context, to, from *os.File) error {
 	if err != nil {
 		return fmt.Errorf("allocate a buffer for the copy: %w", err)
 	}
-	defer func() { _ = unix.Munmap(memory) }()
+	defer func() { _ = unix.Munmap(memory) }() // fails only for a range that is not mapped
 	buffer := memory[:chunkSize]
 	zeros := memory[chunkSize:]
 	// The advice only affects speed and caching, so the copy is correct even if these two calls fail.

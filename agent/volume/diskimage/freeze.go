@@ -29,7 +29,8 @@ var ErrFrozen = errors.New("another program has frozen the file system")
 var ErrStillFrozen = errors.New("the file system is still frozen")
 
 // WhileFrozen freezes the file system at dir, so that it is consistent on its device, and calls f. Writers block until f
-// returns. A guard process thaws the file system if the agent dies in the meantime.
+// returns. A guard process thaws the file system if the agent dies in the meantime. If the thaw fails and leaves the
+// file system frozen, the error wraps ErrStillFrozen, and the caller must call Thaw later.
 func WhileFrozen(dir string, f func() error) error {
 	if err := requirePrograms("util-linux", "fsfreeze"); err != nil {
 		return err

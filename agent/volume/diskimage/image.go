@@ -80,6 +80,7 @@ func reserve(f *os.File, from, to int64) error {
 	for err == unix.EINTR {
 		err = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, from, to-from)
 	}
+	// Reserved returns 0 if it cannot examine the file, so that case is also reported as a lack of support.
 	hadNoEffect := err == nil && Reserved(f.Name()) < to-from
 	if err == unix.EOPNOTSUPP || hadNoEffect {
 		return fmt.Errorf("the file system of %s cannot reserve space; use ext4, XFS or btrfs for the data directory", f.Name())
@@ -90,7 +91,8 @@ func reserve(f *os.File, from, to int64) error {
 	return f.Truncate(to)
 }
 
-// Extend makes an image longer. It never shortens one. After an error, the image is as it was.
+// Extend makes an image longer. It never shortens one. If the space cannot be reserved, it truncates the image back to its
+// old length. If only the final sync fails, the image keeps its new length.
 func Extend(path string, size int64) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -131,7 +133,7 @@ func Size(path string) (int64, error) {
 	return f.Seek(0, io.SeekEnd)
 }
 
-// Reserved returns the bytes that a file takes on the host. A missing file takes none.
+// Reserved returns the bytes that a file takes on the host. It returns 0 if the file is missing or cannot be examined.
 func Reserved(path string) int64 {
 	var stat unix.Stat_t
 	if unix.Stat(path, &stat) != nil {

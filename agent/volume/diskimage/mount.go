@@ -20,6 +20,7 @@ const notForFileSystem = "ro rw suid nosuid dev nodev exec noexec atime noatime 
 
 // Mount repairs the file system on a device if necessary, and mounts it read-write. Options that apply to a mount point,
 // such as ro, are ignored.
+// If it fails, nothing is mounted, but dir may have been created. Unmount removes it.
 func Mount(device, dir, fsType string, options []string) error {
 	if fsType == Ext4 {
 		if err := checkExt4(device, "-p"); err != nil {
@@ -71,6 +72,7 @@ func setOption(config int, option string) error {
 // Unmount undoes Mount, if dir is mounted. It then removes dir, which also detaches the copies of the mount in other mount
 // namespaces.
 func Unmount(dir string) error {
+	// At returns false if it cannot tell. If dir is mounted after all, Remove fails with EBUSY below.
 	if mounts.At(dir) {
 		// A frozen file system would keep its device. Thaw ignores errors, because it fails in the usual case that nothing is
 		// frozen. If a real thaw fails, the unmount still goes ahead, and the device stays busy.

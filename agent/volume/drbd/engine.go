@@ -124,6 +124,8 @@ func address(a netip.AddrPort) string {
 	return "ipv4:" + a.String()
 }
 
+// attach creates the device and gives it its disk. If it fails, whatever it has set up stays in the kernel, and the Remove
+// command takes it down.
 func (e *Engine) attach(r Resource) error {
 	minor := strconv.Itoa(r.Minor)
 	if err := e.install(); err != nil {
@@ -142,6 +144,7 @@ func (e *Engine) attach(r Resource) error {
 }
 
 // attachDisk gives an existing device its disk image and its metadata, each through a loop device.
+// If it fails, the loop devices stay attached. The next attempt reuses them, and the Remove command detaches them.
 func attachDisk(r Resource) error {
 	if err := prepareMetadata(r); err != nil {
 		return err

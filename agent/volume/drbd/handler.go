@@ -85,6 +85,7 @@ func (e *Engine) writeHandler() error {
 
 // Calls returns the questions that have arrived since it was last called. It skips a pipe that cannot be opened. If the
 // directory can be read only in part, it returns the questions that it found along with the error.
+// The caller must answer every returned call, even after an error, because Answer is what closes its pipe.
 func (e *Engine) Calls() (calls []Call, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -25,6 +25,7 @@ const (
 
 // Check returns an error that includes the next step if this machine cannot run DRBD for Holt. It changes nothing.
 func Check() error {
+	// Any error is taken to mean that the file is missing, as it is in every other network namespace.
 	if _, err := os.Stat(firstNamespaceOnly); err != nil {
 		return problem.WithNextStep(errors.New("DRBD works only in a machine's root network namespace, not in a container or with holt up"),
 			"use real or virtual machines")
@@ -105,7 +106,7 @@ func ownedBy(dataDir string) bool {
 
 // eachDevice calls f for the devices of the agent with this data directory.
 func eachDevice(dataDir string, f func(Resource, Status) error) error {
-	if !ownedBy(dataDir) {
+	if !ownedBy(dataDir) { // also if the owner cannot be determined, so another agent's devices are never touched
 		return nil
 	}
 	devices, err := new(Engine).Status()

@@ -53,6 +53,7 @@ func reserveMetadata(path string, image int64) error {
 		return err
 	}
 	defer f.Close()
+	// Reserved returns 0 if it cannot examine the file, and the space is then allocated again, which changes no content.
 	if diskimage.Reserved(path) >= metadataSize(image) {
 		return nil // XFS requires free space even to allocate a range that is already allocated
 	}

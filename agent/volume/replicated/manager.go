@@ -210,6 +210,7 @@ func (m *Manager) watchKernel(ctx context.Context, group *sync.WaitGroup) error 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, v := range m.volumes {
+		// If Status has failed, no worker is woken.
 		if status := devices[v.note.Minor]; err == nil && status != v.polled {
 			v.polled = status
 			raise(v.wake)

@@ -33,6 +33,7 @@ func (v *volume) thawIfLeftFrozen() error {
 	if _, err := os.Stat(v.file(frozenFile)); err != nil {
 		return nil
 	}
+	// At returns false if it cannot tell. The marker is then removed without a thaw, which is left to diskimage.Unmount.
 	if mounts.At(v.mountDir) {
 		if err := diskimage.Thaw(v.mountDir); err != nil {
 			return err

@@ -44,6 +44,7 @@ func (v *volume) filled(record *copies.VolumeCopies) int64 {
 }
 
 // ensureImage creates the image if the copy is new, and returns the image's size.
+// If only the final save of the state fails, it returns the size along with the error. After any other error, the size is 0.
 func (v *volume) ensureImage(ctx context.Context, record *copies.VolumeCopies) (int64, error) {
 	own := v.m.own(record)
 	if record.Spec.Mirror != nil && v.m.cfg.Mirror == nil {
@@ -167,6 +168,7 @@ type content struct {
 
 // fillHoles allocates any blocks that the image is missing, for example after someone has restored it with cp.
 func (v *volume) fillHoles(size int64) error {
+	// Reserved returns 0 if it cannot examine the image, so all blocks count as missing. Filling them changes no content.
 	missing := size - diskimage.Reserved(v.image)
 	if missing <= 0 {
 		return nil
@@ -197,7 +199,7 @@ func (v *volume) grow(ctx context.Context, record *copies.VolumeCopies, size int
 		size = want
 	}
 
-	mounted := mounts.At(v.mountDir)
+	mounted := mounts.At(v.mountDir) // false if it cannot tell; open checks again
 	filled := v.filled(record)
 	awaitsMount := spec.FSType != "" && !mounted
 	switch {

@@ -21,6 +21,7 @@ import (
 var errNoReplication = errors.New("this agent cannot run replicated volumes")
 
 // attach returns the volume's block device.
+// If it fails, the device may still be attached. The volume is marked as open first, so its worker closes it once it is unused.
 func (v *volume) attach(ctx context.Context, record *copies.VolumeCopies) (device string, err error) {
 	if err := v.checkAborted(); err != nil {
 		return "", err
@@ -63,6 +64,7 @@ func (v *volume) retryOpen(ctx context.Context, record *copies.VolumeCopies) (wa
 }
 
 // open returns the volume's device, and mounts its file system, if it has one.
+// If it fails, the device may stay attached or mounted, and the worker closes the volume once it is unused.
 func (v *volume) open(ctx context.Context, record *copies.VolumeCopies) (device string, err error) {
 	if device, err = v.attach(ctx, record); err != nil {
 		return "", err
@@ -72,6 +74,7 @@ func (v *volume) open(ctx context.Context, record *copies.VolumeCopies) (device 
 	if fsType == "" {
 		return device, nil
 	}
+	// At returns false if it cannot tell. That cannot erase data, because formatMirrored looks for a file system first.
 	if !mounts.At(v.mountDir) {
 		if err := v.formatMirrored(record, device); err != nil {
 			return "", err
@@ -139,6 +142,7 @@ func (v *volume) closeIfUnused(ctx context.Context) error {
 }
 
 // close unmounts the volume and frees its device. The volume must have no users.
+// If it fails, the volume still counts as open, and the next call repeats the steps.
 func (v *volume) close(ctx context.Context) error {
 	if !v.closed {
 		if err := diskimage.Unmount(v.mountDir); err != nil {

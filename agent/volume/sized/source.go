@@ -27,6 +27,7 @@ func (v *volume) contentOfSource(ctx context.Context, record *copies.VolumeCopie
 		// Use %v, not %w: if the source's error is errLost, this copy must not be reported as lost too.
 		return fmt.Errorf("cannot copy %s: %v", record.Spec.Source, err)
 	}
+	// CanReflink returns false after any error, and the source is then copied without a reflink.
 	c := copier{mayPause: record.Spec.MayPause}
 	c.source, c.from = v.m.find(record.Spec.Source)
 	switch {
@@ -124,6 +125,7 @@ func (c *copier) whileQuiescent(ctx context.Context, read func(path string) erro
 			return err
 		}
 	}
+	// At returns false if it cannot tell, and the source is then read without being frozen.
 	if !mounts.At(s.mountDir) {
 		if err := read(path); err != nil {
 			return err

@@ -171,6 +171,7 @@ func (v *volume) checkServes(record *copies.VolumeCopies) error {
 }
 
 // serve opens the volume for a pod or a holder.
+// If it fails, the path must not be used, and the volume may stay open until its last user has left.
 func (v *volume) serve(ctx context.Context, record *copies.VolumeCopies) (path string, err error) {
 	if path, err = v.open(ctx, record); err != nil {
 		return "", err

@@ -93,7 +93,7 @@ func (v *volume) file(name string) string { return filepath.Join(v.dir, name) }
 // could read.
 func (v *volume) load() {
 	v.closed = false
-	v.active = mounts.At(v.mountDir)
+	v.active = mounts.At(v.mountDir) // false if it cannot tell
 	data, err := os.ReadFile(v.file(stateFile))
 	if err == nil {
 		err = json.Unmarshal(data, &v.state)

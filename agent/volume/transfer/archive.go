@@ -34,6 +34,7 @@ func (s *Service) export(w http.ResponseWriter, r *http.Request, v subject) erro
 	return nil
 }
 
+// importArchive fills the volume from the request's archive. Whether or not it fails, Serve removes the work directory.
 func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subject) (err error) {
 	ctx := r.Context()
 	query := r.URL.Query()
@@ -73,7 +74,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 			return err
 		}
 		defer func() {
-			if !exists(c.staging) {
+			if !exists(c.staging) { // exists is true if it cannot tell, so the marker then stays
 				_ = os.Remove(s.stagingOf(v)) // if this fails, settle merely opens the volume once more
 			}
 		}()
@@ -83,6 +84,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 
 // fill replaces the volume's content with the archive's. A directory need not exist yet, and is unchanged if the extraction
 // fails.
+// A block volume is written in place, so an error may leave it partly overwritten.
 func (c content) fill(ctx context.Context, archive io.Reader) error {
 	in, err := volumearchive.NewReader(archive)
 	if err != nil {

@@ -65,7 +65,8 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	defer release()
 	err = op.serve(s, w, r, v)
-	if exists(s.workDir(v)) { // clean up whether or not the operation has succeeded
+	// Clean up whether or not the operation has succeeded. A work directory that cannot be examined counts as existing.
+	if exists(s.workDir(v)) {
 		// A failed cleanup is logged and left to Settle. It does not change the result of the request.
 		s.settleWithRetries(r.Context(), v)
 	}

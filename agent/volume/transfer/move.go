@@ -61,6 +61,7 @@ func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error 
 }
 
 // announce records the start of a move on the PersistentVolume.
+// If it fails after begin, Serve removes the work directory.
 func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) error {
 	pv, err := s.ownLocalVolume(ctx, v.name)
 	if err != nil {
@@ -106,6 +107,7 @@ func (s *Service) awaitArrival(ctx context.Context, name string) error {
 }
 
 // receive is the target's part of a move.
+// If it fails, Serve cleans up what it has created, or leaves that to Settle while the move is still active.
 func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) error {
 	ctx := r.Context()
 	if v.kind == transfer.Image {

@@ -59,6 +59,7 @@ func (s *Service) settle(ctx context.Context, v subject) (err error) {
 	} else {
 		err = s.settleImage(ctx, v)
 	}
+	// A work directory that cannot be examined counts as existing, so RemoveAll reports the problem.
 	if err != nil || !done || !exists(s.workDir(v)) {
 		return err
 	}
@@ -70,6 +71,7 @@ func (s *Service) settle(ctx context.Context, v subject) (err error) {
 
 // settleDir cleans up after the transfer of a local volume. It cancels an unfinished move away from this node, and removes
 // the directory if the volume is on another node. done is false while this node is the target of an active move.
+// If it returns an error, done is meaningless.
 func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err error) {
 	if err := os.RemoveAll(s.stagingOf(v)); err != nil {
 		return false, err
@@ -103,7 +105,7 @@ func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err erro
 
 func (s *Service) removeDir(name string) error {
 	dir := filepath.Join(s.Dir, name)
-	if !exists(dir) {
+	if !exists(dir) { // a path that cannot be examined counts as existing, so checkNoMount reports the problem
 		return nil
 	}
 	if err := checkNoMount(dir); err != nil {
@@ -124,6 +126,7 @@ func (s *Service) settleImage(ctx context.Context, v subject) error {
 		return err
 	case record.Spec.CancelMove(s.Node):
 		return s.API.Update(ctx, copies.Resource, record, "")
+	// A marker that cannot be examined counts as existing. That is safe, because only an import's own files are removed.
 	case !exists(s.stagingOf(v)) || !record.Spec.Serves(s.Node):
 		return nil
 	}
