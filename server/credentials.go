@@ -43,11 +43,10 @@ func (c *Config) loadCredentials(ctx context.Context) (credentials, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && len(c.Join) > 0:
 		return c.joinCluster(ctx)
-	case errors.Is(err, fs.ErrNotExist) && hasState(c):
-		return credentials{}, fmt.Errorf("%s contains cluster state, but there is no certificate in %s: put that directory back, "+
-			"start with --join and a token if another server is running, or restore a backup into another --data-dir; do not "+
-			"delete %[1]s, which may be the only copy", c.DataDir, c.path(identityDir))
 	case errors.Is(err, fs.ErrNotExist):
+		if err := checkNoState(c); err != nil {
+			return credentials{}, err
+		}
 		return c.createCluster(time.Now())
 	case err != nil:
 		return credentials{}, fmt.Errorf("load the server's certificates: %w", err)
@@ -80,11 +79,19 @@ func (c *Config) loadCredentials(ctx context.Context) (credentials, error) {
 	return creds, nil
 }
 
-// hasState reports whether Raft has used the data directory. Creating a new cluster in such a directory would overwrite its
-// gossip key and its address ranges.
-func hasState(c *Config) bool {
-	entries, _ := os.ReadDir(c.path(raftDir)) // if the directory is unreadable, Raft reports that later
-	return len(entries) > 0
+// checkNoState fails if Raft has used the data directory, or if that cannot be determined. Creating a new cluster in such a
+// directory would overwrite its gossip key and its address ranges.
+func checkNoState(c *Config) error {
+	entries, err := os.ReadDir(c.path(raftDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("check for existing cluster state: %w", err)
+	}
+	if len(entries) > 0 {
+		return fmt.Errorf("%s contains cluster state, but there is no certificate in %s: put that directory back, "+
+			"start with --join and a token if another server is running, or restore a backup into another --data-dir; do not "+
+			"delete %[1]s, which may be the only copy", c.DataDir, c.path(identityDir))
+	}
+	return nil
 }
 
 // joinCluster joins the cluster. It retries until a server responds or ctx is canceled. A rejection by the cluster is final,

@@ -124,8 +124,8 @@ func fillForRestore(c *Config) {
 // checkEmpty fails if the directory holds state or the credentials of a node, unless an unfinished restore wrote them.
 func checkEmpty(c *Config) error {
 	names := []string{raftDir, identityDir}
-	wasInterrupted := checkRestoreFinished(c) != nil
-	if wasInterrupted {
+	// Only an unfinished restore leaves this directory. If it cannot be checked, the stricter list applies.
+	if _, err := os.Lstat(c.path(unfinishedRaftDir)); err == nil {
 		names = []string{raftDir}
 	}
 	for _, name := range names {
@@ -141,10 +141,14 @@ func checkEmpty(c *Config) error {
 
 // checkRestoreFinished keeps a server from creating an empty cluster where a restore was interrupted.
 func checkRestoreFinished(c *Config) error {
-	if _, err := os.Lstat(c.path(unfinishedRaftDir)); err == nil {
-		return fmt.Errorf("the restore into %s was interrupted: run holt server restore again", c.DataDir)
+	_, err := os.Lstat(c.path(unfinishedRaftDir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
-	return nil
+	if err != nil {
+		return fmt.Errorf("check for an interrupted restore: %w", err)
+	}
+	return fmt.Errorf("the restore into %s was interrupted: run holt server restore again", c.DataDir)
 }
 
 // restore is the state of a backup on its way into a data directory.

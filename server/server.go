@@ -324,8 +324,16 @@ func (o *observability) register(m *member, c *clients, load func() api.Load) er
 	if o.audit != nil {
 		l.Audit = o.audit.Stats
 	}
-	return errors.Join(o.metrics.Register(metrics.NewState(m.store, m.kinds, m.raft)), o.metrics.Register(l),
-		o.metrics.Register(metrics.Certificates(m.identity)), o.metrics.Register(c.apiServers))
+	if err := o.metrics.Register(metrics.NewState(m.store, m.kinds, m.raft)); err != nil {
+		return err
+	}
+	if err := o.metrics.Register(l); err != nil {
+		return err
+	}
+	if err := o.metrics.Register(metrics.Certificates(m.identity)); err != nil {
+		return err
+	}
+	return o.metrics.Register(c.apiServers)
 }
 
 func (o *observability) close() error {

@@ -45,24 +45,34 @@ func TakeInventory() (Inventory, error) {
 	if err != nil {
 		return inv, err
 	}
-	err = errors.Join(
-		inv.addCgroups(groups),
-		inv.addMounts(),
-		inv.addLoops(),
-		inv.addNetwork(),
-		inv.addTables(),
-		inv.addFiles(root),
-	)
-	if err != nil {
+	if err := inv.addCgroups(groups); err != nil {
+		return inv, err
+	}
+	if err := inv.addMounts(); err != nil {
+		return inv, err
+	}
+	if err := inv.addLoops(); err != nil {
+		return inv, err
+	}
+	if err := inv.addNetwork(); err != nil {
+		return inv, err
+	}
+	if err := inv.addTables(); err != nil {
+		return inv, err
+	}
+	if err := inv.addFiles(root); err != nil {
 		return inv, err
 	}
 	on, err := os.ReadFile(forwardFile)
+	if err != nil {
+		return inv, err
+	}
 	inv.Forwarding = strings.TrimSpace(string(on))
 	for _, list := range []*[]string{&inv.Processes, &inv.Namespaces, &inv.Mounts, &inv.Loops, &inv.Cgroups, &inv.Links,
 		&inv.Addresses, &inv.Tables, &inv.Rules, &inv.Routes, &inv.Files} {
 		slices.Sort(*list)
 	}
-	return inv, err
+	return inv, nil
 }
 
 func (inv *Inventory) addCgroups(groups cgroups) error {
@@ -93,8 +103,10 @@ func (inv *Inventory) addMounts() error {
 }
 
 func (inv *Inventory) addLoops() error {
-	// Glob fails only for a malformed pattern, and then returns no files.
 	files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
+	if err != nil {
+		return err
+	}
 	for _, file := range files {
 		backingFile, err := os.ReadFile(file)
 		// The device may have been detached since it was listed.
@@ -107,7 +119,7 @@ func (inv *Inventory) addLoops() error {
 		device := filepath.Base(filepath.Dir(filepath.Dir(file)))
 		inv.Loops = append(inv.Loops, device+" "+strings.TrimSpace(string(backingFile)))
 	}
-	return err
+	return nil
 }
 
 func (inv *Inventory) addNetwork() error {

@@ -56,7 +56,7 @@ func lockDir(ctx context.Context, dir string, how int) (unlock func(), err error
 			if errors.Is(err, unix.EWOULDBLOCK) {
 				return false, nil
 			}
-			return false, err
+			return false, fmt.Errorf("locking %s: %w", dir, err)
 		}
 		// If the directory was removed or replaced, the next round opens it again or reports that it is gone.
 		if !sameFile(f, dir) {

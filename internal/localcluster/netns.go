@@ -21,12 +21,12 @@ func inNetNS(name string, f func(netns.NsHandle, *netlink.Handle) error) error {
 	}
 	ns, err := netns.GetFromName(name)
 	if err != nil {
-		return err
+		return fmt.Errorf("opening the network namespace %s: %w", name, err)
 	}
 	defer func() { _ = ns.Close() }()
 	inside, err := netlink.NewHandleAt(ns)
 	if err != nil {
-		return err
+		return fmt.Errorf("opening a netlink socket in %s: %w", name, err)
 	}
 	defer inside.Close()
 	return f(ns, inside)
@@ -50,9 +50,12 @@ func makeNetNS(name string) error {
 	}
 	return onDisposableThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return err
+			return fmt.Errorf("unsharing the network namespace: %w", err)
 		}
-		return unix.Mount("/proc/thread-self/ns/net", file, "", unix.MS_BIND, "")
+		if err := unix.Mount("/proc/thread-self/ns/net", file, "", unix.MS_BIND, ""); err != nil {
+			return fmt.Errorf("mounting the namespace on %s: %w", file, err)
+		}
+		return nil
 	})
 }
 
@@ -66,10 +69,10 @@ func removeNetNS(name string) error {
 	// mount namespace. Removing the file there also detaches its mounts in all other namespaces.
 	return onDisposableThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-			return err
+			return fmt.Errorf("unsharing the mount namespace: %w", err)
 		}
 		if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-			return err
+			return fmt.Errorf("making all mounts private: %w", err)
 		}
 		// Remove one covering mount at a time. If none can be unmounted, the last EBUSY is returned.
 		for errors.Is(err, unix.EBUSY) && unix.Unmount(netnsDir, unix.MNT_DETACH) == nil {

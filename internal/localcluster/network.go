@@ -151,7 +151,7 @@ func (l lan) plugIn(h hostRecord, ns netns.NsHandle, inside *netlink.Handle) err
 			return fmt.Errorf("creating the link %s: %w", h.Link, err)
 		}
 	} else if err != nil {
-		return err
+		return fmt.Errorf("finding the link %s: %w", uplink, err)
 	}
 	outside, err := netlink.LinkByName(h.Link)
 	if err != nil {
@@ -160,14 +160,17 @@ func (l lan) plugIn(h hostRecord, ns netns.NsHandle, inside *netlink.Handle) err
 	if err := netlink.LinkSetMaster(outside, bridge); err != nil {
 		return fmt.Errorf("plugging %s into %s: %w", h.Link, l.bridge, err)
 	}
-	return netlink.LinkSetUp(outside)
+	if err := netlink.LinkSetUp(outside); err != nil {
+		return fmt.Errorf("bringing up %s: %w", h.Link, err)
+	}
+	return nil
 }
 
 func (l lan) configureUplink(h hostRecord, inside *netlink.Handle) error {
 	for _, name := range []string{"lo", uplink} {
 		link, err := inside.LinkByName(name)
 		if err != nil {
-			return err
+			return fmt.Errorf("finding the link %s: %w", name, err)
 		}
 		if err := inside.LinkSetUp(link); err != nil {
 			return fmt.Errorf("bringing up %s: %w", name, err)
@@ -183,8 +186,13 @@ func (l lan) configureUplink(h hostRecord, inside *netlink.Handle) error {
 			return fmt.Errorf("setting the default route: %w", err)
 		}
 		if l.ipv6 {
+			if err := addIPv6(inside.AddrReplace, link, h.Address); err != nil {
+				return err
+			}
 			route.Gw = toIPv6(l.gateway).AsSlice()
-			return errors.Join(addIPv6(inside.AddrReplace, link, h.Address), inside.RouteReplace(route))
+			if err := inside.RouteReplace(route); err != nil {
+				return fmt.Errorf("setting the default IPv6 route: %w", err)
+			}
 		}
 	}
 	return nil
@@ -217,7 +225,7 @@ func setCut(cable string, cut bool) error {
 		return nil
 	}
 	if err != nil {
-		return err
+		return fmt.Errorf("finding the link %s: %w", cable, err)
 	}
 	if link.Attrs().MasterIndex == 0 {
 		return nil

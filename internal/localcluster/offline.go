@@ -1,7 +1,6 @@
 package localcluster
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -28,8 +27,10 @@ func dropLeaving(conn *nftables.Conn, table *nftables.Table, bridge string) {
 // blockResolvers makes a host's own DNS queries fail immediately instead of timing out. Programs on the host read the
 // machine's resolv.conf, so these are the name servers to block.
 func blockResolvers(inside *netlink.Handle) error {
-	// If reading fails, conf is empty. Otherwise every name server is tried, and err collects the failures.
 	conf, err := machineResolvConf(resolvConfSources)
+	if err != nil {
+		return fmt.Errorf("blocking the machine's resolvers: %w", err)
+	}
 	for line := range strings.Lines(string(conf)) {
 		fields := strings.Fields(line)
 		if len(fields) < 2 || fields[0] != "nameserver" {
@@ -38,11 +39,10 @@ func blockResolvers(inside *netlink.Handle) error {
 		// An address that does not parse is not IPv4, so it is skipped.
 		if addr, _ := netip.ParseAddr(fields[1]); addr.Is4() { // the machine does not route the hosts' IPv6
 			unreachable := &netlink.Route{Type: unix.RTN_UNREACHABLE, Dst: ipv4(addr, addr.BitLen()).IPNet}
-			err = errors.Join(err, inside.RouteReplace(unreachable))
+			if err := inside.RouteReplace(unreachable); err != nil {
+				return fmt.Errorf("blocking the machine's resolver %s: %w", addr, err)
+			}
 		}
-	}
-	if err != nil {
-		return fmt.Errorf("blocking the machine's resolvers: %w", err)
 	}
 	return nil
 }

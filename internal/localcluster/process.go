@@ -201,7 +201,7 @@ func waitPidfd(ctx context.Context, fd int) error {
 		}
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(checkInterval.Milliseconds()))
 		if err != nil && !errors.Is(err, unix.EINTR) {
-			return err
+			return fmt.Errorf("waiting for the process to exit: %w", err)
 		}
 		if n > 0 {
 			return nil

@@ -109,8 +109,7 @@ func (a *Authority) Issue(s Subject, now time.Time) (Pair, error) {
 // NewRequest generates a key and a signing request for it. The request carries no names: the signer decides on them.
 func NewRequest() (csrPEM, keyPEM []byte, err error) { return NewNamedRequest(pkix.Name{}) }
 
-// NewNamedRequest is NewRequest for a signer that takes the subject from the request. After an error, the other results must
-// not be used.
+// NewNamedRequest is NewRequest for a signer that takes the subject from the request.
 func NewNamedRequest(subject pkix.Name) (csrPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -121,7 +120,10 @@ func NewNamedRequest(subject pkix.Name) (csrPEM, keyPEM []byte, err error) {
 		return nil, nil, err
 	}
 	keyPEM, err = encodeKey(key)
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), keyPEM, err
+	if err != nil {
+		return nil, nil, err
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), keyPEM, nil
 }
 
 // Sign signs the request's public key for the subject. Names in the request are ignored.

@@ -98,8 +98,7 @@ func (t Trust) chain(leaf *x509.Certificate) (chain [][]byte, err error) {
 	return chain, nil
 }
 
-// CrossSign returns the part of a Lineage that says that next replaces a. After an error, the result is incomplete and must
-// not be used.
+// CrossSign returns the part of a Lineage that says that next replaces a.
 func (a *Authority) CrossSign(next *Authority) ([]byte, error) {
 	template := *next.cert
 	serial, err := newSerial()
@@ -108,7 +107,10 @@ func (a *Authority) CrossSign(next *Authority) ([]byte, error) {
 	}
 	template.SerialNumber = serial
 	cross, err := x509.CreateCertificate(rand.Reader, &template, a.cert, next.key.Public(), a.key)
-	return slices.Concat(a.cert.Raw, cross), err
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(a.cert.Raw, cross), nil
 }
 
 func fingerprint(cert *x509.Certificate) string {

@@ -88,7 +88,10 @@ func writeBinary(path string, content io.Reader) (string, error) {
 	}
 	sum, err := Sum(io.TeeReader(paced(content), &syncingWriter{file: f}))
 	if err == nil {
-		err = errors.Join(f.Chmod(0o755), f.Sync())
+		err = f.Chmod(0o755)
+	}
+	if err == nil {
+		err = f.Sync()
 	}
 	return sum, errors.Join(err, f.Close())
 }
@@ -123,9 +126,15 @@ func (p *Process) differs(path string) bool {
 // installRunning replaces the installed binary with the running one. The two differ after a package upgrade, or after
 // another process on this machine has been upgraded.
 func installRunning(dir stagingDir, installed string) error {
-	// After any other error from Stat, info is nil and isFile returns false, so the binary is replaced.
 	info, err := os.Stat(installed)
-	if errors.Is(err, fs.ErrNotExist) || isFile(runningBinary, info) {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("check the installed binary: %w", err)
+	}
+	// If isFile cannot check the running binary, it returns false, and the Open below reports the error.
+	if isFile(runningBinary, info) {
 		return nil
 	}
 	running, err := os.Open(runningBinary)
@@ -137,7 +146,10 @@ func installRunning(dir stagingDir, installed string) error {
 	if _, err := writeBinary(previous, running); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(previous, installed), datadir.Sync(filepath.Dir(installed)))
+	if err := os.Rename(previous, installed); err != nil {
+		return err
+	}
+	return datadir.Sync(filepath.Dir(installed))
 }
 
 func isFile(path string, file fs.FileInfo) bool {

@@ -83,7 +83,10 @@ func New(cfg Config) (*Process, error) {
 		p.installed = t.Installed
 		p.inTrial = true
 	}
-	return p, os.Unsetenv(trialVariable)
+	if err := os.Unsetenv(trialVariable); err != nil {
+		return nil, fmt.Errorf("unset %s: %w", trialVariable, err)
+	}
+	return p, nil
 }
 
 func sumRunning() (string, error) { return sumFile(runningBinary) }

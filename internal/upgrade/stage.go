@@ -23,7 +23,11 @@ const describeTimeout = 30 * time.Second
 
 // stage writes the binary to the staging directory, and keeps it only if it passes all checks.
 func (p *Process) stage(ctx context.Context, content io.Reader, sum string, size int64, accept func(Description) error) (err error) {
-	if err := errors.Join(p.discard(), os.Mkdir(string(p.staging), 0o700)); err != nil {
+	err = p.discard()
+	if err == nil {
+		err = os.Mkdir(string(p.staging), 0o700)
+	}
+	if err != nil {
 		return fmt.Errorf("%w; make the directory that contains %s writable, or set --remote-upgrade=false", err, p.installed)
 	}
 	defer func() {

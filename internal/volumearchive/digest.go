@@ -66,7 +66,7 @@ func (d digest) content(ctx context.Context, r io.Reader, size int64, store func
 func (d digest) readBack(ctx context.Context, f *os.File, size int64) error {
 	if size > 0 {
 		if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
-			return err
+			return fmt.Errorf("drop the cache of %s: %w", f.Name(), err)
 		}
 	}
 	return d.content(ctx, io.NewSectionReader(f, 0, size), size, nil)

@@ -37,8 +37,11 @@ func (r *Reader) ExtractDir(ctx context.Context, dir string) error {
 	if err := errors.Join(err, x.leave()); err != nil {
 		return err
 	}
-	if err := unix.Syncfs(int(root.Fd())); err != nil || !r.Hashed() {
-		return err
+	if err := unix.Syncfs(int(root.Fd())); err != nil {
+		return fmt.Errorf("sync %s: %w", dir, err)
+	}
+	if !r.Hashed() {
+		return nil
 	}
 	stored := newDigest()
 	err = walk(dir, func(h *tar.Header, content *os.File) error {
@@ -108,11 +111,12 @@ func (x *extractor) enter(dirs []string) (err error) {
 		return err
 	}
 	var st unix.Stat_t
-	// If Fstat fails, the extraction is abandoned, so the zero time that is recorded here does no harm.
-	err = unix.Fstat(int(x.parent.Fd()), &st)
+	if err := unix.Fstat(int(x.parent.Fd()), &st); err != nil {
+		return fmt.Errorf("stat its directory: %w", err)
+	}
 	x.parentPath = dirs
 	x.parentTime = st.Mtim
-	return err
+	return nil
 }
 
 func (x *extractor) leave() error {
@@ -156,7 +160,10 @@ func (x *extractor) entry(ctx context.Context, h *tar.Header, content io.Reader)
 	if name == "." {
 		x.parentTime = mtime
 	}
-	return errors.Join(setTime(x.parent, name, mtime), ctx.Err())
+	if err := setTime(x.parent, name, mtime); err != nil {
+		return fmt.Errorf("set the modification time: %w", err)
+	}
+	return ctx.Err()
 }
 
 func (x *extractor) create(ctx context.Context, h *tar.Header, name string, content io.Reader) error {
@@ -234,7 +241,7 @@ func setMetadata(parent *os.File, name string, h *tar.Header) error {
 		return fmt.Errorf("the owner %d:%d is out of range", h.Uid, h.Gid)
 	}
 	if err := unix.Fchownat(int(parent.Fd()), name, h.Uid, h.Gid, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-		return err
+		return fmt.Errorf("set the owner: %w", err)
 	}
 	path := pathAt(parent, name)
 	if h.Typeflag != tar.TypeSymlink {
@@ -243,7 +250,7 @@ func setMetadata(parent *os.File, name string, h *tar.Header) error {
 			_ = unix.Lremovexattr(path, inherited) // most files have no ACL
 		}
 		if err := unix.Fchmodat(int(parent.Fd()), name, uint32(h.Mode&0o7777), 0); err != nil {
-			return err
+			return fmt.Errorf("set the mode: %w", err)
 		}
 	}
 	for text, binary := range map[string]string{"SCHILY.acl.access": accessACL, "SCHILY.acl.default": defaultACL} {

@@ -81,7 +81,7 @@ func (w walker) entry(parent *os.File, name, path string) error {
 func (w walker) header(parent *os.File, name, path string) (*tar.Header, error) {
 	var st unix.Statx_t
 	if err := unix.Statx(int(parent.Fd()), name, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BASIC_STATS, &st); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("stat: %w", err)
 	}
 	if name != "." && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
 		return nil, errors.New("another file system is mounted there; unmount it")
@@ -109,7 +109,7 @@ func (w walker) header(parent *os.File, name, path string) (*tar.Header, error) 
 	case tar.TypeSymlink:
 		n, err := unix.Readlinkat(int(parent.Fd()), name, w.buf)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("read the link: %w", err)
 		}
 		h.Linkname = string(w.buf[:n])
 	}
@@ -121,7 +121,7 @@ func (w walker) readXattrs(h *tar.Header, path string) error {
 	if errors.Is(err, unix.ENOTSUP) {
 		return nil
 	} else if err != nil {
-		return err
+		return fmt.Errorf("list the attributes: %w", err)
 	}
 	h.PAXRecords = map[string]string{}
 	for name := range strings.SplitSeq(string(w.buf[:n]), "\x00") {

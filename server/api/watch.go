@@ -61,7 +61,7 @@ func (ws *watches) serve(w http.ResponseWriter, r *request) {
 	}
 }
 
-// parse reads what a watch selects, and how its client wants the events. After an error, the other results must not be used.
+// parse reads what a watch selects, and how its client wants the events.
 func (ws *watches) parse(r *request) (*storage.ListOptions, *frameWriter, error) {
 	o, err := listOptions(r.query)
 	if err != nil {
@@ -69,7 +69,10 @@ func (ws *watches) parse(r *request) (*storage.ListOptions, *frameWriter, error)
 	}
 	selectName(&o, r.info.Name)
 	a, err := negotiate(r.http.Header.Get("Accept"), false, true)
-	return &o, &frameWriter{out: ws.out, r: r, accepted: a}, err
+	if err != nil {
+		return nil, nil, err
+	}
+	return &o, &frameWriter{out: ws.out, r: r, accepted: a}, nil
 }
 
 func watchTimeout(seconds *int64) time.Duration {

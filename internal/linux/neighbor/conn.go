@@ -34,7 +34,7 @@ func LinkOf(device netlink.Link, like netip.Addr) (Link, error) {
 func (l Link) Join(a netip.Addr) (io.Closer, error) {
 	fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("opening an IPv6 socket: %w", err)
 	}
 	group := &unix.IPv6Mreq{Multiaddr: solicitedNode(a).As16(), Interface: uint32(l.Index)}
 	if err := unix.SetsockoptIPv6Mreq(fd, unix.IPPROTO_IPV6, unix.IPV6_JOIN_GROUP, group); err != nil {
@@ -116,11 +116,11 @@ func (l Link) listen(frames bool, ready int) (int, error) {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, frameBuffer) // not allowed in a user namespace; the default works too
 	} else if l.IPv6 {
 		if err := keepOnlyNDP(fd); err != nil {
-			return fd, err
+			return fd, fmt.Errorf("attaching the filter: %w", err)
 		}
 	}
 	if err := unix.Bind(fd, l.sockaddr(frames, MAC{})); err != nil {
-		return fd, err
+		return fd, fmt.Errorf("binding to the interface: %w", err)
 	}
 	return fd, unix.EpollCtl(ready, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN})
 }
@@ -238,9 +238,12 @@ func (c *Conn) readQueued(buffer []byte) (Message, error) {
 // and this machine's own packets that a bridge has reflected.
 func (c *Conn) read(fd int, buffer []byte) (m Message, err error) {
 	n, from, err := unix.Recvfrom(fd, buffer, 0)
-	s, ok := from.(*unix.SockaddrLinklayer)
-	if err != nil || !ok || s.Ifindex != c.link.Index || s.Pkttype > unix.PACKET_MULTICAST || MAC(s.Addr[:]) == c.link.MAC {
+	if err != nil {
 		return m, err
+	}
+	s, ok := from.(*unix.SockaddrLinklayer)
+	if !ok || s.Ifindex != c.link.Index || s.Pkttype > unix.PACKET_MULTICAST || MAC(s.Addr[:]) == c.link.MAC {
+		return m, nil
 	}
 	multicast := s.Pkttype != unix.PACKET_HOST
 	switch {

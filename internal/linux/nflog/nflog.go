@@ -2,7 +2,6 @@ package nflog
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"syscall"
 
@@ -46,25 +45,35 @@ func Open(group uint16, size uint32) (*Socket, error) {
 		return nil, fmt.Errorf("open a netlink socket: %w", err)
 	}
 	s := &Socket{FD: fd, group: group}
-	// All three steps run, and a failure of any of them closes the socket.
-	bufferErr := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, queueBytes)
-	overflowErr := unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_NO_ENOBUFS, 1)
-	bindErr := s.configure(
-		netlink.Attribute{Type: commandAttribute, Data: []byte{bind}},
-		netlink.Attribute{Type: modeAttribute, Data: append(binary.BigEndian.AppendUint32(nil, size), copyPacket, 0)},
-		netlink.Attribute{Type: thresholdAttribute, Data: binary.BigEndian.AppendUint32(nil, 1)},
-	)
-	if err := errors.Join(bufferErr, overflowErr, bindErr); err != nil {
-		_ = unix.Close(fd)
+	if err := s.bindGroup(size); err != nil {
+		_ = unix.Close(fd) // the socket was never used, so only the first error matters
 		return nil, fmt.Errorf("bind the netfilter log group %d: %w", group, err)
 	}
 	return s, nil
 }
 
+// bindGroup sets the socket's options, and subscribes it to its group.
+func (s *Socket) bindGroup(size uint32) error {
+	if err := unix.SetsockoptInt(s.FD, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, queueBytes); err != nil {
+		return fmt.Errorf("set SO_RCVBUFFORCE: %w", err)
+	}
+	if err := unix.SetsockoptInt(s.FD, unix.SOL_NETLINK, unix.NETLINK_NO_ENOBUFS, 1); err != nil {
+		return fmt.Errorf("set NETLINK_NO_ENOBUFS: %w", err)
+	}
+	return s.configure(
+		netlink.Attribute{Type: commandAttribute, Data: []byte{bind}},
+		netlink.Attribute{Type: modeAttribute, Data: append(binary.BigEndian.AppendUint32(nil, size), copyPacket, 0)},
+		netlink.Attribute{Type: thresholdAttribute, Data: binary.BigEndian.AppendUint32(nil, 1)},
+	)
+}
+
 // configure sends a configuration request. It needs no acknowledgment, because the kernel queues any error before the write
 // returns.
 func (s *Socket) configure(attributes ...netlink.Attribute) error {
-	data, _ := netlink.MarshalAttributes(attributes) // they are short
+	data, err := netlink.MarshalAttributes(attributes)
+	if err != nil {
+		return err
+	}
 	data = append(binary.BigEndian.AppendUint16([]byte{unix.AF_UNSPEC, unix.NFNETLINK_V0}, s.group), data...)
 	request, err := netlink.Message{Data: data,
 		Header: netlink.Header{Length: uint32(unix.NLMSG_HDRLEN + len(data)), Type: configMessage, Flags: netlink.Request}}.MarshalBinary()
