@@ -70,6 +70,7 @@ func moveCertificate(ctx context.Context, c *Config, creds credentials, before n
 	if err := join.CheckOriginal(ctx, creds.Identity, c.DataDir, netip.AddrPortFrom(before, c.Port)); err != nil {
 		return creds, err
 	}
+	// If there are no keys yet, the server joins again if it can. Every other error is returned below.
 	cluster, err := storedKeys(c, creds)
 	if errors.Is(err, consensus.ErrNotAServer) || errors.Is(err, clusterkeys.ErrNoCluster) { // the first start was interrupted
 		if len(c.Join) > 0 && c.Token != "" {

@@ -138,7 +138,8 @@ func (c *Config) saveGrant(id pki.Identity, grant join.Grant) (credentials, erro
 	return credentials{Identity: id, gossipKeys: grant.GossipKeys(), ring: ring}, nil
 }
 
-// createCluster generates and saves the credentials of a new cluster.
+// createCluster generates and saves the credentials of a new cluster. If it fails, the files that it has written stay, and
+// the next start tries again.
 func (c *Config) createCluster(now time.Time) (credentials, error) {
 	authority, err := pki.NewAuthority(now)
 	if err != nil {

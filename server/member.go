@@ -127,7 +127,7 @@ func (m *member) log() raftlog.Log { return raftlog.Log{Raft: m.raft} }
 
 func (m *member) state() raftlog.State { return raftlog.State{Store: m.store, Raft: m.raft} }
 
-// close closes Raft, gossip and the port, in this order.
+// close closes Raft, gossip and the port, in this order. Each is closed even if an earlier one fails.
 func (m *member) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -195,7 +195,8 @@ func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.S
 	}}, nil
 }
 
-// openVirtualIP lets the port listen on the virtual IP too. It returns nil if the server has no virtual IP.
+// openVirtualIP lets the port listen on the virtual IP too. It returns nil if the server has no virtual IP. If it fails, the
+// port may already listen there, until the caller closes the port.
 func openVirtualIP(cfg *Config, port *listener.Listener) (*virtualip.Address, error) {
 	if !cfg.VirtualIP.IsValid() {
 		return nil, nil

@@ -97,7 +97,8 @@ func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring
 	return done, nil
 }
 
-// SetRangesOf sets the address ranges to those of a backup's cluster.
+// SetRangesOf sets the address ranges to those of a backup's cluster. After an error, only some of them may be set, so c
+// must not be used.
 func SetRangesOf(c *Config, h backup.Header) error {
 	pods, secondaryPods, _ := strings.Cut(h.ClusterCIDR, ",")
 	services, secondaryServices, _ := strings.Cut(h.ServiceCIDR, ",")
@@ -215,6 +216,8 @@ func (r *restore) checkGone(ctx context.Context, addresses []string) error {
 	return ctx.Err()
 }
 
+// write builds the state in a temporary directory, and renames that into place last. If it fails before the rename, the
+// temporary directory stays as the marker of an unfinished restore.
 func (r *restore) write(keys encryption.Ring) error {
 	c := r.cfg
 	unfinished := r.cfg.path(unfinishedRaftDir)

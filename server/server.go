@@ -81,7 +81,7 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 // serve builds the other parts on top of the member, and runs them until ctx is canceled, the API fails, or the cluster
-// rejects the server.
+// rejects the server. The caller must close m and observed, whether or not serve fails.
 func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issuers *oidc.Authenticator,
 	observed *observability) error {
 	c := newClients(m, cfg.Log)

@@ -76,12 +76,14 @@ func (c cgroups) freezer() (hierarchy, error) {
 	return hierarchy{}, errors.New("no cgroup freezer is mounted: mount cgroup2 on /sys/fs/cgroup")
 }
 
-// make creates a cgroup and its parents in every hierarchy. In v2, each parent enables all controllers for its children.
+// make creates a cgroup and its parents in every hierarchy. In v2, each parent enables all controllers for its children. If
+// it fails, the cgroups that it has created stay until remove is called.
 func (c cgroups) make(path string) error {
 	for _, h := range c {
 		dir := h.mount
 		for part := range strings.SplitSeq(path, "/") {
 			if h.v2 {
+				// This ignores errors. The agent reports a missing controller when it needs one.
 				h.delegate(dir)
 			}
 			dir = filepath.Join(dir, part)
@@ -222,7 +224,8 @@ func (h hierarchy) subtree(path string) ([]string, error) {
 // isGone reports whether err means that a cgroup has been removed. Reading a file that was already open gives ENODEV.
 func isGone(err error) bool { return errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ENODEV) }
 
-// freeze stops every process at and below path; it returns when all are frozen.
+// freeze stops every process at and below path; it returns when all are frozen. After an error, some may be frozen, and the
+// caller must thaw them.
 func (c cgroups) freeze(ctx context.Context, path string) error {
 	h, err := c.freezer()
 	if err != nil {

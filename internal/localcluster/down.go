@@ -44,6 +44,7 @@ func (s *Cluster) Down(ctx context.Context) error {
 	return nil
 }
 
+// down implements Down. After an error, found is true if down got as far as reading the record.
 func down(ctx context.Context, dir string) (found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, downTimeout)
 	defer cancel()
@@ -125,6 +126,7 @@ func (s *Cluster) tearDown(ctx context.Context) error {
 			return fmt.Errorf("removing local cluster %s: %w; try again: holt down --name %s", s.rec.Name, err, s.rec.Name)
 		}
 	}
+	// This only waits for the killed processes to be reaped, and cannot fail.
 	s.joinAll()
 	if err := s.admin.withdraw(); err != nil {
 		return err

@@ -37,6 +37,7 @@ func (h *host) inspect() (Host, error) {
 	}
 	out := Host{Name: h.Name, Role: h.Role, Address: h.Address.String(), PID: pid, NetNS: h.NetNS, State: StateRunning,
 		RunsAgent: h.runsAgent()}
+	// frozen and isCut are false if their file cannot be read, so such a host is shown as running.
 	switch {
 	case pid == 0:
 		out.State = StateStopped
@@ -48,7 +49,8 @@ func (h *host) inspect() (Host, error) {
 	return out, nil
 }
 
-// boot creates the directories, network and cgroup that the host's process needs, unless they already exist.
+// boot creates the directories, network and cgroup that the host's process needs, unless they already exist. If it fails,
+// what it has created stays, for the next boot to reuse or for powerOff to remove.
 func (h *host) boot(ctx context.Context) error {
 	for _, dir := range []string{h.paths.data, h.paths.log, h.paths.run} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -61,6 +63,7 @@ func (h *host) boot(ctx context.Context) error {
 	if err := awaitLink(ctx, h.Link); err != nil {
 		return err
 	}
+	// If the marker of a cut cannot be checked, the host stays connected.
 	if h.isCut() {
 		if err := setCut(h.Link, true); err != nil {
 			return err
@@ -76,6 +79,7 @@ func (h *host) boot(ctx context.Context) error {
 
 // start boots the host if necessary and starts its holt process. It fails if that process is already running.
 func (h *host) start(ctx context.Context) error {
+	// A cgroup that is missing or unreadable counts as not frozen.
 	if h.groups.frozen(h.cgroup) {
 		return fmt.Errorf("%s: %w", h.Name, ErrPaused)
 	}
@@ -93,6 +97,7 @@ func (h *host) start(ctx context.Context) error {
 }
 
 func (h *host) stopMain(ctx context.Context, signal unix.Signal) error {
+	// A cgroup that is missing or unreadable counts as not frozen.
 	if h.groups.frozen(h.cgroup) {
 		return fmt.Errorf("%s: %w", h.Name, ErrPaused)
 	}
@@ -175,7 +180,8 @@ func (h *host) heal() error {
 	return err
 }
 
-// isCut checks for the marker file, which survives when Kill removes the host's network link.
+// isCut checks for the marker file, which survives when Kill removes the host's network link. It returns false if the file
+// cannot be checked.
 func (h *host) isCut() bool {
 	_, err := os.Stat(h.paths.cutMark)
 	return err == nil

@@ -43,7 +43,8 @@ func (k adminKubeconfig) adopt(written []byte, hosts []hostRecord) error {
 	return datadir.WriteFile(k.file, content)
 }
 
-// publish creates the user's copy. It never overwrites a file, which might hold the user's other clusters.
+// publish creates the user's copy. It never overwrites a file, which might hold the user's other clusters. A failed write
+// leaves a partial copy, which withdraw removes.
 func (k adminKubeconfig) publish() error {
 	if k.copy == "" {
 		return nil
@@ -79,6 +80,7 @@ func (k adminKubeconfig) withdraw() error {
 	if err != nil {
 		return err
 	}
+	// SameCluster is false for a file that cannot be parsed, so that file is kept.
 	if !bytes.HasPrefix(own, theirs) && !kubeconfig.SameCluster(own, theirs) {
 		return nil
 	}

@@ -52,13 +52,14 @@ func lockDir(ctx context.Context, dir string, how int) (unlock func(), err error
 			return false, err
 		}
 		if err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB); err != nil {
+			// Nothing is written through f, so its Close cannot lose data.
 			_ = f.Close()
 			if errors.Is(err, unix.EWOULDBLOCK) {
 				return false, nil
 			}
 			return false, fmt.Errorf("locking %s: %w", dir, err)
 		}
-		// If the directory was removed or replaced, the next round opens it again or reports that it is gone.
+		// If the directory was removed or replaced, or cannot be checked, the next round opens it again or reports why not.
 		if !sameFile(f, dir) {
 			_ = f.Close()
 			return false, nil

@@ -28,7 +28,8 @@ const (
 )
 
 // setForwarding lets the hosts reach whatever the machine can reach, using the machine's address, unless the cluster is
-// offline. The caller must hold the machine lock.
+// offline. The caller must hold the machine lock. After an error, it must also call unsetForwarding, because the table may
+// exist.
 func (l lan) setForwarding() error {
 	conn, err := nftables.New()
 	if err != nil {
@@ -119,6 +120,7 @@ func (l lan) unsetForwarding() error {
 	if err := conn.Flush(); err != nil {
 		return fmt.Errorf("removing the nftables table %s: %w", name, err)
 	}
+	// The rules of each IP family are removed even if those of the other cannot be.
 	return errors.Join(firewall.Remove(l.bridge), firewall.Remove(l.bridge+ipv6Suffix))
 }
 

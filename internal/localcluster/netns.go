@@ -14,7 +14,8 @@ import (
 const netnsDir = "/run/netns"
 
 // inNetNS calls f with a handle to the namespace and a netlink handle that operates inside it. f itself does not run in the
-// namespace. The error wraps os.ErrNotExist if there is no such namespace.
+// namespace. The error wraps os.ErrNotExist if there is no such namespace. A namespace whose file cannot be checked counts
+// as missing.
 func inNetNS(name string, f func(netns.NsHandle, *netlink.Handle) error) error {
 	if !isNetNS(filepath.Join(netnsDir, name)) {
 		return fmt.Errorf("network namespace %s: %w", name, os.ErrNotExist)
@@ -32,7 +33,8 @@ func inNetNS(name string, f func(netns.NsHandle, *netlink.Handle) error) error {
 	return f(ns, inside)
 }
 
-// makeNetNS creates a named network namespace as described in ip-netns(8), unless it already exists.
+// makeNetNS creates a named network namespace as described in ip-netns(8), unless it already exists. If it fails, an empty
+// file may be left, which the next call reuses and removeNetNS removes.
 func makeNetNS(name string) error {
 	file := filepath.Join(netnsDir, name)
 	if isNetNS(file) {
@@ -83,6 +85,7 @@ func removeNetNS(name string) error {
 }
 
 func unmountAndRemove(file string) error {
+	// isNetNS is also false if the file cannot be checked. Remove then reports the problem.
 	for isNetNS(file) {
 		if err := unix.Unmount(file, unix.MNT_DETACH); err != nil {
 			return fmt.Errorf("unmounting the network namespace %s: %w", file, err)
@@ -94,7 +97,7 @@ func unmountAndRemove(file string) error {
 	return nil
 }
 
-// isNetNS reports whether a namespace is mounted on the file.
+// isNetNS reports whether a namespace is mounted on the file. It returns false if the file cannot be checked.
 func isNetNS(file string) bool {
 	var st unix.Statfs_t
 	return unix.Statfs(file, &st) == nil && st.Type == unix.NSFS_MAGIC

@@ -64,7 +64,8 @@ func claimedElsewhere(dir string) (string, error) {
 	return "", nil
 }
 
-// makeBridge creates the virtual switch, and gives it the machine's address in the cluster's subnet.
+// makeBridge creates the virtual switch, and gives it the machine's address in the cluster's subnet. If it fails, the caller
+// must call removeBridge.
 func (l lan) makeBridge() error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = l.bridge
@@ -109,7 +110,7 @@ func (l lan) removeBridge() error {
 }
 
 // connect creates a host's network namespace, its cable to the bridge, its address and its route, unless they already
-// exist.
+// exist. If it fails, what it has created stays, for the next call to reuse or for disconnect to remove.
 func (l lan) connect(h hostRecord) error {
 	if err := makeNetNS(h.NetNS); err != nil {
 		return fmt.Errorf("creating the network namespace %s: %w", h.NetNS, err)

@@ -30,6 +30,7 @@ func (h *host) spawn() error {
 	if err != nil {
 		return err
 	}
+	// The child writes through its own descriptor, so an error from closing this one loses nothing.
 	defer func() { _ = log.Close() }()
 	cmd := exec.Command(h.Command[0], h.Command[1:]...)
 	cmd.Dir = "/"
@@ -131,6 +132,7 @@ func (h *host) mainPID() (int, error) {
 	oldest := 0
 	oldestStart := uint64(0)
 	for _, pid := range pids {
+		// A process whose command line cannot be read has exited, and is skipped too.
 		if !runsCommand(pid, h.Command) {
 			continue
 		}
@@ -146,6 +148,7 @@ func (h *host) mainPID() (int, error) {
 	return oldest, nil
 }
 
+// runsCommand reports whether the process has this command line. It returns false if that cannot be read.
 func runsCommand(pid int, command []string) bool {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	return err == nil && string(bytes.TrimSuffix(data, []byte{0})) == strings.Join(command, "\x00")
@@ -182,7 +185,8 @@ func (h *host) signalMain(ctx context.Context, signal unix.Signal) error {
 		return fmt.Errorf("process %d of %s: %w", pid, h.Name, err)
 	}
 	defer func() { _ = unix.Close(fd) }()
-	// The PID could have been reused before the pidfd was opened, so check that it is still the right process.
+	// The PID could have been reused before the pidfd was opened, so check that it is still the right process. If its
+	// command line cannot be read, it counts as not running.
 	if !runsCommand(pid, h.Command) {
 		return fmt.Errorf("%s: %w", h.Name, ErrNotRunning)
 	}

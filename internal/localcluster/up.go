@@ -56,7 +56,8 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	return nil, err
 }
 
-// reserve claims the cluster's name by creating and locking its directory.
+// reserve claims the cluster's name by creating and locking its directory. If only the locking fails, the directory stays,
+// and Down removes it.
 func reserve(ctx context.Context, dir string) (unlock func(), err error) {
 	// Removing the last cluster also removes the parent directory, which can happen between these two calls.
 	for range 10 {
@@ -79,6 +80,8 @@ func reserve(ctx context.Context, dir string) (unlock func(), err error) {
 	return lockDir(ctx, dir, unix.LOCK_EX)
 }
 
+// bringUp creates and starts all hosts, and waits until they are ready. If it fails, it leaves behind what it has created or
+// started, and the caller must remove that with tearDown.
 func (s *Cluster) bringUp(ctx context.Context, o Options) error {
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
@@ -143,7 +146,7 @@ func (s *Cluster) prepareHost(ctx context.Context, o Options, h *host) error {
 }
 
 // claim picks a subnet and creates what all hosts share: the record, the bridge, the firewall rules and the parent cgroup.
-// It holds the machine lock throughout.
+// It holds the machine lock throughout. If it fails, the caller must remove what was created with tearDown.
 func (s *Cluster) claim(ctx context.Context, o Options) error {
 	unlock, err := lockMachine(ctx)
 	if err != nil {

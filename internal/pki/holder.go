@@ -104,7 +104,8 @@ func (h *Holder) ServerTLS(protocols ...string) *tls.Config {
 func (h *Holder) Disconnect(rejected func(*x509.Certificate) bool) { h.clients.disconnect(rejected) }
 
 // Follow switches to the trusted CAs in t, and renews the certificate if the signing CA has changed. It then closes the
-// accepted connections whose CA is not trusted any more.
+// accepted connections whose CA is not trusted any more. If the renewal or save fails, nothing changes. If the new
+// certificate is not from the current CA, Follow uses it anyway, and returns an error so that the caller tries again.
 func (h *Holder) Follow(ctx context.Context, t Trust, sign Signer, save func(Identity) error) (err error) {
 	h.changing.Lock()
 	defer h.changing.Unlock()

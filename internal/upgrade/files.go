@@ -113,7 +113,8 @@ func (w *syncingWriter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// differs reports whether the file's content differs from the running binary.
+// differs reports whether the file's content differs from the running binary. It returns false if Stat fails, as it does for
+// a missing file.
 func (p *Process) differs(path string) bool {
 	if info, err := os.Stat(path); err != nil || isFile(runningBinary, info) {
 		return false
@@ -152,6 +153,7 @@ func installRunning(dir stagingDir, installed string) error {
 	return datadir.Sync(filepath.Dir(installed))
 }
 
+// isFile reports whether path refers to the file. It returns false if path cannot be checked.
 func isFile(path string, file fs.FileInfo) bool {
 	info, err := os.Stat(path)
 	return err == nil && os.SameFile(info, file)

@@ -175,7 +175,8 @@ func (p *Process) setState(staged string, inTrial bool) {
 	p.inTrial = inTrial
 }
 
-// cleanUp removes the staging directory, unless it belongs to another process with the same data directory.
+// cleanUp removes the staging directory, unless it belongs to another process with the same data directory. It leaves the
+// directory alone if either cannot be checked, and logs a failed removal.
 func (p *Process) cleanUp() {
 	if _, err := os.Stat(string(p.staging)); err != nil || inUse(p.cfg.DataDir) {
 		return
@@ -185,6 +186,7 @@ func (p *Process) cleanUp() {
 	}
 }
 
+// inUse reports whether a process holds the lock of the data directory. Any failure to take the lock counts as in use.
 func inUse(dataDir string) bool {
 	release, err := datadir.Lock(dataDir, "process")
 	if err == nil {

@@ -85,7 +85,8 @@ func (p *Process) check(ctx context.Context, accept func(Description) error) err
 	}
 }
 
-// beginTrial starts the watchdog, and has Run execute the staged binary.
+// beginTrial starts the watchdog, and has Run execute the staged binary. If the rollback cannot be prepared, it discards
+// that binary, and the process keeps running.
 func (p *Process) beginTrial(sum string, timeout time.Duration) error {
 	previous, err := os.Executable()
 	if err != nil {
@@ -109,7 +110,9 @@ func (p *Process) beginTrial(sum string, timeout time.Duration) error {
 	return nil
 }
 
-// prepareRollback writes everything that is needed to undo the trial, and then starts the watchdog.
+// prepareRollback writes everything that is needed to undo the trial, and then starts the watchdog. If it fails, no watchdog
+// is running, and the caller must discard the staging directory. The installed binary and the failure record are not
+// restored.
 func (p *Process) prepareRollback(t trial) error {
 	record, err := json.Marshal(t)
 	if err != nil {

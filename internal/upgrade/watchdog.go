@@ -57,6 +57,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 	signalParent(ctx, t.PID, syscall.SIGTERM, termGracePeriod)
 	signalParent(ctx, t.PID, syscall.SIGKILL, StopTimeout)
 	for _, pid := range allProcesses() { // a server's hanging agent would keep its data directory locked
+		// A process that cannot be inspected is left alone.
 		if runs(pid, staged) {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // it may just have exited
 		}
@@ -68,6 +69,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 	if !sleep.For(ctx, supervisorDelay) {
 		return nil
 	}
+	// Any failure to lock the directory counts as in use, so that two processes never run in it.
 	if inUse(t.DataDir) {
 		return nil // another init system has restarted it
 	}
@@ -76,7 +78,8 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 	return fmt.Errorf("execute %s: %w", t.Previous, err)
 }
 
-// awaitFailure waits for the trial to fail and returns the reason. It returns "" if the trial is committed or canceled.
+// awaitFailure waits for the trial to fail and returns the reason. It returns "" if the trial is committed or canceled. A
+// staged binary that cannot be checked counts as gone, which also returns "".
 func awaitFailure(ctx context.Context, staging stagingDir, t trial, staged fs.FileInfo) (reason string) {
 	deadline := time.Now().Add(StopTimeout)
 	started := false

@@ -34,6 +34,7 @@ func (r *Reader) ExtractDir(ctx context.Context, dir string) error {
 	defer root.Close()
 	x := &extractor{root: root, sent: newDigest()}
 	err = r.each(func(h *tar.Header, content io.Reader) error { return x.entry(ctx, h, content) })
+	// leave closes the last open directory, so it must run after an error too.
 	if err := errors.Join(err, x.leave()); err != nil {
 		return err
 	}
@@ -100,6 +101,7 @@ func (x *extractor) open(dirs []string) (*os.File, error) {
 	return at, err
 }
 
+// enter opens dirs as x.parent. The caller must close it with leave, even after an error.
 func (x *extractor) enter(dirs []string) (err error) {
 	if x.parent != nil && slices.Equal(dirs, x.parentPath) {
 		return nil

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// WriteImage writes the archive of a block device or a disk image.
+// WriteImage writes the archive of a block device or a disk image. After an error, w has an incomplete archive.
 func WriteImage(w io.Writer, image *os.File) error {
 	size, err := image.Seek(0, io.SeekEnd)
 	if err != nil {

@@ -41,6 +41,7 @@ func newWriter(w io.Writer, format string) writer {
 }
 
 func (w writer) close() error {
+	// padded writes to w.buf, which remembers an error and returns it from Flush.
 	w.padded(make([]byte, 2*blockSize))
 	if err := w.buf.Flush(); err != nil {
 		return err

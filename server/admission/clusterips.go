@@ -31,7 +31,8 @@ func lacksAddress(spec *corev1.ServiceSpec) bool {
 	return hasAddress(spec) && len(spec.ClusterIPs) < len(spec.IPFamilies)
 }
 
-// addresses reserves the requested cluster IPs, and chooses one for each further family.
+// addresses reserves the requested cluster IPs, and chooses one for each further family. After an error, what it has
+// reserved stays in t until the attempt is settled.
 func (t *allocation) addresses(svc *corev1.Service, configured []netip.Prefix) error {
 	spec := &svc.Spec
 	if !hasAddress(spec) {

@@ -20,7 +20,8 @@ func lacksPort(spec *corev1.ServiceSpec) bool {
 	return kinds.AllocatesNodePorts(spec) && slices.ContainsFunc(spec.Ports, unassigned)
 }
 
-// nodePorts reserves the requested node ports, and then chooses the missing ones.
+// nodePorts reserves the requested node ports, and then chooses the missing ones. After an error, what it has reserved stays
+// in t until the attempt is settled.
 func (t *allocation) nodePorts(spec *corev1.ServiceSpec, r PortRange) (err error) {
 	if spec.Type != corev1.ServiceTypeNodePort && spec.Type != corev1.ServiceTypeLoadBalancer {
 		return nil

@@ -26,6 +26,7 @@ type computed struct {
 	timeout  requestTimeout
 }
 
+// serve answers a get or a list. fail and send ignore a failed write, because the client is gone.
 func (m *computed) serve(w http.ResponseWriter, r *request) {
 	ctx, cancel := context.WithTimeout(r.http.Context(), m.timeout.of(r.query))
 	defer cancel()

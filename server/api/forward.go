@@ -157,7 +157,7 @@ func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
 }
 
 // body reads the body of a write, within the request's timeout. The caller must call release when it is done with the
-// body.
+// body. After an error, there is nothing to release.
 func (f *forwarder) body(w http.ResponseWriter, r *request, forwarded bool) (body []byte, release func(), err error) {
 	bodies := f.bodies
 	if forwarded { // the forwarding server has counted the body already
@@ -301,6 +301,7 @@ func (f *forwarder) forward(ctx context.Context, w http.ResponseWriter, r *reque
 		return false, fmt.Errorf("%w: %w", errLost, err)
 	}
 	stopWatching()
+	// Neither call leaves an error to handle: a malformed header is ignored, and a failed relay aborts the response.
 	r.caller.takeAnnotations(res.Header)
 	f.relay(w, r, res, head.Bytes())
 	return true, nil

@@ -142,7 +142,7 @@ func (f *frameWriter) bookmark(revision uint64, initial bool) error {
 	return f.object(storage.Bookmark, &fsm.Object{Key: f.r.kind.Key("", ""), Revision: revision, Value: v})
 }
 
-// end tells the client why the watch cannot continue.
+// end tells the client why the watch cannot continue. If that fails, it only logs the error.
 func (f *frameWriter) end(cause error) {
 	if err := f.sendError(cause); err != nil {
 		f.out.log.Debug("failed to send the error that ended a watch", "path", f.r.info.Path, "error", err)

@@ -46,6 +46,7 @@ func (i RequestInfo) groupVersion() schema.GroupVersion {
 	return schema.GroupVersion{Group: i.Group, Version: i.Version}
 }
 
+// serve passes a request on to an aggregated API server, and sends any error to the client.
 func (p *frontProxy) serve(w *responseWriter, r *request) {
 	unavailable := func(w http.ResponseWriter, _ *http.Request, err error) {
 		if errors.Is(err, context.DeadlineExceeded) {

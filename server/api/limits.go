@@ -199,7 +199,8 @@ func (s *Server) serveCountedStream(w http.ResponseWriter, r *request, serve fun
 // bodyStep is how many bytes of a body are charged at a time. Bytes that a client has only announced are not charged.
 const bodyStep = 64 << 10
 
-// readBody reads the whole body of a write. Its bytes count against the user's quota until release is called.
+// readBody reads the whole body of a write. Its bytes count against the user's quota until release is called. After an
+// error, they have already been released.
 func (q *quota) readBody(r *http.Request, user string) (body []byte, release func(), err error) {
 	if e := r.Header.Get("Content-Encoding"); e != "" && e != "identity" {
 		return nil, nil, errMediaType(acceptedTypes + " (not compressed)")

@@ -67,7 +67,7 @@ func negotiateAnswer(header string) (accepted, error) {
 }
 
 // pick returns the first form of the Accept header, by quality and order, that acceptable allows. It skips a malformed
-// clause, and treats a missing or malformed quality as 1.
+// clause, and treats a missing or malformed quality as 1. If no form is acceptable, it returns JSON along with the error.
 func pick(header string, acceptable func(media string, params map[string]string) (accepted, bool)) (accepted, error) {
 	if strings.TrimSpace(header) == "" {
 		return accepted{format: formatJSON}, nil

@@ -102,7 +102,8 @@ func (s *Server) serveProtected(x *responseWriter, r *http.Request) {
 	s.serveResource(x, &request{http: r, info: info, user: user, query: r.URL.Query(), series: x.series, id: x.id}, forwarded)
 }
 
-// authorize applies any impersonation and authorizes the request. It returns the user that the request runs as.
+// authorize applies any impersonation and authorizes the request. It returns the user that the request runs as. After an
+// error, the user must not be used.
 func (s *Server) authorize(x *responseWriter, r *http.Request, a auth.Attributes, forwarded bool) (auth.User, error) {
 	if !forwarded { // the forwarding server has already applied any impersonation
 		var err error
@@ -246,7 +247,7 @@ func (s *Server) validTimeout(w http.ResponseWriter, r *http.Request, q url.Valu
 // endless reports whether the response may go on for as long as the client wants.
 func endless(r *request) bool { return streams(r) || r.info.Verb == "watch" }
 
-// read serves a get or a list.
+// read serves a get or a list. It sends any error to the client, and ignores a failed write.
 func (s *Server) read(w http.ResponseWriter, r *request) {
 	ctx, cancel := context.WithTimeout(r.http.Context(), s.timeout.of(r.query))
 	defer cancel()
@@ -348,7 +349,8 @@ func subresourceSupportsVerb(r *request, named bool) bool {
 	return false
 }
 
-// identify finds out on whose behalf the request is made, and whether another server has forwarded it.
+// identify finds out on whose behalf the request is made, and whether another server has forwarded it. Any failure to
+// authenticate is logged, and returned as Unauthorized.
 func (s *Server) identify(r *http.Request) (user auth.User, forwarded bool, err error) {
 	user, err = s.cfg.Auth.Authenticate(r)
 	if err != nil {

@@ -163,7 +163,7 @@ func encodePlain(k *kinds.Kind, res response, f format) ([][]byte, error) {
 	return [][]byte{data}, err
 }
 
-// write sends a body in segments.
+// write sends a body in segments. It ignores a failed write, because the client is gone.
 func write(w http.ResponseWriter, r *http.Request, code int, segments [][]byte) {
 	out, end := beginBody(w, r, code, length(segments))
 	_ = writeAll(out, segments) // an error means that the client is gone
@@ -173,7 +173,8 @@ func write(w http.ResponseWriter, r *http.Request, code int, segments [][]byte) 
 // unknownLength stands for a large body whose length is not known yet.
 const unknownLength = math.MaxInt
 
-// beginBody sends the header for a body of n bytes, which is compressed if it is large and the client can read that.
+// beginBody sends the header for a body of n bytes, which is compressed if it is large and the client can read that. The
+// caller must call end, which ignores a failed write because the client is gone.
 func beginBody(w http.ResponseWriter, r *http.Request, code, n int) (out io.Writer, end func()) {
 	w.Header().Add("Vary", "Accept-Encoding")
 	if n >= gzipThreshold && acceptsGzip(r) {
@@ -239,7 +240,7 @@ func (o *responder) fail(w http.ResponseWriter, r *http.Request, err error) {
 }
 
 // pretty reports whether JSON should be indented. Like Kubernetes, it goes by the pretty parameter, or else by the user
-// agent.
+// agent. A parameter that is not a boolean counts as false.
 func pretty(r *http.Request) bool {
 	if strings.Contains(r.URL.RawQuery, "pretty") {
 		if v := r.URL.Query().Get("pretty"); v != "" {

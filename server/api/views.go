@@ -127,6 +127,7 @@ func (ws *watches) listView(w http.ResponseWriter, r *request, v *view) {
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")
+	// A failed write means that the client is gone, so there is nothing to report.
 	write(w, r.http, http.StatusOK, append(segments, []byte("]}")))
 }
 

@@ -77,6 +77,7 @@ func (s *webSocket) sendLog(log io.Reader) {
 	s.close(websocket.CloseNormalClosure)
 }
 
+// close sends a close message and waits briefly for the client to leave. It closes the connection even if that fails.
 func (s *webSocket) close(code int) {
 	if s.conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(code, ""), time.Now().Add(writeTimeout)) == nil {
 		select {

@@ -64,6 +64,7 @@ func Detach(ctx context.Context, path string) error {
 	if err == nil || notMounted {
 		return nil
 	}
+	// At is also false if it cannot check the path, so a timeout then counts as success.
 	if ctx.Err() != nil && !At(path) {
 		return nil // the call still hangs, but the mount is gone
 	}

@@ -45,7 +45,8 @@ type connection struct {
 	sent, resent, duplicates uint32
 }
 
-// List returns the connections to the addresses that match, as the calling thread's network namespace has them.
+// List returns the connections to the addresses that match, as the calling thread's network namespace has them. After an
+// error, the list is incomplete.
 func List(matches func(netip.AddrPort) bool) (Connections, error) {
 	list := Connections{}
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {

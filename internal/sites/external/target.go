@@ -42,7 +42,8 @@ func NewTarget(namespace string, kind Kind, address string) (t Target, ok bool) 
 	return Target{namespace, kind, host, uint16(number)}, err == nil && validHost
 }
 
-// OfURL returns the target of a rule's auth-url, unless the URL points to a Service. host is the name of the rule's host.
+// OfURL returns the target of a rule's auth-url, unless the URL points to a Service. host is the name of the rule's host. ok
+// is also false if the URL is invalid.
 func OfURL(rule *routing.Rule, host string) (t Target, ok bool) {
 	if rule.ExternalAuth == nil || rule.ExternalAuth.Backend != nil {
 		return t, false

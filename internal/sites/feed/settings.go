@@ -60,6 +60,7 @@ func ParseSettings(c *corev1.ConfigMap) (Settings, error) {
 	return s, errs
 }
 
+// set applies one setting. An invalid node selector selects no node, and an invalid list of ranges is empty.
 func (s *Settings) set(key, value string) (err error) {
 	switch key {
 	case "node-selector":

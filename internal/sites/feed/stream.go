@@ -45,7 +45,8 @@ type Batch struct {
 	Changes []Line
 }
 
-// Read passes each complete batch to apply. It returns nil at the end of the stream.
+// Read passes each complete batch to apply. It returns nil at the end of the stream. An incomplete last batch is dropped,
+// with or without an error.
 func Read(r io.Reader, apply func(Batch)) error {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxLine)

@@ -40,6 +40,7 @@ func matchesOf(in []v1.HTTPRouteMatch) ([]routing.Match, error) {
 	return out, nil
 }
 
+// pathMatch converts a path match. After an error, the result must not be used.
 func pathMatch(in v1.HTTPPathMatch) (m routing.Match, err error) {
 	kind := ptr.Deref(in.Type, v1.PathMatchPathPrefix)
 	value := ptr.Deref(in.Value, "/")

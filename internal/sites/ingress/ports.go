@@ -12,7 +12,7 @@ import (
 )
 
 // ServicePort finds a TCP port of a Service by its number or name, where "" means the first port. An ExternalName Service
-// accepts any port number.
+// accepts any port number. If there is no such port, it returns false, and the port must not be used.
 func ServicePort(s *corev1.Service, port string) (corev1.ServicePort, bool) {
 	for _, p := range s.Spec.Ports {
 		isTCP := p.Protocol == "" || p.Protocol == corev1.ProtocolTCP

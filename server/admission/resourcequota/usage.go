@@ -41,7 +41,8 @@ type terminatingPod struct {
 	expired bool // the share is no longer in used
 }
 
-// open counts the objects that the quota limits, and returns the view in which it counted them.
+// open counts the objects that the quota limits, and returns the view in which it counted them. A watch needs no closing, so
+// a failure leaves nothing to clean up.
 func open(store Store, q *corev1.ResourceQuota, now time.Time) (*usage, fsm.View, error) {
 	v := store.View()
 	t := &usage{
