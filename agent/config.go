@@ -199,7 +199,7 @@ func (c *Config) resources() (capacity, allocatable corev1.ResourceList, err err
 	}
 	allocatable = c.allocatable(capacity)
 	if allocatable.Cpu().IsZero() || allocatable.Memory().IsZero() {
-		err = errors.New("--system-reserved and --eviction-hard leave no CPU or no memory for pods")
+		return nil, nil, errors.New("--system-reserved and --eviction-hard leave no CPU or no memory for pods")
 	}
-	return capacity, allocatable, err
+	return capacity, allocatable, nil
 }

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -38,7 +39,10 @@ func (c *Config) openPaths() (err error) {
 			return err
 		}
 	}
-	sandboxes, _ := os.ReadDir(filepath.Join(c.RunDir, "pods")) // missing after a boot
+	sandboxes, err := os.ReadDir(filepath.Join(c.RunDir, "pods"))
+	if err != nil && !errors.Is(err, os.ErrNotExist) { // the directory is missing after a boot
+		return fmt.Errorf("look for running pods: %w", err)
+	}
 	c.paths, err = nodepaths.Open(wanted, dataDir, len(sandboxes) > 0, c.Log)
 	return err
 }

@@ -22,11 +22,14 @@ func route(address netip.Addr) (link neighbor.Link, source netip.Addr, err error
 		return link, source, errors.New("the node has no address of the same IP family")
 	}
 	device, err := netlink.LinkByIndex(routes[0].LinkIndex)
-	if err == nil {
-		link, err = neighbor.LinkOf(device, address)
+	if err != nil {
+		return link, source, fmt.Errorf("look up the route's interface: %w", err)
 	}
-	source, _ = netip.AddrFromSlice(routes[0].Src)
-	return link, source.Unmap(), err
+	if link, err = neighbor.LinkOf(device, address); err != nil {
+		return link, source, err
+	}
+	source, _ = netip.AddrFromSlice(routes[0].Src) // the kernel's address has a valid length
+	return link, source.Unmap(), nil
 }
 
 // placement is where and at which rank the node competes for an address.

@@ -57,7 +57,11 @@ func Open(cfg Config) (*Manager, error) {
 		Changed:    cfg.Changed,
 		Log:        cfg.Log,
 	})
-	return &Manager{Plugins: plugins, Claims: claims, cfg: cfg}, errors.Join(pluginsErr, claimsErr)
+	// Both calls only read a checkpoint. If both files are damaged, one error reports them together.
+	if err := errors.Join(pluginsErr, claimsErr); err != nil {
+		return nil, err
+	}
+	return &Manager{Plugins: plugins, Claims: claims, cfg: cfg}, nil
 }
 
 // Run serves both sockets, and follows the plugins and drivers, until ctx is canceled.
@@ -89,15 +93,17 @@ func (m *Manager) Prepare(ctx context.Context, pod *corev1.Pod) *pods.DeviceErro
 
 // BeforeStart implements pods.Devices.
 func (m *Manager) BeforeStart(ctx context.Context, pod *corev1.Pod, c *corev1.Container) (oci.Devices, error) {
-	// If a plugin fails, its error is returned at the end, and the container does not start.
 	devices, err := m.Plugins.BeforeStart(ctx, pod.UID, c.Name)
+	if err != nil {
+		return oci.Devices{}, err
+	}
 	for _, use := range m.Claims.Of(pod, c) {
 		for _, d := range use.Devices {
 			devices.CDI = append(devices.CDI, d.CDI...)
 		}
 	}
 	devices.Paths = m.cfg.Paths
-	return devices, err
+	return devices, nil
 }
 
 // Release implements pods.Devices. A driver that fails does not hold back the devices of plugins.

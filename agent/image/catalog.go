@@ -1,7 +1,6 @@
 package image
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -70,10 +69,11 @@ func (c *catalog) pin(chain []string) (unpin func()) {
 // remove removes a name from its image. With the last tag, it also deletes the image and the layers that no other image
 // uses.
 func (c *catalog) remove(ref string) error {
-	// If unlink fails, unused is empty and nothing is deleted.
-	unused, unlinkErr := c.unlink(ref)
-	_, deleteErr := deleteLayers(unused)
-	if err := errors.Join(unlinkErr, deleteErr); err != nil {
+	unused, err := c.unlink(ref)
+	if err != nil {
+		return fmt.Errorf("remove %s: %w", ref, err)
+	}
+	if _, err := deleteLayers(unused); err != nil {
 		return fmt.Errorf("remove %s: %w", ref, err)
 	}
 	return nil

@@ -50,7 +50,10 @@ func (s *Store) Collect(ctx context.Context) error {
 // their next attempt. It stops at the first failure.
 func (s *Store) free(ctx context.Context, bytesToFree int64) (freed int64, err error) {
 	freed, err = s.catalog.sweep()
-	for freed < bytesToFree && err == nil {
+	if err != nil {
+		return freed, fmt.Errorf("remove unused images: %w", err)
+	}
+	for freed < bytesToFree {
 		if err := ctx.Err(); err != nil {
 			return freed, err
 		}
@@ -59,15 +62,14 @@ func (s *Store) free(ctx context.Context, bytesToFree int64) (freed int64, err e
 			break
 		}
 		failpoint.Here(failpoint.LayersUnlinked)
-		size, deleteErr := deleteLayers(unused)
-		freed += size
-		err = errors.Join(err, deleteErr)
 		s.log.Info("unused image removed", "image", id)
+		size, err := deleteLayers(unused)
+		freed += size
+		if err != nil {
+			return freed, fmt.Errorf("remove unused images: %w", err)
+		}
 	}
-	if err != nil {
-		err = fmt.Errorf("remove unused images: %w", err)
-	}
-	return freed, err
+	return freed, nil
 }
 
 // sweep deletes the layers that neither an image nor work in progress needs.

@@ -2,7 +2,9 @@ package image
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -33,9 +35,31 @@ func (d storeDir) layer(chainID string) string {
 
 func (d storeDir) layerFS(chainID string) string { return filepath.Join(d.layer(chainID), "fs") }
 
-func (d storeDir) hasLayer(chainID string) bool {
+// hasLayer reports whether a layer is unpacked. A layer that cannot be checked is an error, because an image is removed
+// when one of its layers is missing.
+func (d storeDir) hasLayer(chainID string) (bool, error) {
 	_, err := os.Stat(d.layerFS(chainID))
-	return err == nil
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return true, nil
+}
+
+// missingLayer returns the first of the layers that is not unpacked, or "" if all of them are.
+func (d storeDir) missingLayer(chain []string) (string, error) {
+	for _, id := range chain {
+		exists, err := d.hasLayer(id)
+		if err != nil {
+			return "", err
+		}
+		if !exists {
+			return id, nil
+		}
+	}
+	return "", nil
 }
 
 func (d storeDir) layerInfo(chainID string) (layerInfo, error) {

@@ -74,9 +74,11 @@ func (l *layers) below(chain []string) []string {
 func inheritOne(root *os.File, dir string, below []*os.File) error {
 	// A later entry may have replaced the directory with a symlink, which must not be followed.
 	to, err := openDir(root, dir, unix.RESOLVE_BENEATH|unix.RESOLVE_NO_SYMLINKS)
-	// If err is nil too, the directory is gone and there is nothing to inherit.
-	if to == nil {
+	if err != nil {
 		return err
+	}
+	if to == nil {
+		return nil // the directory is gone, so there is nothing to inherit
 	}
 	defer to.Close()
 	for _, layer := range below {
@@ -84,8 +86,11 @@ func inheritOne(root *os.File, dir string, below []*os.File) error {
 		if errors.Is(err, unix.ENOENT) {
 			continue
 		}
-		if from == nil {
+		if err != nil {
 			return err
+		}
+		if from == nil {
+			return nil // this layer has something other than a directory here
 		}
 		return errors.Join(copyDirMetadata(from, to), from.Close())
 	}
@@ -102,7 +107,7 @@ func openDir(root *os.File, dir string, resolve uint64) (*os.File, error) {
 	case errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP), beneath && errors.Is(err, unix.ENOENT):
 		return nil, nil
 	case err != nil:
-		return nil, err
+		return nil, fmt.Errorf("open: %w", err)
 	}
 	return os.NewFile(uintptr(fd), dir), nil
 }
@@ -111,7 +116,7 @@ func openDir(root *os.File, dir string, resolve uint64) (*os.File, error) {
 func copyDirMetadata(from, to *os.File) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(from.Fd()), &st); err != nil {
-		return err
+		return fmt.Errorf("stat: %w", err)
 	}
 	source := fmt.Sprintf("/proc/self/fd/%d", from.Fd())
 	target := fmt.Sprintf("/proc/self/fd/%d", to.Fd())
@@ -122,9 +127,12 @@ func copyDirMetadata(from, to *os.File) error {
 		return err
 	}
 	if err := unix.Chmod(target, st.Mode&0o7777); err != nil {
-		return err
+		return fmt.Errorf("chmod: %w", err)
 	}
-	return unix.UtimesNanoAt(unix.AT_FDCWD, target, []unix.Timespec{st.Atim, st.Mtim}, 0)
+	if err := unix.UtimesNanoAt(unix.AT_FDCWD, target, []unix.Timespec{st.Atim, st.Mtim}, 0); err != nil {
+		return fmt.Errorf("set the times: %w", err)
+	}
+	return nil
 }
 
 // copyAttributes copies the user.* extended attributes. Overlayfs's own attributes apply only to the layer that has them.
@@ -135,7 +143,7 @@ func copyAttributes(from, to string) error {
 		return nil
 	}
 	if err != nil {
-		return err
+		return fmt.Errorf("list the attributes: %w", err)
 	}
 	value := make([]byte, 64<<10) // the largest value that Linux allows
 	for name := range strings.SplitSeq(strings.Trim(string(list[:n]), "\x00"), "\x00") {
@@ -144,10 +152,10 @@ func copyAttributes(from, to string) error {
 		}
 		n, err := unix.Getxattr(from, name, value)
 		if err != nil {
-			return err
+			return fmt.Errorf("read the attribute %q: %w", name, err)
 		}
 		if err := unix.Setxattr(to, name, value[:n], 0); err != nil {
-			return err
+			return fmt.Errorf("set the attribute %q: %w", name, err)
 		}
 	}
 	return nil

@@ -53,7 +53,11 @@ func (l *layers) ensure(ctx context.Context, u unpacking) (layerInfo, error) {
 		return layerInfo{}, err
 	}
 	defer unlock()
-	if l.dir.hasLayer(id) {
+	exists, err := l.dir.hasLayer(id)
+	if err != nil {
+		return layerInfo{}, err
+	}
+	if exists {
 		info, err := l.dir.layerInfo(id)
 		if err != nil {
 			return info, err
@@ -77,7 +81,13 @@ func (l *layers) unpackInto(ctx context.Context, tmp string, u unpacking) (info 
 	var implicit []string
 	root := filepath.Join(tmp, "fs")
 	err = retryCorrupt(ctx, u.source.attempts, l.retry, func() error {
-		if err := errors.Join(os.RemoveAll(root), os.Mkdir(root, 0o755), os.Chmod(root, 0o755)); err != nil { // Chmod overrides the umask
+		if err := os.RemoveAll(root); err != nil {
+			return err
+		}
+		if err := os.Mkdir(root, 0o755); err != nil {
+			return err
+		}
+		if err := os.Chmod(root, 0o755); err != nil { // Chmod overrides the umask
 			return err
 		}
 		info, implicit, err = l.unpackOnce(ctx, root, u)

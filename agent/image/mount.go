@@ -34,7 +34,11 @@ func (s *Store) Mount(ctx context.Context, img Image, dir string, options ...Mou
 	}
 	lowers := make([]string, 0, len(img.Layers))
 	for _, id := range slices.Backward(img.Layers) { // overlayfs expects the top layer first
-		if !s.dir.hasLayer(id) {
+		exists, err := s.dir.hasLayer(id)
+		if err != nil {
+			return "", fmt.Errorf("mount image %s: %w", img.ID, err)
+		}
+		if !exists {
 			return "", fmt.Errorf("mount image %s: %w: layer %s is missing; pull the image again", img.ID, ErrNotFound, id)
 		}
 		lowers = append(lowers, s.dir.layerFS(id))
@@ -171,7 +175,7 @@ func mountOverlay(dir, layers string, lowers int) error {
 				return fmt.Errorf("unshare: %w", err)
 			}
 			if err := unix.Chdir(filepath.Join(dir, layers)); err != nil {
-				return err
+				return fmt.Errorf("enter the directory of the layers: %w", err)
 			}
 			names := make([]string, lowers)
 			for i := range names {
@@ -198,7 +202,10 @@ func (s *Store) Unmount(dir string) error {
 	if err := mounts.DetachAll(context.Background(), dir); err != nil {
 		return err
 	}
-	if err := errors.Join(os.RemoveAll(dir), s.catalog.release(dir)); err != nil {
+	if err := os.RemoveAll(dir); err != nil {
+		return fmt.Errorf("unmount %s: %w", dir, err)
+	}
+	if err := s.catalog.release(dir); err != nil {
 		return fmt.Errorf("unmount %s: %w", dir, err)
 	}
 	return nil

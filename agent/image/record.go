@@ -200,7 +200,10 @@ func (c *catalog) unlinkUnused() []removedLayer {
 // recover loads the records and cleans up after a crash. It removes temporary directories, unreferenced layers, and records
 // whose layers are missing.
 func (c *catalog) recover() error {
-	if err := errors.Join(c.dir.clearTmp(), c.recoverUses()); err != nil {
+	if err := c.dir.clearTmp(); err != nil {
+		return err
+	}
+	if err := c.recoverUses(); err != nil {
 		return err
 	}
 	records, damaged, err := c.readRecords()
@@ -259,9 +262,12 @@ func (c *catalog) readRecords() (records []*record, damaged bool, err error) {
 			damaged = true
 			continue
 		}
-		missing := slices.IndexFunc(r.Layers, func(l string) bool { return !c.dir.hasLayer(l) })
-		if missing >= 0 {
-			c.log.Warn("removing an image because one of its layers is missing", "image", r.ID, "layer", r.Layers[missing])
+		missing, err := c.dir.missingLayer(r.Layers)
+		if err != nil {
+			return nil, false, fmt.Errorf("image store: %w", err)
+		}
+		if missing != "" {
+			c.log.Warn("removing an image because one of its layers is missing", "image", r.ID, "layer", missing)
 			if err := os.Remove(path); err != nil {
 				return nil, false, fmt.Errorf("image store: %w", err)
 			}

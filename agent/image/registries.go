@@ -272,10 +272,14 @@ func (c hostConfig) credentials() (Auth, error) {
 	if c.Auth.Auth == "" {
 		return out, nil
 	}
+	errFormat := errors.New("auth must be the base64 encoding of USERNAME:PASSWORD") // says more than the decoder's error
 	plain, err := base64.StdEncoding.DecodeString(c.Auth.Auth)
+	if err != nil {
+		return Auth{}, errFormat
+	}
 	user, password, ok := strings.Cut(string(plain), ":")
-	if err != nil || !ok {
-		return Auth{}, errors.New("auth must be the base64 encoding of USERNAME:PASSWORD")
+	if !ok {
+		return Auth{}, errFormat
 	}
 	if out.Username == "" || out.Password == "" { // containerd prefers the username
 		out.Username = user
@@ -368,8 +372,10 @@ func (r *registries) endpoints(ref name.Reference, auth Auth) ([]endpoint, error
 		last.url.Scheme = "" // allow both HTTP and HTTPS
 	}
 	var err error
-	last.auth, err = r.authFor(host, true, auth)
-	return append(out, last), err
+	if last.auth, err = r.authFor(host, true, auth); err != nil {
+		return nil, err
+	}
+	return append(out, last), nil
 }
 
 func (r *registries) authFor(host string, isUpstream bool, podAuth Auth) (Auth, error) {

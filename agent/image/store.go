@@ -132,10 +132,12 @@ func Open(dir string, opts Options, log *slog.Logger) (*Store, error) {
 		return nil, errors.Join(err, lock.Close())
 	}
 	if err := c.recover(); err != nil {
+		unsynced.close()
 		return nil, errors.Join(err, lock.Close())
 	}
 	salt, err := d.readSalt()
 	if err != nil {
+		unsynced.close()
 		return nil, errors.Join(err, lock.Close())
 	}
 	return &Store{

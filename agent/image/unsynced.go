@@ -55,6 +55,7 @@ func newUnsyncedLayers(dir storeDir, log *slog.Logger) (*unsyncedLayers, error) 
 		layerDir := filepath.Dir(mark)
 		log.Warn("removing a layer that may not have reached the disk before the machine stopped", "layer", filepath.Base(layerDir))
 		if err := os.RemoveAll(layerDir); err != nil {
+			s.close() // cancels the sync that an earlier mark has scheduled
 			return nil, fmt.Errorf("image store: %w", err)
 		}
 	}

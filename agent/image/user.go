@@ -104,7 +104,7 @@ func findGroup(rootfs, want string) (uint32, error) {
 	return number, err
 }
 
-// memberships returns the groups that list the user, in ascending order. If it returns an error, the list must not be used.
+// memberships returns the groups that list the user, in ascending order.
 func memberships(rootfs, user string) ([]uint32, error) {
 	if user == "" {
 		return nil, nil
@@ -115,11 +115,17 @@ func memberships(rootfs, user string) ([]uint32, error) {
 			return false, nil
 		}
 		gid, err := groupNumber(fields)
+		if err != nil {
+			return false, err
+		}
 		groups = append(groups, gid)
-		return false, err
+		return false, nil
 	})
+	if err != nil {
+		return nil, err
+	}
 	slices.Sort(groups)
-	return slices.Compact(groups), err
+	return slices.Compact(groups), nil
 }
 
 func groupNumber(fields []string) (uint32, error) {

@@ -1,7 +1,6 @@
 package logstore
 
 import (
-	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -51,17 +50,19 @@ func openLive(pod nodepaths.PodLog) (*podLogs, error) {
 		return nil, err
 	}
 	defer dir.Close()
-	logs := &podLogs{containers: map[string][]part{}, live: true}
-	// The errors of the listing and of each container are collected in err. Any of them fails the whole call below.
 	containers, err := dir.ReadDir(0)
-	for _, c := range containers {
-		if c.IsDir() {
-			err = errors.Join(err, logs.openContainer(dir, c.Name()))
-		}
-	}
 	if err != nil {
-		logs.close()
 		return nil, err
+	}
+	logs := &podLogs{containers: map[string][]part{}, live: true}
+	for _, c := range containers {
+		if !c.IsDir() {
+			continue
+		}
+		if err := logs.openContainer(dir, c.Name()); err != nil {
+			logs.close()
+			return nil, err
+		}
 	}
 	return logs, nil
 }

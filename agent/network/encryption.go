@@ -68,11 +68,12 @@ func (e *encryption) routes(subnets []remoteSubnet, isBehindRouter func(netip.Ad
 	owners := map[wireguard.Key]string{e.device.PrivateKey.PublicKey(): e.cfg.Node}
 	for _, s := range subnets { // a peer's subnets are adjacent
 		id, err := wireguard.ParseIdentity(s.peer.WireGuard)
-		owner := owners[id.PublicKey]
-		switch {
-		case err != nil:
+		if err != nil {
 			errs = append(errs, fmt.Errorf("node %s: annotation %s: %w", s.peer.Node, wireguard.Annotation, err))
 			continue
+		}
+		owner := owners[id.PublicKey]
+		switch {
 		case owner == "":
 			routed, _ := isBehindRouter(id.Endpoint.Addr()) // without a route, the peer may still reach this node
 			owners[id.PublicKey] = s.peer.Node

@@ -59,13 +59,22 @@ func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addr
 	}
 
 	end, err := pod.LinkByName(podLink)
-	if err == nil {
-		err = errors.Join(setLoopbackUp(pod), pod.LinkSetUp(end), l.node.nl.LinkSetUp(link))
-	}
 	if err != nil {
-		return fmt.Errorf("bring up the link: %w", err)
+		return fmt.Errorf("look for the pod's end of the link: %w", err)
 	}
-	if err := errors.Join(awaitCarrier(ctx, l.node.nl, name), awaitCarrier(ctx, pod, podLink)); err != nil {
+	if err := setLoopbackUp(pod); err != nil {
+		return err
+	}
+	if err := pod.LinkSetUp(end); err != nil {
+		return fmt.Errorf("bring up the pod's end of the link: %w", err)
+	}
+	if err := l.node.nl.LinkSetUp(link); err != nil {
+		return fmt.Errorf("bring up the node's end of the link: %w", err)
+	}
+	if err := awaitCarrier(ctx, l.node.nl, name); err != nil {
+		return err
+	}
+	if err := awaitCarrier(ctx, pod, podLink); err != nil {
 		return err
 	}
 
@@ -103,10 +112,13 @@ func poll(ctx context.Context, what string, done func() (bool, error)) error {
 	defer cancel()
 	for {
 		ok, err := done()
+		if err != nil {
+			return fmt.Errorf("%s did not come up: %w", what, err)
+		}
 		if ok {
 			return nil
 		}
-		if err = errors.Join(err, ctx.Err()); err != nil {
+		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("%s did not come up: %w", what, err)
 		}
 		sleep.For(ctx, interval)

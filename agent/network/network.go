@@ -3,7 +3,6 @@ package network
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -63,16 +62,18 @@ func Setup(ctx context.Context, cfg Config, log *slog.Logger) (*Network, error) 
 	}
 
 	n := newNetwork(cfg, node, log)
-	// The errors of list and openLeases are collected in err. Any of them fails Setup after the loop.
 	attached, err := n.links.list()
-	for _, s := range cfg.stacks() {
-		l, openErr := openLeases(cfg.StateDir, s.subnet, len(attached) > 0)
-		n.leases = append(n.leases, l)
-		err = errors.Join(err, openErr)
-	}
 	if err != nil {
 		n.Close()
 		return nil, err
+	}
+	for _, s := range cfg.stacks() {
+		l, err := openLeases(cfg.StateDir, s.subnet, len(attached) > 0)
+		if err != nil {
+			n.Close()
+			return nil, err
+		}
+		n.leases = append(n.leases, l)
 	}
 	if err := n.setup(); err != nil {
 		n.Close()
@@ -126,7 +127,13 @@ func newNetwork(cfg Config, node *node, log *slog.Logger) *Network {
 
 // setup runs in the node's namespace. It also removes the rules and routes of an earlier configuration or release.
 func (n *Network) setup() error {
-	if err := errors.Join(checkIPv6(n.cfg.NodeIPs), checkTableIsFree(n.node), setLoopbackUp(n.node.nl)); err != nil {
+	if err := checkIPv6(n.cfg.NodeIPs); err != nil {
+		return err
+	}
+	if err := checkTableIsFree(n.node); err != nil {
+		return err
+	}
+	if err := setLoopbackUp(n.node.nl); err != nil {
 		return err
 	}
 	for _, ip := range n.node.ips {

@@ -88,10 +88,7 @@ func (l *links) restore(rs routes, families []*leases) (changed bool, err error)
 			if l.attaching[uid] || intact {
 				continue
 			}
-			link, linkErr := l.node.nl.LinkByName(LinkName(uid))
-			if linkErr == nil {
-				linkErr = errors.Join(l.node.nl.LinkSetUp(link), l.configureNode(link, addr))
-			}
+			linkErr := l.restoreLink(LinkName(uid), addr)
 			changed = changed || linkErr == nil
 			if ignore(linkErr, unix.ENODEV) != nil { // a link disappears with its pod's namespace
 				err = errors.Join(err, fmt.Errorf("restore the network interface of pod %s: %w", uid, linkErr))
@@ -99,4 +96,16 @@ func (l *links) restore(rs routes, families []*leases) (changed bool, err error)
 		}
 	}
 	return changed, err
+}
+
+// restoreLink brings up the node's end of a pod's link, and adds its address and route.
+func (l *links) restoreLink(name string, addr netip.Addr) error {
+	link, err := l.node.nl.LinkByName(name)
+	if err != nil {
+		return fmt.Errorf("look for %s: %w", name, err)
+	}
+	if err := l.node.nl.LinkSetUp(link); err != nil {
+		return fmt.Errorf("bring up %s: %w", name, err)
+	}
+	return l.configureNode(link, addr)
 }

@@ -134,15 +134,18 @@ func (n *Network) startWatchers(ctx context.Context, tasks *sync.WaitGroup) erro
 func subscribe(protocol int, groups []int) (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, protocol)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("open a socket: %w", err)
 	}
 	addr := &unix.SockaddrNetlink{Family: unix.AF_NETLINK}
 	for _, group := range groups {
 		addr.Groups |= 1 << (group - 1)
 	}
 	// An overflow leaves a full queue, which wakes the reader without an error.
-	if err := errors.Join(unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_NO_ENOBUFS, 1), unix.Bind(fd, addr)); err != nil {
-		return nil, errors.Join(err, unix.Close(fd))
+	if err := unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_NO_ENOBUFS, 1); err != nil {
+		return nil, errors.Join(fmt.Errorf("set NETLINK_NO_ENOBUFS: %w", err), unix.Close(fd))
+	}
+	if err := unix.Bind(fd, addr); err != nil {
+		return nil, errors.Join(fmt.Errorf("bind: %w", err), unix.Close(fd))
 	}
 	return os.NewFile(uintptr(fd), "netlink"), nil
 }

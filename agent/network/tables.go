@@ -55,11 +55,16 @@ type keptTable struct {
 // conn returns a connection that opens a socket for each request, so a failed request leaves no answers behind.
 func (t *tables) conn() (*nftables.Conn, error) {
 	return nftables.New(nftables.WithNetNSFd(int(t.node.ns)), nftables.WithSockOptions(func(c *netlink.Conn) error {
-		err := errors.Join(c.SetWriteBuffer(socketBuffer), c.SetReadBuffer(socketBuffer), c.SetDeadline(time.Now().Add(netlinkTimeout)))
-		if err != nil {
-			_ = c.Close()
+		if err := c.SetWriteBuffer(socketBuffer); err != nil {
+			return errors.Join(err, c.Close())
 		}
-		return err
+		if err := c.SetReadBuffer(socketBuffer); err != nil {
+			return errors.Join(err, c.Close())
+		}
+		if err := c.SetDeadline(time.Now().Add(netlinkTimeout)); err != nil {
+			return errors.Join(err, c.Close())
+		}
+		return nil
 	}))
 }
 

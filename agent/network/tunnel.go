@@ -2,7 +2,6 @@ package network
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -21,10 +20,11 @@ func addressTunnel(n *node, link netlink.Link, stacks []stack) error {
 		if slices.Contains(addressed, link.Attrs().Index) {
 			continue
 		}
-		addErr := n.nl.AddrReplace(link, singleAddress(s.subnet.Addr(), netlink.SCOPE_LINK))
+		if err := n.nl.AddrReplace(link, singleAddress(s.subnet.Addr(), netlink.SCOPE_LINK)); err != nil {
+			return fmt.Errorf("add address %s: %w", s.subnet.Addr(), err)
+		}
 		// The address must be usable before a route can have it as its source.
-		waitErr := awaitAddress(context.Background(), n.nl, link, s.subnet.Addr())
-		if err := errors.Join(addErr, waitErr); err != nil {
+		if err := awaitAddress(context.Background(), n.nl, link, s.subnet.Addr()); err != nil {
 			return err
 		}
 	}

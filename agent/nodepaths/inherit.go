@@ -53,7 +53,9 @@ func moveEntries(from, to string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	// After any other error of ReadDir, some entries may stay behind, and then Remove fails.
+	if err != nil {
+		return err
+	}
 	for _, e := range entries {
 		if err := os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); err != nil {
 			return err

@@ -72,7 +72,10 @@ func (l PodLog) Link(container string, attempt int, id string) error {
 		}
 	}
 	// v0.1.0 and v0.2.0 have left their directories without a mark.
-	if err := errors.Join(l.Make(container), os.MkdirAll(l.ContainerLogs(), 0o755)); err != nil {
+	if err := l.Make(container); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(l.ContainerLogs(), 0o755); err != nil {
 		return err
 	}
 	return unlessExists(unix.Symlink(target, link), "link", link)

@@ -46,9 +46,11 @@ func Open(wanted Paths, dataDir string, podsRun bool, log *slog.Logger) (Paths, 
 		}
 	}
 	for _, dir := range []string{p.Pods(), p.Plugins(), p.PluginRegistry(), p.DevicePlugins(), p.PodResources()} {
-		err = errors.Join(err, os.MkdirAll(dir, 0o750))
+		if err := os.MkdirAll(dir, 0o750); err != nil {
+			return Paths{}, err
+		}
 	}
-	if err := errors.Join(err, os.MkdirAll(p.PodLogs(), 0o755)); err != nil {
+	if err := os.MkdirAll(p.PodLogs(), 0o755); err != nil {
 		return Paths{}, err
 	}
 	if err := share(p.Kubelet); err != nil {

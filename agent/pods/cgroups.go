@@ -95,7 +95,10 @@ func (m *Manager) MemoryAvailable() (bytes int64, ok bool) {
 		return 0, false
 	}
 	usage, err := group.Usage()
-	return max(m.cfg.MemoryLimit-int64(usage.WorkingSet), 0), err == nil
+	if err != nil {
+		return 0, false
+	}
+	return max(m.cfg.MemoryLimit-int64(usage.WorkingSet), 0), true
 }
 
 // hugepageSizes returns the page sizes that the node can limit, as the kernel's cgroups name them.

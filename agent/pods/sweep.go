@@ -71,7 +71,11 @@ func (s sweeper) sweepGroups(ctx context.Context, known map[types.UID]bool) erro
 			}
 			s.log.Warn("killing the processes of an orphaned pod", "uid", uid)
 			lost := group.Child(name)
-			errs = errors.Join(errs, lost.Kill(ctx), lost.Remove(ctx))
+			if err := lost.Kill(ctx); err != nil {
+				errs = errors.Join(errs, err)
+				continue
+			}
+			errs = errors.Join(errs, lost.Remove(ctx))
 		}
 	}
 	return errs

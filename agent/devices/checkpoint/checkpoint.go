@@ -19,7 +19,7 @@ type File struct {
 }
 
 // Open decodes the file, if it exists, into the pointer value. A damaged file is an error, because ignoring it could give
-// one device to two pods. After any error, the File must not be used.
+// one device to two pods.
 func Open(path string, value any) (*File, error) {
 	data, err := os.ReadFile(path)
 	if err == nil {
@@ -29,7 +29,10 @@ func Open(path string, value any) (*File, error) {
 		return nil, fmt.Errorf("%s: %w; delete this node's pods that use devices, and then remove only this file", path, err)
 	}
 	saved, err := json.Marshal(value)
-	return &File{path, value, saved}, err
+	if err != nil {
+		return nil, err
+	}
+	return &File{path, value, saved}, nil
 }
 
 // Save writes the value and syncs the disk, unless the file has this value already.

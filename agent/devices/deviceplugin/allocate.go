@@ -192,7 +192,7 @@ func (p *plugin) rank(ctx context.Context, free, reused []string, count int) ([]
 	request := []preferenceRequest{{Available: slices.Concat(free, reused), MustInclude: reused, Size: int32(count)}}
 	err := p.call(ctx, "GetPreferredAllocation", perContainer[preferenceRequest]{request}, &answer)
 	if err != nil {
-		return free, err
+		return nil, err
 	}
 	if len(answer.Containers) > 0 {
 		free = append(answer.Containers[0].IDs, free...)

@@ -90,16 +90,18 @@ type allocation struct {
 	Edits edits    `json:"edits"`
 }
 
-// Open reads the checkpoint. If it returns an error, the Manager must not be used.
+// Open reads the checkpoint.
 func Open(cfg Config) (*Manager, error) {
 	m := &Manager{cfg: cfg, started: time.Now(),
 		state: state{map[corev1.ResourceName]*resource{}, map[types.UID]map[corev1.ResourceName]*grant{}}}
 	var err error
-	m.file, err = checkpoint.Open(cfg.Checkpoint, &m.state)
+	if m.file, err = checkpoint.Open(cfg.Checkpoint, &m.state); err != nil {
+		return nil, err
+	}
 	for name := range m.state.Resources {
 		m.state.Resources[name] = newResource()
 	}
-	return m, err
+	return m, nil
 }
 
 // Run serves kubelet.sock until ctx is canceled, and then disconnects from all plugins. If the socket cannot be served, Run

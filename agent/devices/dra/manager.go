@@ -59,8 +59,10 @@ func keyOf(namespace, name string) string { return namespace + "/" + name }
 func Open(cfg Config) (*Manager, error) {
 	m := &Manager{cfg: cfg, wipeDue: make(chan struct{}, 1), claims: map[string]*claim{}, wipes: map[string]time.Time{}}
 	var err error
-	m.file, err = checkpoint.Open(cfg.Checkpoint, &m.claims)
-	return m, err
+	if m.file, err = checkpoint.Open(cfg.Checkpoint, &m.claims); err != nil {
+		return nil, err
+	}
+	return m, nil
 }
 
 // Run deletes the ResourceSlices of absent drivers until ctx is canceled, and then disconnects from all drivers.

@@ -77,8 +77,10 @@ func (m *Manager) read(ctx context.Context, pod *corev1.Pod, reference *corev1.P
 	if err := m.cfg.API.Do(ctx, client.Request{Method: http.MethodGet, Path: path}, object); err != nil {
 		return nil, fmt.Errorf("fetch ResourceClaim %s: %w", *name, err)
 	}
-	if err := resourceclaim.IsForPod(pod, object, false); owned && err != nil {
-		return nil, err
+	if owned {
+		if err := resourceclaim.IsForPod(pod, object, false); err != nil {
+			return nil, err
+		}
 	}
 	if !resourceclaim.IsReservedForPod(pod, object, false) || object.Status.Allocation == nil {
 		return nil, problem.Errorf(problem.ResourceClaimNotReserved,

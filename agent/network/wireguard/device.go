@@ -113,15 +113,17 @@ func (d *Device) open(mtu int) (netlink.Link, error) {
 	d.index = link.Attrs().Index
 	d.peers = map[Key]Peer{}
 	d.connected = map[Key]bool{}
-	// If the peers cannot be listed, the error is returned below and Ensure closes the device.
 	existing, err := d.backend.peers()
+	if err != nil {
+		return nil, fmt.Errorf("list the peers: %w", err)
+	}
 	for _, p := range existing {
 		const sessionLifetime = 3 * time.Minute
 		d.peers[p.PublicKey] = Peer{}
 		d.connected[p.PublicKey] = time.Since(p.LastHandshakeTime) < sessionLifetime
 	}
 	d.Log.Info("encrypting pod traffic with WireGuard", "inKernel", inKernel, "port", ports.WireGuard)
-	return link, err
+	return link, nil
 }
 
 // SetPeers writes the peers that differ, and removes all others. Their keys must be distinct.
