@@ -39,7 +39,8 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 // run creates the agent's components, starts their loops, and waits for them. See doc.go for why the order matters. It
-// returns the error of the first setup step or vital task that fails. Other tasks handle their own errors.
+// returns the error of the first setup step or vital task that fails. Other tasks handle their own errors. In either case,
+// t.close stops the tasks and closes what the steps have registered with t.
 func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os.File) error {
 	t := newTasks(ctx)
 	defer t.close()

@@ -19,7 +19,7 @@ import (
 const pullIdleTimeout = 3 * time.Second
 
 // openImages opens the image store, and imports the archives of the import directory. A failed import is only logged, so
-// that a bad archive cannot keep the agent from starting.
+// that a bad archive cannot keep the agent from starting. Closing t closes the store and its connections.
 func openImages(t *tasks, cfg *Config, self member) (*image.Store, error) {
 	// Pulls have their own connections, so that watches and leases never queue behind a layer.
 	pulls := client.Follow(self.identity.ClientTLS, func(c *tls.Config) *http.Transport { return client.NewTransport(c, pullIdleTimeout) })

@@ -52,7 +52,7 @@ func joinCluster(ctx context.Context, cfg *Config) (member, error) {
 	return member{id, ips, api, requests}, nil
 }
 
-// startGossip joins the gossip of the servers that the client knows.
+// startGossip joins the gossip of the servers that the client knows. Closing t closes the pool, even if startGossip fails.
 func startGossip(t *tasks, cfg *Config, self member) (*gossip.Pool, error) {
 	pool, err := listenGossip(cfg, self.identity.GossipKeys(), slices.Concat(self.identity.Grant.Servers, cfg.Join))
 	if err != nil {

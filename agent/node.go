@@ -69,6 +69,7 @@ func register(ctx context.Context, cfg *Config, self member, gossipPort string) 
 }
 
 // loadWireGuard returns the agent's private key, and the identity that its Node publishes. Both are zero without WireGuard.
+// After an error, neither result may be used.
 func loadWireGuard(cfg *Config, nodeIP netip.Addr) (key wireguard.Key, id wireguard.Identity, err error) {
 	if !cfg.WireGuard {
 		return key, id, nil

@@ -34,7 +34,7 @@ type traffic struct {
 }
 
 // openTraffic sets up the node's network, and starts the proxy with the DNS server behind it. It takes the proxy's sockets
-// out of inherited.
+// out of inherited. Closing t closes whatever was opened, even if openTraffic fails.
 func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cluster, policies *networkpolicy.Enforcer,
 	inherited map[string]*os.File) (*traffic, error) {
 	granted := self.identity.Grant.Cluster

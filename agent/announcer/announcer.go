@@ -327,7 +327,7 @@ func (a *Announcer) refresh(p placement) {
 	}
 }
 
-// enter joins the election of the address on a link.
+// enter joins the election of the address on a link. If it fails, it holds no socket.
 func (a *Announcer) enter(ip netip.Addr, ad *address, link neighbor.Link) error {
 	conn, err := a.sockets.acquire(link)
 	if err != nil {

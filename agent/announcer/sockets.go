@@ -27,6 +27,7 @@ type socket struct {
 	users int
 }
 
+// acquire returns the link's socket, which it opens for the first user. The caller must call release, unless acquire fails.
 func (s *sockets) acquire(link neighbor.Link) (*neighbor.Conn, error) {
 	if s.open[link] == nil {
 		conn, err := neighbor.Open(link)

@@ -190,7 +190,7 @@ func (f *forwarder) exchange(ctx context.Context, network string, query *dns.Msg
 		return nil, err
 	}
 	defer conn.Close()
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // only interrupts the exchange, which then fails
 	defer stop()
 	reply, _, err := client.ExchangeWithConnContext(ctx, query, conn)
 	return reply, err

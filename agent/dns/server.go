@@ -151,7 +151,7 @@ func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 		if answer == nil {
 			return
 		}
-		_ = conn.SetDeadline(time.Now().Add(idleTimeout))
+		_ = conn.SetDeadline(time.Now().Add(idleTimeout)) // if the connection is closed, Write fails too
 		if _, err := framed.Write(answer); err != nil {
 			return
 		}

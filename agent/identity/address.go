@@ -19,7 +19,7 @@ import (
 const moveLogInterval = 10 * time.Second
 
 // moveCertificate returns an identity for c.NodeIP in place of id, which has another address. It waits until a server
-// grants it.
+// grants it. After an error it returns id unchanged.
 func (c *Config) moveCertificate(ctx context.Context, id pki.Identity, servers []string) (pki.Identity, error) {
 	before := join.Address(id)
 	holder, err := pki.NewHolder(id)

@@ -101,6 +101,8 @@ func (i *Identity) store(g join.Grant) error {
 	return err
 }
 
+// loadOrJoin loads the saved identity and grant, or joins the cluster if it needs new ones. After an error, neither result
+// may be used.
 func (c *Config) loadOrJoin(ctx context.Context) (pki.Identity, join.Grant, error) {
 	id, err := pki.LoadIdentity(c.data(identityDir))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -82,6 +82,8 @@ func (i *Identity) FollowKeys(ctx context.Context, api *client.Client, revision 
 	return nil
 }
 
+// setGossipKeys passes new keys to their users, and then saves them. If a step fails, the users before it keep the new
+// keys, and the next call repeats all steps.
 func (i *Identity) setGossipKeys(keys [][]byte) error {
 	if len(keys) == 0 {
 		return errors.New("the server has sent no gossip key")

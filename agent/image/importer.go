@@ -108,7 +108,8 @@ func (s *Store) ImportFile(ctx context.Context, path string) ([]Image, error) {
 	return s.importArchive(ctx, path)
 }
 
-// importArchive implements ImportFile. The caller must hold s.importing.
+// importArchive implements ImportFile. The caller must hold s.importing. With an error, it also returns the images that
+// were installed before the failure.
 func (s *Store) importArchive(ctx context.Context, path string) ([]Image, error) {
 	t, err := imagefile.OpenTar(ctx, path, s.dir.tmp(), s.opts.MaxUnpacked)
 	if err != nil {

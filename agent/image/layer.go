@@ -76,7 +76,8 @@ func (l *layers) ensure(ctx context.Context, u unpacking) (layerInfo, error) {
 	return info, nil
 }
 
-// unpackInto unpacks a layer into tmp, waits for the lower layers, and then moves it into place.
+// unpackInto unpacks a layer into tmp, waits for the lower layers, and then moves it into place. If it fails, the caller
+// must remove tmp.
 func (l *layers) unpackInto(ctx context.Context, tmp string, u unpacking) (info layerInfo, err error) {
 	var implicit []string
 	root := filepath.Join(tmp, "fs")

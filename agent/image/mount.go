@@ -20,7 +20,8 @@ import (
 
 // Mount mounts a container's root file system: an overlay of the image's layers, with the container's writes stored in dir.
 // It returns the mount point, dir/rootfs. It may be called again with the same image, even after a reboot. It fails if dir
-// belongs to another image.
+// belongs to another image. Any other failure can leave dir partly prepared and the image marked as in use, until the
+// caller calls Unmount.
 func (s *Store) Mount(ctx context.Context, img Image, dir string, options ...MountOption) (rootfs string, err error) {
 	var o mountOptions
 	for _, option := range options {
@@ -78,7 +79,8 @@ const (
 	mappedDirName = "mapped"
 )
 
-// mount puts an overlay on dir/rootfs.
+// mount puts an overlay on dir/rootfs. If only the removal of the ID-mapped layers fails, it returns that error and the
+// overlay stays mounted.
 func (o mountOptions) mount(dir string, lowers int) (err error) {
 	if o.userns == "" {
 		return mountOverlay(dir, lowerDirName, lowers)
@@ -192,7 +194,8 @@ func mountOverlay(dir, layers string, lowers int) error {
 }
 
 // Unmount undoes Mount and removes dir, including everything that the container wrote. It succeeds if dir does not exist.
-// It removes nothing while anything is still mounted below dir.
+// It removes nothing while anything is still mounted below dir. After an error, the image stays marked as in use until a
+// later call succeeds.
 func (s *Store) Unmount(dir string) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {

@@ -234,7 +234,8 @@ func (c *catalog) recover() error {
 	return nil
 }
 
-// readRecords returns every record whose layers all exist. damaged reports that at least one file could not be parsed.
+// readRecords returns every record whose layers all exist. damaged reports that at least one file could not be parsed. It
+// deletes empty records and those with a missing layer. Any I/O error stops it.
 func (c *catalog) readRecords() (records []*record, damaged bool, err error) {
 	entries, err := os.ReadDir(c.dir.images())
 	if err != nil {

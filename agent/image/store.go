@@ -104,7 +104,7 @@ type Store struct {
 }
 
 // Open creates dir if necessary, locks it, and cleans up after any earlier crash. It fails if another process holds the
-// lock.
+// lock. The caller must call Close, unless Open fails.
 func Open(dir string, opts Options, log *slog.Logger) (*Store, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -159,7 +159,7 @@ func lockFile(path string) (*os.File, error) {
 		return nil, fmt.Errorf("image store: %w", err)
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		_ = f.Close()
+		_ = f.Close() // nothing was written
 		return nil, fmt.Errorf("image store %s is in use by another process; stop it, or choose another directory: %w",
 			filepath.Dir(path), err)
 	}

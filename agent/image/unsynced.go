@@ -80,7 +80,7 @@ func (s *unsyncedLayers) marks() ([]string, error) {
 	return out, nil
 }
 
-// publish moves a finished layer to its place.
+// publish moves a finished layer to its place. If it fails, the caller must remove tmp.
 func (s *unsyncedLayers) publish(tmp, chainID string) error {
 	if err := os.Symlink(s.boot, filepath.Join(tmp, unsyncedMark)); err != nil {
 		return err

@@ -29,7 +29,7 @@ func ForUsers(userns string, root int) MountOption {
 }
 
 // mapLayers creates an ID-mapped mount of each layer in dir/mapped, named like its symlink in dir/lower. undo unmounts
-// them, which does not affect an overlay that already uses them.
+// them, which does not affect an overlay that already uses them. If mapLayers fails, it unmounts them itself.
 func mapLayers(dir string, lowers int, userns string) (undo func() error, err error) {
 	users, err := os.Open(userns)
 	if err != nil {

@@ -85,7 +85,7 @@ func (w *layerWriter) openWhiteout(path string) error {
 	delete(w.whiteouts, path)
 	info, err := os.Lstat(path)
 	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
-		return nil // replaced since
+		return nil // the whiteout was replaced; after an error of Lstat, unpacking the entry reports any real problem
 	}
 	if err := os.Remove(path); err != nil {
 		return err

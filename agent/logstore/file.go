@@ -88,7 +88,8 @@ func (s *Store) write(e entry, content []part) error {
 	})
 }
 
-// openKept opens the file of a deleted pod.
+// openKept opens the file of a deleted pod. The caller must close the logs. A header that cannot be read or decoded is
+// reported as damage.
 func (s *Store) openKept(name string) (podlogs.Pod, *podLogs, error) {
 	f, err := os.Open(filepath.Join(s.dir, name))
 	if err != nil {

@@ -38,7 +38,8 @@ type podLogs struct {
 
 func (l *podLogs) close() { crilog.CloseAll(l.files) }
 
-// openLive opens a pod's logs in the node's log directory. Without the pod's directory it fails with os.ErrNotExist.
+// openLive opens a pod's logs in the node's log directory. Without the pod's directory it fails with os.ErrNotExist. The
+// caller must close the logs, unless openLive fails.
 func openLive(pod nodepaths.PodLog) (*podLogs, error) {
 	top, err := os.Open(pod.PodLogs())
 	if err != nil {

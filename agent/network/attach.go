@@ -41,7 +41,8 @@ func (n *Network) Attach(ctx context.Context, uid, netnsPath string) (dualstack.
 	return addrs, nil
 }
 
-// beginAttach allocates the pod's addresses, and keeps repairs away from the pod's link until endAttach.
+// beginAttach allocates the pod's addresses, and keeps repairs away from the pod's link until endAttach. If one IP family
+// fails, an address of the other stays allocated until Detach, and endAttach is not needed.
 func (n *Network) beginAttach(uid string) (addrs dualstack.Addrs, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

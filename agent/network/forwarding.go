@@ -40,7 +40,8 @@ type forwarding struct {
 	advertised []string // the links that accepted router advertisements before forwarding began
 }
 
-// ensure turns on forwarding. uplinks maps each of the node's addresses to the name of its link.
+// ensure turns on forwarding. uplinks maps each of the node's addresses to the name of its link. It stops at the first
+// failure, and changed still reports whether it had turned anything on.
 func (f *forwarding) ensure(uplinks map[netip.Addr]string) (changed bool, err error) {
 	for ip, uplink := range uplinks {
 		files := []string{sysctlsIPv4 + "ip_forward", sysctlsIPv4 + "conf/" + uplink + "/forwarding"}

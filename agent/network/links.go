@@ -46,7 +46,8 @@ type links struct {
 }
 
 // attach creates and configures a pod's link. It runs without Network.mu, because it waits for the kernel. It calls mtu
-// only if it has to create the link.
+// only if it has to create the link. If it fails, the link may stay half configured, until the next call completes it or
+// remove deletes it.
 func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addrs []netip.Addr, mtu func() (int, error)) error {
 	pod, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
 	if err != nil {
@@ -132,10 +133,11 @@ func (l *links) ensure(name string, ns netns.NsHandle, pod *netlink.Handle, newM
 		if paired(old, pod) {
 			return old, nil
 		}
-		// The pod's sandbox was recreated, and the old pair leads to the old sandbox.
+		// The pod's sandbox was recreated, and the old pair leads to the old sandbox. A pair that cannot be checked is
+		// replaced too.
 		err = l.node.nl.LinkDel(old)
 	}
-	if err := ignore(err); err != nil {
+	if err := ignore(err); err != nil { // a missing link is not an error
 		return nil, fmt.Errorf("look for %s: %w", name, err)
 	}
 	mtu, err := newMTU()
@@ -153,7 +155,8 @@ func (l *links) ensure(name string, ns netns.NsHandle, pod *netlink.Handle, newM
 	return l.node.nl.LinkByName(name)
 }
 
-// paired reports whether a link's other end is the pod's eth0. Each end shows the other's index.
+// paired reports whether a link's other end is the pod's eth0. Each end shows the other's index. If eth0 cannot be looked
+// up, it reports false.
 func paired(node netlink.Link, pod *netlink.Handle) bool {
 	end, err := pod.LinkByName(podLink)
 	return err == nil && end.Type() == "veth" &&

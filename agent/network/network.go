@@ -41,7 +41,8 @@ type Network struct {
 
 // Setup prepares the calling thread's network namespace. It turns on forwarding, routes the service range and the replies
 // to transparent sockets, and masquerades traffic from pods to the outside. Calling it again does not disturb running
-// pods. The caller must call Close, which leaves the kernel's configuration in place.
+// pods. The caller must call Close, which leaves the kernel's configuration in place. If Setup fails, it closes its own
+// sockets, and leaves what it has configured so far.
 func Setup(ctx context.Context, cfg Config, log *slog.Logger) (*Network, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

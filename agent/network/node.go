@@ -24,7 +24,8 @@ type node struct {
 	netfilter *rawnetlink.Conn // bound to ns; owned
 }
 
-// openNode opens the namespace of the calling thread, to which the caller is locked.
+// openNode opens the namespace of the calling thread, to which the caller is locked. If it fails, it closes what it has
+// opened, and ignores errors from that because nothing was written.
 func openNode(ips dualstack.Addrs) (*node, error) {
 	ns, err := netns.Get()
 	if err != nil {

@@ -82,6 +82,8 @@ func ensureRules(n *node) (changed bool, err error) {
 	return changed, err
 }
 
+// ensureRulesOf adds the missing rules of one IP family, and then deletes the outdated ones. It stops at the first failure,
+// and changed still reports whether it had added a rule.
 func ensureRulesOf(n *node, family int) (changed bool, err error) {
 	have, err := listRules(n, family)
 	if err != nil {

@@ -82,10 +82,11 @@ func (n *Network) Failure() error {
 	return nil
 }
 
-// startWatchers starts the goroutines that read notifications and probes. It runs in the node's namespace.
+// startWatchers starts the goroutines that read notifications and probes. It runs in the node's namespace. Even if it
+// fails, the caller must cancel ctx, which closes the sockets, and wait for tasks.
 func (n *Network) startWatchers(ctx context.Context, tasks *sync.WaitGroup) error {
 	start := func(socket io.Closer, read func()) {
-		context.AfterFunc(ctx, func() { _ = socket.Close() })
+		context.AfterFunc(ctx, func() { _ = socket.Close() }) // only unblocks read
 		tasks.Go(read)
 	}
 	routing := []int{unix.RTNLGRP_LINK}

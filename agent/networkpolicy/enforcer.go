@@ -215,6 +215,7 @@ func (e *Enforcer) Sync() error {
 	if errors.Is(err, ErrIncomplete) {
 		return err
 	}
+	// From here on, updateRuleset can only have failed to delete the table. The ruleset is nil then, so err is kept.
 	var excess error
 	if e.ruleset != nil {
 		err = e.ruleset.table.commit(e.cfg.Transact)
@@ -302,7 +303,8 @@ func (e *Enforcer) followInheritedTable() {
 	e.open = open
 }
 
-// stop deletes the table and stops watching peers, once the last policy is gone.
+// stop deletes the table and stops watching peers, once the last policy is gone. If the table cannot be deleted, the watch
+// keeps running, and the next call tries again.
 func (e *Enforcer) stop() error {
 	e.ruleset = nil
 	if e.mode.Load() != idle {

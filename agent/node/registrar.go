@@ -118,7 +118,8 @@ func (r *Registrar) Register(ctx context.Context) (*corev1.Node, error) {
 	}
 }
 
-// ensure creates the Node if it is missing, and otherwise updates its labels and annotations.
+// ensure creates the Node if it is missing, and otherwise updates its labels and annotations. After an error, the Node must
+// not be used.
 func (r *Registrar) ensure(ctx context.Context) (*corev1.Node, error) {
 	n, err := r.api.Get(ctx, r.cfg.Name)
 	if apierrors.IsNotFound(err) {

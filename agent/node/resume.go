@@ -18,7 +18,8 @@ import (
 const offlineStartAfter = 3 * time.Second
 
 // RegisterOrResume registers the Node and saves it in file. If no server answers, it returns the saved Node instead, because
-// static pods and running pods need no server. A node without the file waits until ctx ends. check may reject the Node.
+// static pods and running pods need no server. A node without the file waits until ctx ends. check may reject the Node. A
+// rejection or a failure to save is an error, and the returned Node must then not be used.
 func (r *Registrar) RegisterOrResume(ctx context.Context, file string, check func(*corev1.Node) error) (*corev1.Node, error) {
 	before, err := readSaved(file)
 	if err != nil {

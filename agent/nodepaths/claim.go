@@ -85,6 +85,7 @@ func (f Directory) claim(dir, dataDir string) error {
 	return datadir.WriteFile(file, []byte(dataDir))
 }
 
+// sameFile reports whether two paths lead to the same file. It reports false if either cannot be checked.
 func sameFile(a, b string) bool {
 	x, errX := os.Stat(a)
 	y, errY := os.Stat(b)

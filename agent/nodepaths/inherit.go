@@ -47,7 +47,7 @@ func (p Paths) inheritLogs(dataDir string, last Paths, log *slog.Logger) error {
 }
 
 // moveEntries moves the entries of from into to, and removes from. It does not replace to, because collectors may be
-// watching it.
+// watching it. It stops at the first failure, and the entries moved so far stay in to.
 func moveEntries(from, to string) error {
 	entries, err := os.ReadDir(from)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -68,6 +68,7 @@ func moveEntries(from, to string) error {
 func (p Paths) ReleaseLogs(ctx context.Context, dataDir string) error {
 	old := filepath.Join(dataDir, ReleasedLogs)
 	var err error
+	// If old is not a symlink or cannot be checked, it is left alone, unless it is the source of the bind mount.
 	if target, _ := os.Readlink(old); target == p.PodLogs() { // Holt created no other link
 		err = os.Remove(old)
 	} else if sameFile(old, p.PodLogs()) {
@@ -76,7 +77,8 @@ func (p Paths) ReleaseLogs(ctx context.Context, dataDir string) error {
 	if err != nil {
 		return err
 	}
-	_ = unix.Rmdir(p.PodLogs()) // fails unless it is empty
+	// Rmdir fails unless the directory is empty. Its errors are ignored, because such a directory must stay.
+	_ = unix.Rmdir(p.PodLogs())
 	if err := os.RemoveAll(filepath.Join(p.ContainerLogs(), Mark)); err != nil {
 		return err
 	}

@@ -66,6 +66,7 @@ func (l PodLog) Link(container string, attempt int, id string) error {
 	if l.Logs != DefaultLogs { // collectors see the directory under another name
 		target = "../pods/" + l.Relative(container, attempt)
 	}
+	// If Readlink fails, there is usually no link yet. Anything else that has the name stays in place.
 	if old, err := os.Readlink(link); err == nil && old != target { // a name that is cut can lack the ID
 		if err := os.Remove(link); err != nil {
 			return err

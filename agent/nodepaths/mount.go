@@ -13,7 +13,7 @@ import (
 )
 
 // share puts dir on a shared mount, so that the node sees what a driver mounts there in its container. Under systemd all
-// mounts are shared already.
+// mounts are shared already. If only the second mount call fails, the bind mount stays, and the next call reuses it.
 func share(dir string) error {
 	dir, above, err := mountsAbove(dir)
 	if err != nil {

@@ -33,7 +33,8 @@ func Recorded(dataDir string) (p Paths, err error) {
 }
 
 // Open chooses the node's directories, creates them, and puts Kubelet on a shared mount. All given paths must be absolute.
-// While podsRun, the directories of the last start stay.
+// While podsRun, the directories of the last start stay. If it fails, the directories and mounts created so far stay for
+// the next call.
 func Open(wanted Paths, dataDir string, podsRun bool, log *slog.Logger) (Paths, error) {
 	last, err := Recorded(dataDir)
 	if err != nil {

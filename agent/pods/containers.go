@@ -321,7 +321,8 @@ func (s *starter) cleanUpContainer(ctx context.Context, f *status.Container) err
 	return s.state.save()
 }
 
-// postpone reports why a container could not be created, and schedules another attempt.
+// postpone reports why a container could not be created, and schedules another attempt. It returns err only if it is a
+// cancellation.
 func (s *starter) postpone(c *corev1.Container, f *status.Container, reason string, err error) (time.Duration, error) {
 	if errors.Is(err, context.Canceled) {
 		return 0, err
@@ -333,6 +334,7 @@ func (s *starter) postpone(c *corev1.Container, f *status.Container, reason stri
 }
 
 // startFailed records an attempt whose command could not be started. The restart policy decides whether another follows.
+// err goes into the status, and only a failure to save the record is returned.
 func (s *starter) startFailed(c *corev1.Container, f *status.Container, err error) error {
 	s.state.event(c.Name, corev1.EventTypeWarning, "Failed", "Error: "+err.Error())
 	s.puller.used(c.Name)

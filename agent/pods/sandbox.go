@@ -33,7 +33,8 @@ type sandbox struct {
 	prepared bool          // the files were created
 }
 
-// up creates the missing parts of the sandbox. It calls meanwhile while it waits for a new link.
+// up creates the missing parts of the sandbox. It calls meanwhile while it waits for a new link. If it fails, the parts
+// created so far stay, until the next call continues or the pod is released.
 func (box *sandbox) up(ctx context.Context, pod *corev1.Pod, meanwhile func()) error {
 	if box.shim == nil {
 		if err := box.startShim(ctx, pod); err != nil {
@@ -74,6 +75,8 @@ func (box *sandbox) up(ctx context.Context, pod *corev1.Pod, meanwhile func()) e
 	return box.state.save()
 }
 
+// startShim waits until the pod may run, and starts its shim. If only sending the deadline fails, the shim keeps running
+// without containers. The next call finds it again, or the pod's release kills it.
 func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 	runtime, err := box.runtimeOf(ctx, pod)
 	if err != nil {
@@ -228,7 +231,7 @@ func exitOf(s protocol.ContainerStatus) *corev1.ContainerStateTerminated {
 }
 
 // cleanUpDeadShim handles the death of the shim. It records the containers as dead, and removes what is left of the
-// sandbox.
+// sandbox. If a step fails, box.shim stays set, so the next observe runs the cleanup again.
 func (box *sandbox) cleanUpDeadShim(ctx context.Context) error {
 	// The cleanup must go on even if this fails. A running container without an exit status is recorded as lost.
 	recorded, err := client.Recorded(box.state.runDir)

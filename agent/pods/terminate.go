@@ -117,7 +117,8 @@ func (p *podState) terminationReason(pod *corev1.Pod, gone bool) string {
 
 // 2. The grace period begins: the pod is terminating.
 
-// begin moves the pod to terminating and records the end of its grace period.
+// begin moves the pod to terminating and records the end of its grace period. If the record cannot be saved, the pod is
+// still terminating in memory.
 func (t *terminator) begin(pod *corev1.Pod, gone bool, why string) error {
 	t.state.mu.Lock()
 	t.state.cancelSync()
@@ -295,7 +296,8 @@ func (t *terminator) overdue() bool {
 
 // 4. The node cleans up: the pod is terminated.
 
-// release removes the pod's shim, cgroup, link, mounts and files. Logs and the record stay.
+// release removes the pod's shim, cgroup, link, mounts and files. Logs and the record stay. It stops at the first step that
+// fails, and is safe to call again.
 func (t *terminator) release(ctx context.Context) error {
 	if t.box.shim != nil {
 		shutdown, cancel := context.WithTimeout(ctx, 6*t.m.cfg.Timing.Call)

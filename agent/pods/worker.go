@@ -256,7 +256,7 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 
 // begin creates the record of a pod that has none, after removing anything that is left of the pod on the node.
 func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
-	left, _ := client.Recorded(w.state.runDir) // only for the Event
+	left, _ := client.Recorded(w.state.runDir) // an error only costs the Event below
 	if slices.ContainsFunc(left, func(s protocol.ContainerStatus) bool { return s.Status == protocol.Running }) {
 		w.state.event("", corev1.EventTypeWarning, "Killing", "Killing all containers: the node has lost its record of the pod")
 	}

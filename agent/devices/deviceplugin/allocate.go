@@ -40,7 +40,8 @@ func needsOf(pod *corev1.Pod) map[corev1.ResourceName][]need {
 }
 
 // Allocate gives devices to all containers of a pod. No container of the pod may run. After a reboot the plugin is asked
-// again, because it may have to set the devices up. The pod then keeps its devices if all of them are healthy.
+// again, because it may have to set the devices up. The pod then keeps its devices if all of them are healthy. If one
+// resource fails, the pod keeps the devices of the earlier ones until Release.
 func (m *Manager) Allocate(ctx context.Context, pod *corev1.Pod) error {
 	needs := needsOf(pod)
 	for _, name := range m.enlist(pod.UID, needs) {

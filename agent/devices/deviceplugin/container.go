@@ -16,7 +16,7 @@ import (
 )
 
 // BeforeStart returns what the plugins add to a container, and calls PreStartContainer where a plugin wants that. Other
-// plugins need not be connected.
+// plugins need not be connected. After an error, the result is incomplete and must not be used.
 func (m *Manager) BeforeStart(ctx context.Context, uid types.UID, container string) (oci.Devices, error) {
 	all, preStarts, err := m.editsOf(uid, container)
 	if err != nil {

@@ -83,7 +83,8 @@ func (m *Manager) Register(ctx context.Context, p plugins.Plugin) error {
 // Deregister implements plugins.Handler. The end of Register's context has disconnected the plugin.
 func (*Manager) Deregister(context.Context, plugins.Plugin) {}
 
-// connect asks a plugin for its options. Then it follows the plugin's devices until the stream or lifetime ends.
+// connect asks a plugin for its options. Then it follows the plugin's devices until the stream or lifetime ends. It does
+// that in a goroutine, which closes the client when it is done. If connect fails, it closes the client itself.
 func (m *Manager) connect(ctx, lifetime context.Context, name corev1.ResourceName, socket string, versions []string) error {
 	if !slices.Contains(versions, apiVersion) {
 		return fmt.Errorf("the plugin for %s supports versions %q, but the node supports only %s", name, versions, apiVersion)
@@ -120,7 +121,8 @@ func (p *plugin) readOptions(ctx context.Context) error {
 	}
 }
 
-// add starts to follow a plugin. It takes the place and the devices of an earlier plugin at the same socket.
+// add starts to follow a plugin. It takes the place and the devices of an earlier plugin at the same socket. If the
+// checkpoint cannot be saved, the plugin is not added, and an earlier one stays connected.
 func (m *Manager) add(ctx context.Context, p *plugin) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

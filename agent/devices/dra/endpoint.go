@@ -121,7 +121,7 @@ func (m *Manager) watchConnection(ctx context.Context, e *endpoint) {
 		case <-broken:
 		case <-ctx.Done():
 		}
-		_ = conn.Close()
+		_ = conn.Close() // the connection carried no request
 		m.setConnected(e, false)
 	}
 }

@@ -22,7 +22,8 @@ import (
 // batches groups claims by driver.
 type batches map[string][]*claim
 
-// Prepare has the drivers prepare all claims of a pod. A claim that is prepared for another pod needs no call.
+// Prepare has the drivers prepare all claims of a pod. A claim that is prepared for another pod needs no call. It stops at
+// the first driver that fails. The pod then stays in its claims, so the caller must retry or call Unprepare.
 func (m *Manager) Prepare(ctx context.Context, pod *corev1.Pod) error {
 	references := pod.Spec.ResourceClaims
 	if extended := pod.Status.ExtendedResourceClaimStatus; extended != nil {

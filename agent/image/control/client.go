@@ -87,7 +87,8 @@ func (c *Client) runOperation(ctx context.Context, route string, query url.Value
 	}
 }
 
-// request sends a request and returns the response body. It converts any status other than 200 to an error.
+// request sends a request and returns the response body. It converts any status other than 200 to an error. The caller must
+// close the body. For an error, the text is the agent's response, or as much of it as could be read.
 func (c *Client) request(ctx context.Context, method, route string, query url.Values) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://agent/"+route+"?"+query.Encode(), nil)
 	if err != nil {

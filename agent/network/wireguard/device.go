@@ -80,6 +80,8 @@ func (d *Device) Ensure(mtu int) (netlink.Link, error) {
 	return link, nil
 }
 
+// open creates the link if necessary, and connects a backend to it. If it fails, the caller must call Close, because the
+// backend may be open.
 func (d *Device) open(mtu int) (netlink.Link, error) {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = Link
@@ -126,7 +128,8 @@ func (d *Device) open(mtu int) (netlink.Link, error) {
 	return link, nil
 }
 
-// SetPeers writes the peers that differ, and removes all others. Their keys must be distinct.
+// SetPeers writes the peers that differ, and removes all others. Their keys must be distinct. If the write fails, some
+// changes may have been applied, and the next call sends all of them again.
 func (d *Device) SetPeers(peers []Peer) error {
 	var changes []wgtypes.PeerConfig
 	wanted := make(map[Key]Peer, len(peers))

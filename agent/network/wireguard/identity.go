@@ -71,7 +71,7 @@ func LoadKey(path string) (Key, error) {
 		return Key{}, err
 	}
 	key, err := wgtypes.ParseKey(strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")))
-	if err != nil {
+	if err != nil { // the parser's details would not help, because the fix is always the same
 		return Key{}, fmt.Errorf("%s does not contain a WireGuard key; delete the file to generate a new key", path)
 	}
 	return key, nil
