@@ -62,7 +62,11 @@ func (h *Handover) Close() {
 // failure.
 func ParseHandover(b fdstore.Bundle) (*Handover, error) {
 	h := &Handover{}
-	if err := json.Unmarshal(b.Data, h); err != nil || h.Format != handoverFormat {
+	if err := json.Unmarshal(b.Data, h); err != nil {
+		b.Close()
+		return nil, fmt.Errorf("proxy: the previous agent's sockets are not in handover format %d: %w", handoverFormat, err)
+	}
+	if h.Format != handoverFormat {
 		b.Close()
 		return nil, fmt.Errorf("proxy: the previous agent's sockets are not in handover format %d", handoverFormat)
 	}

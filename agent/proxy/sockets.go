@@ -47,10 +47,13 @@ func openSocket(cfg *Config, like netip.Addr, kind int, proto protocol, options 
 	if err == nil {
 		err = rawip.SetDescriptorOptions(fd, options...)
 	}
-	if err != nil && fd >= 0 {
-		closeFD(fd)
+	if err != nil {
+		if fd >= 0 {
+			closeFD(fd)
+		}
+		return -1, err
 	}
-	return fd, err
+	return fd, nil
 }
 
 // openBound returns a transparent socket at addr, and the address with the port that it got.

@@ -179,10 +179,12 @@ func (t *tunnels) setUp(e *exit, up bool) {
 	}
 }
 
-// dial connects to an exit, and returns the header to send. If it returns an error, the descriptor and the header must not
-// be used.
+// dial connects to an exit, and returns the header to send.
 func (t *tunnels) dial(e *exit, client netip.Addr, backend netip.AddrPort) (int, []byte, error) {
 	fd, from, err := t.dialer.dialFrom(t.cfg.gateway(e.to.addr.Addr()), e.to)
+	if err != nil {
+		return -1, nil, err
+	}
 	clientIP := client.As16()
 	backendIP := backend.Addr().As16()
 	header := make([]byte, 0, headerSize)
@@ -191,7 +193,7 @@ func (t *tunnels) dial(e *exit, client netip.Addr, backend netip.AddrPort) (int,
 	header = binary.BigEndian.AppendUint16(header, backend.Port())
 	signingKey := (*t.keys.Load())[0]
 	header = append(header, mac(signingKey, e.to.protocol, from, header)...)
-	return fd, header, err
+	return fd, header, nil
 }
 
 // mac authenticates a header. It covers the entry's address and port too, so a recorded header cannot be replayed from

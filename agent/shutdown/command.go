@@ -34,7 +34,8 @@ func (m *Manager) Serve(ctx context.Context, runDir string) error {
 	if err != nil {
 		return fmt.Errorf("%w; if the error is \"invalid argument\", choose a shorter --run-dir", err)
 	}
-	stop := context.AfterFunc(ctx, func() { _ = listener.Close() })
+	defer listener.Close()
+	stop := context.AfterFunc(ctx, func() { _ = listener.Close() }) // makes Accept return
 	defer stop()
 	var callers sync.WaitGroup
 	defer callers.Wait()

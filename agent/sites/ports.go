@@ -160,11 +160,13 @@ func (p *portSockets) listen(port uint16) (net.Listener, error) {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("another program listens on the port; find it with `ss -ltnp sport = %d` and stop it", port)
 	}
-	// After any other error l is nil, so nothing is stored and the error is returned.
+	if err != nil {
+		return nil, err
+	}
 	if socket, ok := l.(syscall.Conn); ok {
 		p.logError(fdstore.Put(name, socket))
 	}
-	return l, err
+	return l, nil
 }
 
 // podWithHostPort returns the first name among the pods that use a TCP port of the node, or "".

@@ -66,7 +66,7 @@ func (d *disks) run(ctx context.Context) {
 	}
 }
 
-// measure adds up a pod's disk usage. It stops at the first error, and the usage must then not be used.
+// measure adds up a pod's disk usage. It stops at the first error.
 func (d *disks) measure(ctx context.Context, pod *corev1.Pod) (*diskUsage, error) {
 	places := d.cfg.Places(pod)
 	var sum size
@@ -95,7 +95,10 @@ func (d *disks) measure(ctx context.Context, pod *corev1.Pod) (*diskUsage, error
 		return nil, err
 	}
 	volumes, err := add(places.Volumes)
-	return &diskUsage{written: written, logs: logs, volumes: volumes, all: sum.toFS(now)}, err
+	if err != nil {
+		return nil, err
+	}
+	return &diskUsage{written: written, logs: logs, volumes: volumes, all: sum.toFS(now)}, nil
 }
 
 func (s size) toFS(at metav1.Time) *nodestats.FS {

@@ -58,7 +58,7 @@ func measureTree(ctx context.Context, dir string) (size, error) {
 	defer func() { unix.Close(t.current) }()
 	var st unix.Stat_t
 	if err := unix.Fstat(top, &st); err != nil {
-		return size{}, err
+		return size{}, &os.PathError{Op: "stat", Path: dir, Err: err}
 	}
 	t.device = st.Dev
 	t.size.count(&st)

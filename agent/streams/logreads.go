@@ -49,8 +49,11 @@ func (l *logReads) remember(r *http.Request, path string, offsets protocol.Offse
 // also gives nil.
 func (l *logReads) take(namespace, pod, container string) *logRead {
 	path, done, err := l.source.ContainerLog(namespace, pod, container, false)
+	if err != nil {
+		return nil
+	}
 	offsets, found := l.offsets.Get(path)
-	if err != nil || !found {
+	if !found {
 		return nil
 	}
 	l.offsets.Remove(path)
@@ -80,5 +83,6 @@ func (r *logRead) finish(ctx context.Context, to io.Writer, attachErr error) err
 	}
 	defer files.close()
 	out := &printer{to: bufio.NewWriter(to), flush: func() error { return nil }, o: wholeLog, from: r.offsets}
-	return errors.Join(files.printAll(ctx, out), out.end())
+	err = files.printAll(ctx, out)
+	return errors.Join(err, out.end()) // flush what was printed, even after an error
 }

@@ -46,7 +46,10 @@ func (p *printer) print(line []byte) error {
 		}
 	}
 	if p.o.timestamps && !p.midLine {
-		if err := errors.Join(p.write(r.Time), p.write([]byte(" "))); err != nil {
+		if err := p.write(r.Time); err != nil {
+			return err
+		}
+		if err := p.write([]byte(" ")); err != nil {
 			return err
 		}
 	}

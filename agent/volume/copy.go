@@ -63,7 +63,10 @@ func (c copier) copy(ctx context.Context, from, to string) error {
 
 func (c copier) copyDir(ctx context.Context, from, to string) error {
 	entries, err := os.ReadDir(from)
-	if err = errors.Join(err, os.Mkdir(to, 0o700)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := os.Mkdir(to, 0o700); err != nil {
 		return err
 	}
 	for _, e := range entries {
@@ -91,10 +94,13 @@ func copyFile(from, to string) error {
 // copyMetadata sets the owner first, because chown clears setuid bits and capabilities.
 func (c copier) copyMetadata(from, to string, stat *unix.Stat_t) error {
 	if err := unix.Lchown(to, c.imageID(stat.Uid), c.imageID(stat.Gid)); err != nil {
-		return err
+		return fmt.Errorf("chown: %w", err)
 	}
 	if stat.Mode&unix.S_IFMT != unix.S_IFLNK {
-		if err := errors.Join(unix.Chmod(to, stat.Mode&0o7777), c.copyXattrs(from, to)); err != nil {
+		if err := unix.Chmod(to, stat.Mode&0o7777); err != nil {
+			return fmt.Errorf("chmod: %w", err)
+		}
+		if err := c.copyXattrs(from, to); err != nil {
 			return err
 		}
 	}
@@ -120,7 +126,7 @@ func (c copier) copyXattrs(from, to string) error {
 	}
 	buffer := make([]byte, 64<<10) // the kernel's limit for the list and for a value
 	if size, err = unix.Llistxattr(from, buffer); err != nil {
-		return err
+		return fmt.Errorf("list the extended attributes: %w", err)
 	}
 	for name := range strings.SplitSeq(string(buffer[:size]), "\x00") {
 		mayHoldShiftedIDs := c.firstUser != 0 && !strings.HasPrefix(name, "user.")

@@ -24,13 +24,19 @@ func CopyDeclared(ctx context.Context, rootfs, path, dir string, firstUser uint3
 		return err
 	}
 	partial := dir + ".partial"
-	if err := errors.Join(os.RemoveAll(partial), os.MkdirAll(filepath.Dir(dir), 0o700)); err != nil {
+	if err := os.RemoveAll(partial); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return err
 	}
 	source, err := openImageDir(rootfs, path)
 	switch {
 	case errors.Is(err, unix.ENOENT):
-		err = errors.Join(os.Mkdir(partial, 0o755), os.Chmod(partial, 0o755))
+		err = os.Mkdir(partial, 0o755)
+		if err == nil {
+			err = os.Chmod(partial, 0o755)
+		}
 	case err == nil:
 		defer source.Close()
 		c := copier{firstUser: firstUser, linked: map[[2]uint64]string{}}

@@ -66,7 +66,10 @@ func (r request) home() (string, error) {
 	if Place(r.set.dir, r.volume.Name) == place {
 		return place, nil
 	}
-	return place, errors.Join(os.MkdirAll(filepath.Dir(place), 0o750), link(r.entry, place))
+	if err := os.MkdirAll(filepath.Dir(place), 0o750); err != nil {
+		return place, err
+	}
+	return place, link(r.entry, place)
 }
 
 // linkDevice makes the place of a block volume.

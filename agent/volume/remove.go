@@ -27,16 +27,29 @@ func (s *Set) Stop() {
 
 // Unmount stops the set and removes its volumes from the kubelet directory, except for those that Unpublish handles. It
 // also unmounts everything below podDir, which the caller can then remove. No container of the pod may be running.
+//
+// If it fails, the caller must not remove podDir, because that could delete the data of a volume that is still mounted.
 func (s *Set) Unmount(ctx context.Context, podDir string) error {
 	s.Stop()
-	paths := children(podDir)
-	for _, kind := range children(s.kubeletDir) {
-		if filepath.Base(kind) == "volumes" {
-			isCSI := func(dir string) bool { return filepath.Base(dir) == pluginPrefix+csiPlugin }
-			paths = append(paths, slices.DeleteFunc(children(kind), isCSI)...)
-		} else {
+	paths, err := listDir(podDir)
+	if err != nil {
+		return err
+	}
+	kinds, err := listDir(s.kubeletDir)
+	if err != nil {
+		return err
+	}
+	for _, kind := range kinds {
+		if filepath.Base(kind) != "volumes" {
 			paths = append(paths, kind)
+			continue
 		}
+		plugins, err := listDir(kind)
+		if err != nil {
+			return err
+		}
+		isCSI := func(dir string) bool { return filepath.Base(dir) == pluginPrefix+csiPlugin }
+		paths = append(paths, slices.DeleteFunc(plugins, isCSI)...)
 	}
 	for _, path := range paths {
 		if err := mounts.DetachAll(ctx, path); err != nil {
@@ -93,11 +106,25 @@ func (s *Set) Unpublish(ctx context.Context) error {
 	return nil
 }
 
-// children lists the paths in a directory. A directory that cannot be read has none.
-func children(dir string) (paths []string) {
-	entries, _ := os.ReadDir(dir)
+// children is like listDir, but treats a directory that cannot be read as empty. It is only for removing leftovers, where
+// a missed path does no harm.
+func children(dir string) []string {
+	paths, _ := listDir(dir)
+	return paths
+}
+
+// listDir returns the paths in dir. The list is empty if dir does not exist or is not a directory.
+func listDir(dir string) ([]string, error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	var paths []string
 	for _, e := range entries {
 		paths = append(paths, filepath.Join(dir, e.Name()))
 	}
-	return paths
+	return paths, nil
 }

@@ -29,7 +29,7 @@ func write(dir string, files map[string]file, group *int64) error {
 		return err
 	}
 	if err == nil && same(filepath.Join(dir, current), files) {
-		return errors.Join(links(dir, files), sweep(dir, current)) // an earlier attempt may have been interrupted before these steps
+		return linkAndSweep(dir, current, files) // an earlier attempt may have been interrupted before these steps
 	}
 	next, err := os.MkdirTemp(dir, dataDir)
 	if err != nil {
@@ -41,7 +41,15 @@ func write(dir string, files map[string]file, group *int64) error {
 	if err := swap(dir, filepath.Base(next)); err != nil {
 		return errors.Join(err, os.RemoveAll(next))
 	}
-	return errors.Join(links(dir, files), sweep(dir, filepath.Base(next)))
+	return linkAndSweep(dir, filepath.Base(next), files)
+}
+
+// linkAndSweep finishes a write. It removes the earlier versions even if a link cannot be created, because that frees space
+// for the next attempt.
+func linkAndSweep(dir, current string, files map[string]file) error {
+	linkErr := links(dir, files)
+	sweepErr := sweep(dir, current)
+	return errors.Join(linkErr, sweepErr)
 }
 
 // filled reports whether the volume at dir has files.

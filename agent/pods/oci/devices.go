@@ -125,11 +125,14 @@ func injectCDI(spec *specs.Spec, names []string, paths nodepaths.Paths) error {
 	own := slices.Clone(spec.Mounts)
 	missing, err := cache.InjectDevices(spec, names...)
 	if len(missing) > 0 {
-		return errors.Join(fmt.Errorf("%w: no valid CDI spec in %s defines them", err, strings.Join(dirs, " or ")), cache.Refresh())
+		brokenSpecs := cache.Refresh() // its error may explain why the devices are missing
+		return errors.Join(fmt.Errorf("%w: no valid CDI spec in %s defines them", err, strings.Join(dirs, " or ")), brokenSpecs)
 	}
-	// Any other error of InjectDevices is returned below, and the spec is then discarded.
+	if err != nil {
+		return err
+	}
 	redirect(spec, own, paths)
-	return err
+	return nil
 }
 
 // redirect gives real paths to the mounts and hooks of CDI specs. The container's own mounts have them already.

@@ -93,8 +93,10 @@ func Spec(c Container) (*specs.Spec, error) {
 		out.Linux.MaskedPaths = nil
 		out.Linux.ReadonlyPaths = nil
 	}
-	// If addTo fails, the spec is incomplete and must not be used.
-	return out, c.Devices.addTo(out)
+	if err := c.Devices.addTo(out); err != nil {
+		return nil, err
+	}
+	return out, nil
 }
 
 // command follows Kubernetes' table: command replaces the image's entrypoint and with it the image's arguments;

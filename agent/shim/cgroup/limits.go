@@ -72,7 +72,10 @@ func (g *Group) SetIOWeight(weight uint64) error {
 	if !v2 {
 		return ignoreGone(writeNumber(dir, "blkio.bfq.weight", weight))
 	}
-	return errors.Join(ignoreGone(writeNumber(dir, "io.weight", weight)), ignoreGone(writeNumber(dir, "io.bfq.weight", weight)))
+	// The two weights are independent, so a failure of one does not skip the other.
+	costErr := writeNumber(dir, "io.weight", weight)
+	bfqErr := writeNumber(dir, "io.bfq.weight", weight)
+	return errors.Join(ignoreGone(costErr), ignoreGone(bfqErr))
 }
 
 var errNoController = errors.New("the kernel does not provide this controller")

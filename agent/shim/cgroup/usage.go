@@ -63,7 +63,10 @@ func (g *Group) cpu() (time.Duration, error) {
 		return time.Duration(n), err
 	}
 	stat, err := kernelfile.Read(filepath.Join(dir, "cpu.stat"))
-	return time.Duration(statValue(stat, "usage_usec")) * time.Microsecond, normalizeGone(err)
+	if err != nil {
+		return 0, normalizeGone(err)
+	}
+	return time.Duration(statValue(stat, "usage_usec")) * time.Microsecond, nil
 }
 
 // Tasks counts the threads in the group and its subgroups. Each one uses one of the node's PIDs. Errors are as for Usage.

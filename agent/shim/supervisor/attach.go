@@ -106,10 +106,13 @@ func (p *peers) join(out *frameWriter, replay *protocol.Offsets) error {
 	p.mu.Unlock()
 	err := protocol.Write(out.conn, responseFor(nil))
 	if err == nil && replay != nil {
-		deadlineErr := out.conn.SetWriteDeadline(time.Now().Add(attachWriteTimeout))
-		stdoutErr := stdout.send(out.conn, protocol.FrameStdout, replay.Stdout)
-		stderrErr := stderr.send(out.conn, protocol.FrameStderr, replay.Stderr)
-		err = errors.Join(deadlineErr, stdoutErr, stderrErr)
+		err = out.conn.SetWriteDeadline(time.Now().Add(attachWriteTimeout))
+		if err == nil {
+			err = stdout.send(out.conn, protocol.FrameStdout, replay.Stdout)
+		}
+		if err == nil {
+			err = stderr.send(out.conn, protocol.FrameStderr, replay.Stderr)
+		}
 	}
 	if err != nil {
 		p.leave(out)

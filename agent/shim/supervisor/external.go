@@ -42,6 +42,8 @@ const bundleConfig = "config.json"
 // versions.
 const ociVersion = "1.0.2"
 
+// newExternal writes the bundle for an external runtime. It returns the engine even with an error, and the caller must then
+// call Destroy to remove the bundle.
 func newExternal(s *Supervisor, id string, spec *specs.Spec) (*external, error) {
 	e := &external{
 		program: s.pod.Runtime,
@@ -53,7 +55,7 @@ func newExternal(s *Supervisor, id string, spec *specs.Spec) (*external, error) 
 	}
 	for _, dir := range []string{e.state, e.dir} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return nil, err
+			return e, err
 		}
 	}
 	config := *spec
@@ -131,9 +133,10 @@ func (e *external) Signal(signal os.Signal) error {
 	return e.run(e.command("kill", e.id, strconv.Itoa(int(number))))
 }
 
-// Destroy implements engine.
+// Destroy implements engine. It removes the bundle even if the runtime fails to delete the container.
 func (e *external) Destroy() error {
-	return errors.Join(e.run(e.command("delete", "--force", e.id)), os.RemoveAll(e.dir))
+	err := e.run(e.command("delete", "--force", e.id))
+	return errors.Join(err, os.RemoveAll(e.dir))
 }
 
 // Update implements updater.

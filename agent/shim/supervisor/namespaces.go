@@ -99,7 +99,10 @@ func setUpNamespaces(dir string, pod protocol.Pod, first int) error {
 		}
 	}
 	if !pod.HostNetwork {
-		if err := errors.Join(bringUpLoopback(), setDefaultSysctls(pod)); err != nil {
+		if err := bringUpLoopback(); err != nil {
+			return err
+		}
+		if err := setDefaultSysctls(pod); err != nil {
 			return err
 		}
 	}

@@ -38,7 +38,7 @@ func Seclude(dir string) error {
 func seclude(dir string) error {
 	// The parent-death signal is also a per-thread setting.
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
-		return err
+		return fmt.Errorf("set the parent-death signal: %w", err)
 	}
 	if dir != "" {
 		for _, name := range namespaces {
@@ -68,19 +68,19 @@ func seclude(dir string) error {
 // namespace.
 func enterEmptyRoot(libraries map[string]string) error {
 	if err := unix.Mount("", "/", "", unix.MS_PRIVATE|unix.MS_REC, ""); err != nil {
-		return err
+		return fmt.Errorf("make the mounts private: %w", err)
 	}
 	if err := mountRoot(libraries); err != nil {
-		return err
+		return fmt.Errorf("mount the new root: %w", err)
 	}
 	if err := unix.Chdir(stagingDir); err != nil {
-		return err
+		return fmt.Errorf("enter the new root: %w", err)
 	}
 	if err := unix.PivotRoot(".", "."); err != nil { // the old root is now on top of the new one
-		return err
+		return fmt.Errorf("pivot_root: %w", err)
 	}
 	if err := unix.Unmount(".", unix.MNT_DETACH); err != nil {
-		return err
+		return fmt.Errorf("unmount the old root: %w", err)
 	}
 	return unix.Chdir("/")
 }
@@ -108,16 +108,16 @@ func dropPrivileges() error {
 			break // past the kernel's last capability
 		}
 		if err != nil {
-			return err
+			return fmt.Errorf("reduce the bounding set: %w", err)
 		}
 	}
 	head := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var none [2]unix.CapUserData
 	if err := unix.Capset(&head, &none[0]); err != nil {
-		return err
+		return fmt.Errorf("capset: %w", err)
 	}
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
-		return err
+		return fmt.Errorf("set no_new_privs: %w", err)
 	}
 	if !seccomp.Enabled {
 		return nil

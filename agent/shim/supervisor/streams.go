@@ -150,13 +150,13 @@ func receiveFile(socket *os.File) (*os.File, error) {
 	wait := unix.NsecToTimeval(consoleTimeout.Nanoseconds())
 	fd := int(socket.Fd())
 	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &wait); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("set the receive timeout: %w", err)
 	}
 	name := make([]byte, 4096)
 	control := make([]byte, unix.CmsgSpace(4))
 	_, n, _, _, err := unix.Recvmsg(fd, name, control, unix.MSG_CMSG_CLOEXEC)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("recvmsg: %w", err)
 	}
 	messages, err := unix.ParseSocketControlMessage(control[:n])
 	if err != nil || len(messages) != 1 {

@@ -35,38 +35,41 @@ func Enter() error {
 func emptyRoot() error {
 	tmpfs, err := unix.Fsopen("tmpfs", unix.FSOPEN_CLOEXEC)
 	if err != nil {
-		return err
+		return fmt.Errorf("fsopen: %w", err)
 	}
 	defer unix.Close(tmpfs)
 	if err := unix.FsconfigCreate(tmpfs); err != nil {
-		return err
+		return fmt.Errorf("fsconfig: %w", err)
 	}
 	root, err := unix.Fsmount(tmpfs, unix.FSMOUNT_CLOEXEC, unix.MOUNT_ATTR_RDONLY|unix.MOUNT_ATTR_NOEXEC)
 	if err != nil {
-		return err
+		return fmt.Errorf("fsmount: %w", err)
 	}
 	defer unix.Close(root)
 	if err := unix.Fchdir(root); err != nil {
-		return err
+		return fmt.Errorf("fchdir: %w", err)
 	}
-	return unix.Chroot(".")
+	if err := unix.Chroot("."); err != nil {
+		return fmt.Errorf("chroot: %w", err)
+	}
+	return nil
 }
 
 // changeUser switches to User. It uses package syscall, which changes all threads, and the kernel then clears their
 // capabilities.
 func changeUser() error {
 	if err := syscall.Setgroups(nil); err != nil {
-		return err
+		return fmt.Errorf("setgroups: %w", err)
 	}
 	if err := syscall.Setresgid(User, User, User); err != nil {
-		return err
+		return fmt.Errorf("setresgid: %w", err)
 	}
 	if err := syscall.Setresuid(User, User, User); err != nil {
-		return err
+		return fmt.Errorf("setresuid: %w", err)
 	}
 	var sets [2]unix.CapUserData
 	if err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0]); err != nil {
-		return err
+		return fmt.Errorf("capget: %w", err)
 	}
 	if sets[0].Permitted|sets[1].Permitted != 0 {
 		return errors.New("the process kept its capabilities; start holt without SecureBits")

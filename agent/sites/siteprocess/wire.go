@@ -139,7 +139,7 @@ func readReport(from io.Reader) (r report, err error) {
 	if _, err := io.ReadFull(from, body); err != nil {
 		return r, err
 	}
-	if childDecoding.Unmarshal(body, &r) != nil {
+	if childDecoding.Unmarshal(body, &r) != nil { // the decoder's error is dropped, because it may quote the untrusted child
 		return r, errBadReport
 	}
 	return r, nil
