@@ -119,6 +119,7 @@ func newDatagramSocket(cfg *Config, listener int, addr netip.AddrPort) (*datagra
 }
 
 func (s *datagramSocket) close() {
+	// All three are released even if one fails, and nothing could be done about a failure.
 	_ = errors.Join(s.listener.file.Close(), s.replies.file.Close(), unix.Munmap(s.buffers))
 }
 

@@ -99,7 +99,8 @@ func (d *dialer) dialFrom(source netip.Addr, to destination) (fd int, from netip
 	return fd, from, err
 }
 
-// open creates a socket and starts to connect it. If from is zero, the kernel chooses the source.
+// open creates a socket and starts to connect it. If from is zero, the kernel chooses the source. If it fails, it closes
+// the socket and returns -1 and the bare errno, which dialFrom compares.
 func (d *dialer) open(from netip.AddrPort, to destination) (fd int, err error) {
 	ip := to.addr.Addr()
 	switch {

@@ -128,7 +128,8 @@ func (p *Proxy) Admit(pod *corev1.Pod) (reason, message string) {
 	return "", ""
 }
 
-// nodeListeners returns the TCP listeners and unconnected UDP sockets of the calling thread's namespace.
+// nodeListeners returns the TCP listeners and unconnected UDP sockets of the calling thread's namespace. With an error, it
+// also returns those that it has found so far.
 func nodeListeners() ([]destination, error) {
 	var all []destination
 	const (

@@ -78,7 +78,8 @@ func (h *Handover) takeListener(proto protocol, ip netip.Addr) (l handedListener
 }
 
 // listenTCP gives each loop at least one listener, all on the same port. If the previous proxy had more loops, its extra
-// listeners are spread over this proxy's loops.
+// listeners are spread over this proxy's loops. If it fails, the caller must close p to release the listeners that were
+// already added.
 func listenTCP(p *Proxy, ip netip.Addr, h *Handover) (addr netip.AddrPort, err error) {
 	addr = netip.AddrPortFrom(ip, 0)
 	for i := 0; ; i++ {
@@ -103,6 +104,8 @@ func listenTCP(p *Proxy, ip netip.Addr, h *Handover) (addr netip.AddrPort, err e
 	}
 }
 
+// listenUDP creates the relay for an address, with the listener and the sessions from h if there are any. If it fails, it
+// leaves no listener open, and the sessions stay in h.
 func listenUDP(p *Proxy, ip netip.Addr, h *Handover) (u *udpRelay, err error) {
 	l, inherited := h.takeListener(udp, ip)
 	if !inherited {

@@ -72,7 +72,7 @@ func healthCheck(service types.NamespacedName, localEndpoints int) func(context.
 		defer conn.Close()
 		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 		defer stop()
-		_ = conn.SetDeadline(time.Now().Add(timeout))
+		_ = conn.SetDeadline(time.Now().Add(timeout)) // fails only on a closed connection, whose read fails too
 		request, err := http.ReadRequest(bufio.NewReader(io.LimitReader(conn, maxRequest)))
 		if err != nil {
 			return

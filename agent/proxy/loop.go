@@ -39,6 +39,7 @@ type loop struct {
 	now        time.Duration // uptime at the last wake-up
 }
 
+// newLoop creates a loop that does not run yet. If it fails, it leaves nothing open.
 func newLoop(d *dataPath) (_ *loop, err error) {
 	l := &loop{dataPath: d, timed: map[*conn]struct{}{}}
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {

@@ -156,7 +156,8 @@ type Proxy struct {
 	relays              []*udpRelay
 }
 
-// Start opens the listeners. The caller stops the proxy with Close or HandOver.
+// Start opens the listeners. The caller stops the proxy with Close or HandOver. If Start fails, it closes everything,
+// including the inherited sockets.
 func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 	cfg.setDefaults()
 	defer cfg.Inherited.Close()

@@ -57,7 +57,8 @@ type attempt struct {
 	timedOut    bool
 }
 
-// admit handles a newly accepted socket, whose local address is the address that the client dialed.
+// admit handles a newly accepted socket, whose local address is the address that the client dialed. If the connection
+// cannot be set up, the client is disconnected.
 func (l *loop) admit(fd int, from netip.AddrPort) {
 	// If the address cannot be read, no held handshake matches, and the client is rejected below.
 	to, err := localAddr(fd)
@@ -195,7 +196,8 @@ func (l *loop) dialNext(c *conn) {
 }
 
 // dial starts to connect to the attempt's backend, through the exit unless that is nil. It reports whether the dial is
-// under way.
+// under way. If not, the socket is closed and the error is dropped, because the caller goes on with another route or
+// backend.
 func (l *loop) dial(c *conn, e *exit) bool {
 	a := c.attempt
 	var err error

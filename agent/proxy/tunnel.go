@@ -158,7 +158,7 @@ func (t *tunnels) answers(ctx context.Context, e *exit) bool {
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
-	_ = conn.SetDeadline(time.Now().Add(probeTimeout))
+	_ = conn.SetDeadline(time.Now().Add(probeTimeout)) // fails only on a closed socket, whose write fails too
 	_, err = conn.Write(header)
 	if err == nil {
 		_, err = conn.Read(header)

@@ -62,6 +62,8 @@ func (a *Authorizer) Authorize(ctx context.Context, token, subresource string) e
 	return err
 }
 
+// decide returns the cached verdict on a token, or asks the servers. If they give none, the request is rejected with status
+// 503, and nothing is cached.
 func (a *Authorizer) decide(ctx context.Context, key, token, subresource string) error {
 	cached, known := a.allowed.Get(key)
 	if !known {

@@ -223,6 +223,7 @@ func (x *externals) dial(ctx context.Context, namespace, address string) (net.Co
 	if err != nil {
 		return nil, err
 	}
+	// awaitPort also returns false if ctx is done, and the port then counts as not served.
 	servesPort := x.guard.tableHasPort(t.Port) && x.reporter.awaitPort(ctx, t.Port)
 	d := x.guard.decide(t, addrs, servesPort)
 	if len(d.allowed) == 0 {

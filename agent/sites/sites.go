@@ -197,6 +197,7 @@ func (s *Sites) update(ctx context.Context) bool {
 	s.ports.want(table)
 	report := s.ports.sync()
 	// Flush before reporting, so that a port reported as open has its routes, and one reported as closed is free.
+	// If the process is down, flush gives up, and the next process gets the changes when it starts.
 	s.process.flush(ctx)
 	s.reporter.set(report)
 	if len(table.Listeners) == 0 {

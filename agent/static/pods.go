@@ -196,7 +196,7 @@ func (p *Pods) Finish(pod *corev1.Pod) {
 }
 
 // KeepMirrors creates, replaces and deletes mirrors so that each static pod has exactly one. owner is this node's UID in
-// the API.
+// the API. A failed request does not stop the others, and all errors are returned together.
 func (p *Pods) KeepMirrors(ctx context.Context, owner types.UID) error {
 	mirrors := p.mirrors()
 	p.mu.Lock()

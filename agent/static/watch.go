@@ -24,7 +24,8 @@ const (
 )
 
 // Run keeps the set in sync with the directory, and the mirrors in sync with the set, until ctx ends. changes yields when
-// the set, the API's pods or the Node may have changed. owner returns the Node's UID, or "" while it is unknown.
+// the set, the API's pods or the Node may have changed. owner returns the Node's UID, or "" while it is unknown. It fails
+// only if the directory cannot be watched. Later errors are logged.
 func (p *Pods) Run(ctx context.Context, changes <-chan struct{}, owner func() types.UID) error {
 	var group sync.WaitGroup
 	defer group.Wait()

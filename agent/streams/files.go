@@ -58,7 +58,8 @@ func (l *logFiles) close() {
 	l.dir.Close()
 }
 
-// skipToTail counts the log's lines, and sets out to skip all but the last ones.
+// skipToTail counts the log's lines, and sets out to skip all but the last ones. It leaves the files open in l even if it
+// fails, and close releases them.
 func (l *logFiles) skipToTail(ctx context.Context, out *printer) error {
 	files, err := crilog.OpenFiles(l.dir, l.name)
 	if err != nil {
@@ -97,7 +98,8 @@ func (l *logFiles) printAll(ctx context.Context, out *printer) (err error) {
 	return l.printFiles(ctx, out, files)
 }
 
-// printFiles prints whole files, given newest first, in chronological order. It closes all but the newest.
+// printFiles prints whole files, given newest first, in chronological order. It closes all but the newest. If it fails, the
+// file that it was printing stays open instead. Either way, close releases that file.
 func (l *logFiles) printFiles(ctx context.Context, out *printer, files []*os.File) error {
 	for i := len(files) - 1; i >= 0; i-- {
 		if l.current != nil {

@@ -42,7 +42,8 @@ func (h *logDirHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Open implements fs.FS. It opens only directories and regular files, and follows no link.
+// Open implements fs.FS. It opens only directories and regular files, and follows no link. Every failure to open name is
+// reported as fs.ErrNotExist, so the client gets a 404.
 func (h *logDirHandler) Open(name string) (fs.File, error) {
 	top, err := os.Open(h.dir)
 	if err != nil {

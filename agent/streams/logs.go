@@ -82,6 +82,7 @@ func (h *logHandler) serve(ctx context.Context, files *logFiles, out *printer, d
 		}
 	}
 	if err := files.printAll(ctx, out); err != nil || !out.o.follow {
+		// Flush what was printed, even after an error.
 		return errors.Join(err, out.end())
 	}
 	for {

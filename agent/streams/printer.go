@@ -23,7 +23,8 @@ type printer struct {
 	read, from protocol.Offsets
 }
 
-// print prints one line of the file.
+// print prints one line of the file. It skips a malformed line, and prints one whose time is invalid regardless of the
+// since option.
 func (p *printer) print(line []byte) error {
 	r, ok := crilog.Parse(line)
 	if !ok {
@@ -78,7 +79,7 @@ func (p *printer) advance(r crilog.Record) bool {
 	return *read > from
 }
 
-// write writes up to the limit.
+// write writes up to the limit. Once the limit is reached, it flushes and returns errLimit.
 func (p *printer) write(text []byte) error {
 	if p.o.limit < 0 {
 		_, err := p.to.Write(text)

@@ -149,6 +149,7 @@ func (s *session) run(ctx context.Context, p pipes) error {
 			buffer := make([]byte, protocol.MaxFrame)
 			// Input that arrives after the process has exited is discarded.
 			if _, err := io.CopyBuffer(onlyWriter{e}, p.in, buffer); err == nil {
+				// A broken connection is reported by Output.
 				_ = e.CloseWrite()
 			}
 		})

@@ -21,7 +21,7 @@ type takeover struct {
 // Unwrap is for http.ResponseController.
 func (t *takeover) Unwrap() http.ResponseWriter { return t.ResponseWriter }
 
-// Hijack takes over the connection.
+// Hijack takes over the connection. If it fails after the takeover, it closes the connection.
 func (t *takeover) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(t.ResponseWriter).Hijack()
 	if err != nil {

@@ -79,7 +79,8 @@ func (c API) Token(ctx context.Context, pod *corev1.Pod, audience string, lifeti
 	return Token{Value: req.Status.Token, Expires: req.Status.ExpirationTimestamp.Time}, nil
 }
 
-// Volume implements Source. It also creates the directory of a local volume when the volume is first used.
+// Volume implements Source. It also creates the directory of a local volume when the volume is first used. If only that
+// fails, it returns the volume along with the error.
 func (c API) Volume(ctx context.Context, pod *corev1.Pod, v *corev1.Volume) (*corev1.PersistentVolume, error) {
 	name, own := ClaimName(pod, v)
 	claim := &corev1.PersistentVolumeClaim{}

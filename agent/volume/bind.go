@@ -36,7 +36,8 @@ func openToBind(ctx context.Context, open func() (*os.File, error)) (opened, err
 }
 
 // bind bind-mounts source at one of the agent's paths, unless something is already mounted there. Later mounts under source
-// propagate to that path, but not the other way around, so removing a pod's volumes never unmounts anything on the node.
+// propagate to that path, but not the other way around, so removing a pod's volumes never unmounts anything on the node. If
+// the mount check fails, the path counts as not mounted, and at worst gets a second mount.
 func bind(ctx context.Context, source, at string, options ...string) error {
 	if mounts.At(at) {
 		return nil
@@ -49,6 +50,7 @@ func bind(ctx context.Context, source, at string, options ...string) error {
 	return f.bind(at, bindAttributes(options))
 }
 
+// bind attaches the opened file at a path. If it fails, nothing is mounted, but the empty mount point stays.
 func (f opened) bind(at string, attributes unix.MountAttr) error {
 	if err := makeTarget(at, f.dir); err != nil {
 		return err

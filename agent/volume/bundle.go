@@ -46,7 +46,8 @@ type bundle struct {
 func rereadAfter(read time.Time) time.Time { return read.Add(rereadInterval + rand.N(maxJitter)) }
 
 // setUpFiles returns the setUp function for a volume type that consists of files. gather adds the files to a bundle, and
-// medium creates their directory.
+// medium creates their directory. The directory and the time of the next update are returned even with an error, because
+// earlier files may still be usable.
 func setUpFiles(medium func(dir string) error, gather func(context.Context, *bundle, request) error) setUpFunc {
 	return func(ctx context.Context, r request) (string, time.Time, error) {
 		b := &bundle{set: r.set, pod: r.pod, volume: r.volume.Name, files: map[string]file{}, next: rereadAfter(time.Now()),

@@ -41,6 +41,8 @@ func ClaimName(pod *corev1.Pod, v *corev1.Volume) (name string, own bool) {
 	return "", false
 }
 
+// mountClaim mounts the PersistentVolume of a PVC. If it fails, place may still be set, and whatever was already mounted
+// stays until the pod's volumes are removed.
 func mountClaim(ctx context.Context, r request) (place string, err error) {
 	pv, err := r.set.node.Source.Volume(ctx, r.pod, r.volume)
 	if err != nil {

@@ -20,6 +20,8 @@ type copier struct {
 	linked    map[[2]uint64]string // the first copy of each file with hard links, by device and inode
 }
 
+// copy copies a file or a tree with its metadata. It stops at the first error, and the caller must then remove the partial
+// copy.
 func (c copier) copy(ctx context.Context, from, to string) error {
 	if err := ctx.Err(); err != nil {
 		return err

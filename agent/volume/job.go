@@ -57,6 +57,7 @@ func inJob(mount mountFunc) setUpFunc {
 		if j == nil || j.cancelled() {
 			j = &job{done: make(chan struct{})}
 			j.result.Store(&jobResult{err: errPending})
+			// If the check fails, the volume counts as not intact, and the job mounts it again.
 			if place := Place(r.set.dir, key); intact(place) {
 				j.result.Store(&jobResult{place: place})
 			}
@@ -112,7 +113,8 @@ func awaitRetry(ctx context.Context, delay time.Duration, failure error) bool {
 }
 
 // mountAndLink mounts the volume and then creates its entries. Because the entries come last, an entry that leads to a
-// mount proves that the volume is fully set up.
+// mount proves that the volume is fully set up. If it fails, any mount stays for the next attempt, and the place is
+// returned if it is known.
 func mountAndLink(ctx context.Context, r request, mount mountFunc) (string, error) {
 	siblings := sameSource(r.pod, r.volume)
 	if err := os.Remove(filepath.Join(r.set.dir, siblings[0].Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {

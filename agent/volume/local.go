@@ -19,7 +19,8 @@ import (
 
 const localPlugin = "local-volume"
 
-// mountLocal mounts a PersistentVolume of the type local, whose path is a directory or a block device.
+// mountLocal mounts a PersistentVolume of the type local, whose path is a directory or a block device. If it fails after
+// mounting a device, the mount stays for the next attempt, or until Unmount.
 func mountLocal(ctx context.Context, r request, pv *corev1.PersistentVolume) (string, error) {
 	path := r.set.node.Paths.OnMachine(pv.Spec.Local.Path)
 	info, err := mounts.Await(ctx, func() (fs.FileInfo, error) { return os.Stat(path) })
@@ -53,7 +54,7 @@ func mountLocal(ctx context.Context, r request, pv *corev1.PersistentVolume) (st
 var deviceLocks sync.Map
 
 // mountDevice formats a device that has no file system and no partition table, and mounts it. It runs blkid, mkfs, fsck and
-// mount.
+// mount. A failed mount check counts as not mounted. That cannot cause formatting, which depends only on what blkid finds.
 func mountDevice(device, at string, pv *corev1.PersistentVolume, readOnly bool) error {
 	lock, _ := deviceLocks.LoadOrStore(device, new(sync.Mutex))
 	lock.(*sync.Mutex).Lock()

@@ -34,7 +34,8 @@ var nfsType = volumeType{
 // nfsTimeout bounds one attempt to mount. A server that drops packets would take minutes to fail.
 const nfsTimeout = 30 * time.Second
 
-// mountNFS runs mount.nfs, which resolves the server's name, agrees on a version, and reads the node's nfsmount.conf.
+// mountNFS runs mount.nfs, which resolves the server's name, agrees on a version, and reads the node's nfsmount.conf. If
+// the check for a mount fails, the path counts as not mounted.
 func mountNFS(ctx context.Context, source *corev1.NFSVolumeSource, at string, readOnly bool, options []string) error {
 	if mounts.At(at) {
 		return nil

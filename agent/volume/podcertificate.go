@@ -65,7 +65,8 @@ func (b *bundle) podCertificate(ctx context.Context, source int, want *corev1.Po
 	return err
 }
 
-// advance takes the next steps towards a new certificate. It returns nil once the credential holds that certificate.
+// advance takes the next steps towards a new certificate. It returns nil once the credential holds that certificate. After
+// an error, it keeps the old certificate and its progress, and the next call resumes from there.
 func (c *credential) advance(ctx context.Context, api Certificates, pod *corev1.Pod, want *corev1.PodCertificateProjection) (err error) {
 	if c.nextKey == nil {
 		if c.nextKey, c.stub, err = keyAndStub(want.KeyType); err != nil {

@@ -129,6 +129,7 @@ func (s *Set) Refresh(ctx context.Context, pod *corev1.Pod, fields Fields) (Made
 }
 
 // update sets up each volume of the pod. A volume that fails does not stop the others, and the error lists every failure.
+// The result is valid even with an error.
 func (s *Set) update(ctx context.Context, r request) (Made, error) {
 	defer func() { s.updated = time.Now() }()
 	made := Made{Places: map[string]string{}}

@@ -19,6 +19,7 @@ import (
 )
 
 // mountSized bind-mounts a volume of Holt's own driver. It uses the paths of a CSI volume, because backup tools look there.
+// If a step after Use fails, the volume stays in use until releaseSized is called.
 func mountSized(ctx context.Context, r request, pv *corev1.PersistentVolume) (string, error) {
 	if r.set.node.Sized == nil {
 		return "", errors.New("this node does not support disk images")
@@ -70,6 +71,7 @@ func (s *Set) releaseSized(ctx context.Context) (errs error) {
 	}
 	for _, name := range s.node.Sized.Uses(s.pod) {
 		mountDir, device := s.sizedPlaces(name)
+		// A volume uses only one of the two paths. Both are tried, even if the first fails.
 		err := errors.Join(unbind(ctx, mountDir), unbind(ctx, device))
 		if err == nil {
 			_ = unix.Rmdir(filepath.Dir(mountDir)) // best effort; a leftover directory does not keep the volume in use

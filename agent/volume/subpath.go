@@ -89,7 +89,8 @@ func openAt(dir *os.File, path string, flags, rules uint64) (*os.File, error) {
 	return nil, errors.New("the path cannot be resolved because directories in the volume keep being renamed")
 }
 
-// mkdirAllBelow creates the missing directories of a path, and opens the last one.
+// mkdirAllBelow creates the missing directories of a path, and opens the last one. If it fails, the directories that it has
+// created stay.
 func mkdirAllBelow(root *os.File, path string) (*os.File, error) {
 	info, err := root.Stat()
 	if err != nil {
@@ -134,7 +135,8 @@ func mkdirIn(dir *os.File, name string, like os.FileInfo) (*os.File, error) {
 	return made, nil
 }
 
-// clearTarget removes whatever was mounted for an earlier run of the container.
+// clearTarget removes whatever was mounted for an earlier run of the container. If the check for a mount fails, no data is
+// lost, because Remove fails on a mount point.
 func clearTarget(ctx context.Context, at string) error {
 	for mounts.At(at) {
 		if err := mounts.Detach(ctx, at); err != nil {

@@ -33,7 +33,8 @@ type Devices struct {
 type DeviceNode struct{ HostPath, Path, Permissions string }
 
 // AddDevice exposes the node's device at hostPath to the container at path, and allows it in the container's cgroup.
-// permissions has letters of rwm; empty means all. hostPath may be a link to a device, or a directory of devices.
+// permissions has letters of rwm; empty means all. hostPath may be a link to a device, or a directory of devices. If it
+// fails, the spec may be partly changed and must be discarded.
 func AddDevice(spec *specs.Spec, hostPath, path, permissions string) error {
 	if strings.Trim(permissions, "rwm") != "" {
 		return fmt.Errorf("device %s: invalid permissions %q; use only the letters r, w and m", hostPath, permissions)

@@ -72,6 +72,7 @@ func (t *Table) Ensure(read *nftables.Conn) (restored bool, err error) {
 	return err == nil, err
 }
 
+// write replaces the table in one transaction. After a failure, the next call to Ensure writes it again.
 func (t *Table) write() error {
 	err := t.cfg.Transact(func(conn *nftables.Conn) error {
 		conn.DelTable(conn.AddTable(table)) // deleting a missing table would fail

@@ -49,6 +49,7 @@ func Open(path string) (*Group, error) {
 // table, which grows with every pod.
 var cachedMounts atomic.Pointer[[]mount]
 
+// mounted returns the hierarchies. It caches only a success, so the next call repeats a failed read.
 func mounted() ([]mount, error) {
 	if all := cachedMounts.Load(); all != nil {
 		return *all, nil
@@ -139,7 +140,8 @@ func (g *Group) dirOf(controller string) (dir string, v2, ok bool) {
 }
 
 // Add creates the group and moves a process into it, in every hierarchy except cpuset. A new v1 cpuset group accepts no
-// process until its cpus and mems are set, and the other hierarchies are enough to find the process.
+// process until its cpus and mems are set, and the other hierarchies are enough to find the process. If it fails, the
+// process stays in the hierarchies that it has already joined.
 func (g *Group) Add(pid int) error {
 	for _, m := range g.mounts {
 		if m.has("cpuset") {

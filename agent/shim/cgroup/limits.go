@@ -81,7 +81,8 @@ func (g *Group) SetIOWeight(weight uint64) error {
 var errNoController = errors.New("the kernel does not provide this controller")
 
 // createWithController creates the group and returns the directory with a controller's files. On v2 these files appear only
-// when every ancestor has enabled the controller for its children, from the root down.
+// when every ancestor has enabled the controller for its children, from the root down. If the list of controllers cannot be
+// read, the error is errNoController, as for a missing one.
 func createWithController(g *Group, v1Name, v2Name string) (dir string, v2 bool, err error) {
 	dir, v2, ok := g.dirOf(v1Name)
 	ancestor := strings.TrimSuffix(dir, g.path)

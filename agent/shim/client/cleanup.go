@@ -18,7 +18,8 @@ import (
 
 // Cleanup removes what a dead shim left behind: processes, pinned namespaces, cgroups, the socket and the records. If the
 // shim is still alive but hangs, Cleanup kills it. The directory and the shim's log remain for the caller to remove.
-// Cleanup is idempotent, and succeeds for a directory that never had a shim.
+// Cleanup is idempotent, and succeeds for a directory that never had a shim. It stops at the first step that fails, and
+// keeps the pod file so that the next call can finish.
 func Cleanup(ctx context.Context, dir string) error {
 	var pod protocol.Pod
 	err := record.Read(filepath.Join(dir, protocol.PodFile), &pod)
@@ -63,6 +64,7 @@ func removeGroups(ctx context.Context, dir string, pod protocol.Pod) error {
 	if pid := shimPID(dir); pid > 0 {
 		_, _ = unix.Wait4(pid, nil, unix.WNOHANG, nil) // reaps the zombie; fails if an earlier agent started the shim
 	}
+	// The groups are independent, so each is removed even if the other cannot be.
 	return errors.Join(shim.Remove(ctx), containers.Remove(ctx))
 }
 
@@ -71,7 +73,7 @@ func removeGroups(ctx context.Context, dir string, pod protocol.Pod) error {
 func killShim(ctx context.Context, dir string) error {
 	lock, err := os.Open(filepath.Join(dir, protocol.LockName))
 	if err != nil {
-		return nil // no shim has started yet
+		return nil // usually no shim has started yet; the caller still kills its cgroup
 	}
 	defer lock.Close()
 	// Open the pidfd before testing the lock. If the lock is still held afterwards, the PID cannot have been reused.
@@ -80,6 +82,7 @@ func killShim(ctx context.Context, dir string) error {
 		return nil // usually the shim has exited or has not written its PID; the caller still kills its cgroup
 	}
 	defer unix.Close(process)
+	// Any other error of Flock leaves the owner of the PID in doubt, so no signal is sent.
 	shimHoldsLock := unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) == unix.EWOULDBLOCK
 	if !shimHoldsLock {
 		return nil

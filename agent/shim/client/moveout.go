@@ -14,8 +14,9 @@ import (
 // movedShimMilliCPU limits a moved shim, in thousandths of a CPU. Shims of older releases do not pace their logs.
 const movedShimMilliCPU = 500
 
-// MoveOut moves a shim that runs in its pod's cgroup into the cgroup at path. It is for shims of older releases, and
-// leaves other shims and dead ones alone. It sends no request, so it also works for a starved shim. It may be repeated.
+// MoveOut moves a shim that runs in its pod's cgroup into the cgroup at path. It is for shims of older releases, and leaves
+// other shims and dead ones alone. It sends no request, so it also works for a starved shim. It may be repeated. A shim
+// whose PID cannot be read counts as dead.
 func (s *Shim) MoveOut(path string) error {
 	file := filepath.Join(s.dir, protocol.PodFile)
 	var pod protocol.Pod

@@ -52,7 +52,8 @@ func OpenBelow(dir *os.File, name string, flags uint64) (*os.File, error) {
 }
 
 // OpenFiles opens the files of a log, newest first. In that order, a concurrent rotation makes it see a file twice instead
-// of missing one. The caller must close the files.
+// of missing one. The caller must close the files. If it fails, it closes them itself. A file that cannot be compared with
+// the previous one is kept.
 func OpenFiles(dir *os.File, name string) (files []*os.File, err error) {
 	for n := range Kept {
 		f, err := OpenBelow(dir, Name(name, n), 0)

@@ -46,6 +46,8 @@ func serve() error {
 	return err
 }
 
+// servePod enters the pod's directory, redirects the log and serves. It undoes nothing if it fails, because the process
+// then exits.
 func servePod(dir string, ahead *supervisor.Ahead, ready func() error) error {
 	// The working directory also shows an administrator which pod this shim serves.
 	if err := os.Chdir(dir); err != nil {

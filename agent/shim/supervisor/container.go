@@ -67,7 +67,8 @@ func (s *Supervisor) newContainer(spec protocol.Container) (_ *container, err er
 	return c, nil
 }
 
-// forkContainer has the engine create the container and its first process, which then waits to be started.
+// forkContainer has the engine create the container and its first process, which then waits to be started. If it fails, the
+// caller must call discard.
 func (s *Supervisor) forkContainer(c *container, spec protocol.Container) error {
 	config, err := s.config(spec)
 	if err != nil {

@@ -38,7 +38,8 @@ type updater interface {
 	Update(*specs.LinuxResources) error
 }
 
-// newEngine is called on the thread that forks containers.
+// newEngine is called on the thread that forks containers. If it returns an engine along with an error, the caller must
+// still destroy that engine.
 func newEngine(s *Supervisor, id string, spec *specs.Spec) (engine, error) {
 	if s.pod.Runtime != "" {
 		return newExternal(s, id, spec)
@@ -80,6 +81,7 @@ func (n native) Exec() error                   { return n.container.Exec() }
 func (n native) Signal(signal os.Signal) error { return n.container.Signal(signal) }
 func (n native) Destroy() error                { return n.container.Destroy() }
 
+// Update implements updater.
 func (n native) Update(to *specs.LinuxResources) error {
 	config := n.container.Config()
 	group := *config.Cgroups

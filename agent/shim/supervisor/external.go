@@ -71,7 +71,8 @@ func writeJSON(path string, value any) error {
 	return os.WriteFile(path, data, 0o600)
 }
 
-// Start implements engine.
+// Start implements engine. If it fails after the runtime has started the process, that process runs until the container is
+// killed.
 func (e *external) Start(p *libcontainer.Process) (process, error) {
 	e.started++
 	name := filepath.Join(e.dir, strconv.Itoa(e.started))

@@ -87,8 +87,9 @@ type hookRunner struct {
 	config *configs.Config
 }
 
-// takeHooks takes the hooks over from libcontainer's configuration, and writes their bundle. It is called on the thread that
-// forks containers. It returns nil for a container without hooks.
+// takeHooks takes the hooks over from libcontainer's configuration, and writes their bundle. It is called on the thread
+// that forks containers. It returns nil for a container without hooks. If it fails, config must be discarded, and the
+// bundle stays until the pod is cleaned up.
 func takeHooks(s *Supervisor, id string, spec *specs.Spec, config *configs.Config) (*hookRunner, error) {
 	if spec.Hooks == nil {
 		return nil, nil

@@ -71,6 +71,7 @@ func warmUp() {
 
 // createNamespaces sets up the pod's namespaces and pins them in dir. It uses the prepared ones if they suit the pod. Their
 // thread exits here, and the pins keep them alive. first is the PID of a process that was started in the namespaces, or 0.
+// If it fails, the caller must call unpinNamespaces.
 func createNamespaces(dir string, pod protocol.Pod, ahead *Ahead, first int) (err error) {
 	if err := os.MkdirAll(filepath.Join(dir, protocol.NamespaceIn), 0o700); err != nil {
 		return err
@@ -91,7 +92,8 @@ func createNamespaces(dir string, pod protocol.Pod, ahead *Ahead, first int) (er
 	return err
 }
 
-// setUpNamespaces configures and pins the namespaces. The calling thread must be in them.
+// setUpNamespaces configures and pins the namespaces. The calling thread must be in them. If it fails, the pins that
+// already exist stay until unpinNamespaces is called.
 func setUpNamespaces(dir string, pod protocol.Pod, first int) error {
 	if pod.Hostname != "" {
 		if err := unix.Sethostname([]byte(pod.Hostname)); err != nil {
@@ -126,7 +128,8 @@ func setUpNamespaces(dir string, pod protocol.Pod, first int) error {
 	return pin(fmt.Sprintf("/proc/%d/ns/%s", first, userNamespace), namespacePath(dir, userNamespace))
 }
 
-// enterNamespaces puts the current thread into the pod's namespaces.
+// enterNamespaces puts the current thread into the pod's namespaces. If it fails, the thread may be in some of them, and
+// must not be reused.
 func enterNamespaces(pod protocol.Pod, first int) error {
 	if pod.Users != nil {
 		for _, name := range namespaces {
@@ -211,6 +214,7 @@ func sysctlPathRune(r rune) rune {
 	return r
 }
 
+// pin bind-mounts a namespace on a new file. If the mount fails, the file stays until unpinNamespaces removes it.
 func pin(from, to string) error {
 	f, err := os.OpenFile(to, os.O_CREATE|os.O_RDONLY, 0o600)
 	if err != nil {
@@ -225,7 +229,7 @@ func pin(from, to string) error {
 
 // hold keeps a namespace open until the shim exits, and creates a symlink to the descriptor. It is for namespaces that only
 // the shim's children enter. A mount would slow the start of each later container, which copies and reads the node's mount
-// table.
+// table. The descriptor also stays open if the link cannot be created, because the shim then exits.
 func hold(from, link string) error {
 	fd, err := unix.Open(from, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {

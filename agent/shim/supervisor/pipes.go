@@ -31,7 +31,7 @@ type pipes struct {
 	stdin *os.File // nil if there is no input, or it was closed; guarded by mu
 }
 
-// openPipes creates the pipes and connects the process to its ends.
+// openPipes creates the pipes and connects the process to its ends. If it fails, it leaves nothing open.
 func openPipes(request *protocol.Exec, process *libcontainer.Process) (_ *pipes, err error) {
 	p := &pipes{outputs: map[protocol.FrameKind]*os.File{}}
 	defer func() {
@@ -71,7 +71,7 @@ func openPipes(request *protocol.Exec, process *libcontainer.Process) (_ *pipes,
 	return p, nil
 }
 
-// started is called after the fork.
+// started is called after the fork. It closes the child's ends even if it fails, and the caller must still call close.
 func (p *pipes) started() error {
 	defer p.closeChild()
 	if p.console == nil {

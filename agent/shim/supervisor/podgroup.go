@@ -13,6 +13,7 @@ import (
 )
 
 // limitPod creates the pod's cgroup and sets the limits that its containers share. It may be called again with new limits.
+// If it fails, the cgroup stays, and some of the limits may already be in effect.
 func limitPod(pod *cgroup.Group, to *specs.LinuxResources) error {
 	if to == nil {
 		return nil

@@ -35,6 +35,7 @@ func Seclude(dir string) error {
 	return err
 }
 
+// seclude does the work of Seclude. It undoes nothing if it fails, because the process then exits.
 func seclude(dir string) error {
 	// The parent-death signal is also a per-thread setting.
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
@@ -65,7 +66,7 @@ func seclude(dir string) error {
 }
 
 // enterEmptyRoot switches to a read-only root that contains only the libraries. The process must already have its own mount
-// namespace.
+// namespace. If it fails, the process must exit, which also removes the mounts.
 func enterEmptyRoot(libraries map[string]string) error {
 	if err := unix.Mount("", "/", "", unix.MS_PRIVATE|unix.MS_REC, ""); err != nil {
 		return fmt.Errorf("make the mounts private: %w", err)
@@ -85,6 +86,8 @@ func enterEmptyRoot(libraries map[string]string) error {
 	return unix.Chdir("/")
 }
 
+// mountRoot mounts a read-only tmpfs with the libraries at stagingDir. If it fails, the mount stays until the process
+// exits.
 func mountRoot(libraries map[string]string) error {
 	const flags = unix.MS_NOSUID | unix.MS_NODEV
 	if len(libraries) == 0 {

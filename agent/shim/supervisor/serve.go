@@ -22,7 +22,8 @@ import (
 )
 
 // Serve runs the pod that dir describes until it is shut down. It calls ready once the socket accepts requests. If ready
-// fails, the agent has stopped waiting, and Serve undoes everything.
+// fails, the agent has stopped waiting, and Serve undoes everything. After any error the process must exit, and the agent's
+// Cleanup removes the cgroups and files that are left.
 func Serve(dir string, ahead *Ahead, log *slog.Logger, ready func() error) error {
 	unix.Umask(0o022)                                    // override the agent's umask, because programs in containers read their cgroups
 	if err := os.Setenv("GOMAXPROCS", "1"); err != nil { // for child processes, which each do only one thing
@@ -185,7 +186,7 @@ func (s *Supervisor) run(ahead *Ahead, ready func() error) error {
 }
 
 // prepare creates the namespaces that the containers share. If the pause process later exits unexpectedly, its error is
-// sent to lost.
+// sent to lost. If it fails, no pause process is left running, but the caller must call unpinNamespaces.
 func (s *Supervisor) prepare(ahead *Ahead, lost chan<- error) error {
 	sharePID := s.pod.SharePID && !s.pod.HostPID
 	if s.pod.Users == nil {

@@ -50,7 +50,7 @@ type output struct {
 	name crilog.Stream
 }
 
-// openStreams opens the log and the pipes of a container.
+// openStreams opens the log and the pipes of a container. If it fails, it closes what it has opened.
 func openStreams(dir string, spec protocol.Container, pace *crilog.Pace) (_ *streams, err error) {
 	s := &streams{tty: spec.TTY, stdinOnce: spec.StdinOnce, peers: peers{buffering: spec.StdinOnce}}
 	defer func() {
@@ -125,7 +125,7 @@ func (s *streams) attach(p *libcontainer.Process) {
 	}
 }
 
-// run starts copying, after the process was forked.
+// run starts copying, after the process was forked. If it fails, the caller must call abandon.
 func (s *streams) run() error {
 	if s.tty {
 		terminal, err := receiveFile(s.console)

@@ -127,7 +127,8 @@ func (s *Supervisor) signal(id string, number int) error {
 	return c.signal(number)
 }
 
-// remove deletes an exited container. An unknown container counts as already removed.
+// remove deletes an exited container. An unknown container counts as already removed. If the removal fails, the container
+// stays listed, so that the agent can try again.
 func (s *Supervisor) remove(id string) error {
 	s.creating.Lock()
 	defer s.creating.Unlock()

@@ -78,7 +78,8 @@ func onForkThread(s *Supervisor, c *container, rootfs string, do func() error) (
 	return err
 }
 
-// stageRootfs moves the current thread into a new mount namespace, and mounts rootfs below stagingDir.
+// stageRootfs moves the current thread into a new mount namespace, and mounts rootfs below stagingDir. Even if it fails,
+// the caller must return the thread to its previous namespace, which also removes these mounts.
 func stageRootfs(id, rootfs string) error {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return fmt.Errorf("create a mount namespace: %w", err)

@@ -12,7 +12,8 @@ import (
 // It has 16 bits, so it also exists on a machine that is a container itself.
 const User = 65521
 
-// Enter confines this process, which must run as root. The process is killed when its parent's thread exits.
+// Enter confines this process, which must run as root. The process is killed when its parent's thread exits. If Enter
+// fails, the process is only partly confined and must exit.
 func Enter() error {
 	if err := emptyRoot(); err != nil {
 		return fmt.Errorf("change to an empty root directory: %w", err)

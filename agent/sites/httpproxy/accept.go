@@ -77,7 +77,8 @@ func inRanges(ranges []netip.Prefix, addr netip.Addr) bool {
 
 var errNoListener = errors.New("no listener serves this port and name")
 
-// dispatch reads the PROXY header and the TLS handshake, and passes the connection to the code for its protocol.
+// dispatch reads the PROXY header and the TLS handshake, and passes the connection to the code for its protocol. If it
+// fails, the caller must close the connection.
 func (p *Proxy) dispatch(c *clientConn) (err error) {
 	c.SetDeadline(time.Now().Add(httpserver.HeaderTimeout)) // fails only on a closed connection, whose reads fail too
 	settings := p.settings.Load()

@@ -74,6 +74,7 @@ func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) 
 			break
 		}
 		needsProbe := o.body != nil || !o.idempotent() || idle > probeAfter
+		// A socket with an error is not quiet either, so it is closed and the next one is tried.
 		if needsProbe && !c.quiet() {
 			c.close()
 			continue
@@ -104,6 +105,8 @@ func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) 
 	return answer, err
 }
 
+// roundTrip sends a request and reads the head of its response. If it fails, the caller must call release, which closes the
+// connection and so stops any upload.
 func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.Response, err error) {
 	c.ctx = ctx
 	c.readTimeout = o.timeouts.Read

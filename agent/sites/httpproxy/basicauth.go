@@ -68,7 +68,8 @@ func checkPassword(ctx context.Context, r *request, spec *routing.BasicAuth) boo
 }
 
 // verify checks a password. The node computes one hash at a time, so wrong passwords cannot use up all CPUs. A request
-// waits for its namespace's turn before the node's, so a login waits for at most one hash from each other namespace.
+// waits for its namespace's turn before the node's, so a login waits for at most one hash from each other namespace. An
+// error means that the wait timed out or was canceled, and that the password was not checked.
 func (u *user) verify(ctx context.Context, password string, namespace, node turn) (correct bool, err error) {
 	digest := sha256.Sum256([]byte(u.hash + password))
 	remembered := func() bool {

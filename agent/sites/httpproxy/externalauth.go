@@ -66,6 +66,7 @@ func checkExternally(ctx context.Context, r *request, spec *routing.ExternalAuth
 	return false
 }
 
+// askAuthServer sends the subrequest. Any response is a success, whatever its status, and the caller must close its body.
 func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, original string) (*http.Response, error) {
 	b := r.route.rule.auth
 	o := &outbound{method: r.in.Method, host: r.in.Host, target: r.target(), hops: r.out.hops}

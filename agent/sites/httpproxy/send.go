@@ -73,6 +73,8 @@ func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoi
 	}
 }
 
+// attempt sends the request once, within the timeout for one backend request. After a success, that timeout runs until the
+// caller closes the body.
 func (e *endpoint) attempt(ctx context.Context, b *backend, o *outbound) (*http.Response, error) {
 	if o.timeouts.BackendRequest <= 0 || o.upgrade != "" {
 		return e.roundTrip(ctx, b, o)
@@ -87,6 +89,8 @@ func (e *endpoint) attempt(ctx context.Context, b *backend, o *outbound) (*http.
 	return answer, nil
 }
 
+// roundTrip sends the request with the backend's protocol. If it fails because the host is dead, the endpoint is avoided
+// for a while. Once ctx is done, its error replaces any other.
 func (e *endpoint) roundTrip(ctx context.Context, b *backend, o *outbound) (answer *http.Response, err error) {
 	if b.spec.HTTP2 && o.upgrade == "" {
 		answer, err = e.roundTripHTTP2(ctx, b, o)

@@ -33,7 +33,8 @@ func (c *changes) closeListeners() {
 
 func (u *update) empty() bool { return u.Table == nil && len(u.Endpoints)+len(u.ClosedPorts) == 0 }
 
-// advance returns the changes since its last call. After an error the child must be replaced.
+// advance returns the changes since its last call. After an error the child must be replaced. Even then, the caller must
+// call closeListeners on the changes.
 func (sent *sentState) advance(s *Supervisor) (c changes, err error) {
 	s.mu.Lock()
 	state := s.state

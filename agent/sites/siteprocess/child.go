@@ -158,6 +158,8 @@ func (c *child) load(u *update, withData bool) {
 	}
 }
 
+// listen accepts clients on the socket, unless the child is draining. It always closes the file, because the listener has
+// its own descriptor.
 func (c *child) listen(port uint16, socket *os.File) error {
 	if socket == nil {
 		return fmt.Errorf("no file descriptor is left for port %d", port)

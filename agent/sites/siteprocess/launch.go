@@ -57,7 +57,8 @@ type Launcher struct {
 	children int
 }
 
-// Launch starts a child and moves it into its cgroup. It is the Launch function that the agent uses.
+// Launch starts a child and moves it into its cgroup. It is the Launch function that the agent uses. It closes the files
+// even if it fails.
 func (l *Launcher) Launch(files Files) (Child, error) {
 	defer files.Close()
 	group, err := cgroup.Open(l.Cgroup)

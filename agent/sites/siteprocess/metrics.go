@@ -124,7 +124,7 @@ func (s *Supervisor) ask(o order, timeout time.Duration) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(timeout)) // the socket is open
+	_ = conn.SetReadDeadline(time.Now().Add(timeout)) // fails only on a closed socket, and this one is new
 	select {
 	case s.queries <- query{o, theirs}:
 		return conn, nil
@@ -135,7 +135,8 @@ func (s *Supervisor) ask(o order, timeout time.Duration) (net.Conn, error) {
 }
 
 // readSamples decodes the child's metrics and sends them to out. It adds unwritten, the number of access log lines that the
-// agent could not write, to the child's count of dropped lines.
+// agent could not write, to the child's count of dropped lines. It stops at the first error, when the earlier metrics have
+// already been sent.
 func readSamples(from io.Reader, unwritten uint64, out chan<- prometheus.Metric) error {
 	limited := &io.LimitedReader{R: from, N: maxScrapeBytes}
 	decoder := childDecoding.NewDecoder(bufio.NewReader(limited))

@@ -150,7 +150,7 @@ func (ss *session) write(ctx context.Context) error {
 var errClosed = errors.New("closed")
 
 func (ss *session) send(o order, fd int) error {
-	_ = ss.conn.SetWriteDeadline(time.Now().Add(responseTimeout)) // the write fails too
+	_ = ss.conn.SetWriteDeadline(time.Now().Add(responseTimeout)) // fails only on a closed socket, whose write fails too
 	switch err := writeOrder(ss.conn, o, fd); {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return errNoResponse
@@ -237,6 +237,8 @@ func (ss *session) sendChanges() error {
 	return nil
 }
 
+// apply sends an update and waits for the child to confirm it. It returns errClosed if the child is gone, and errNoResponse
+// after a timeout.
 func (ss *session) apply(u *update) error {
 	if err := ss.send(order{Update: u}, noFD); err != nil {
 		return err

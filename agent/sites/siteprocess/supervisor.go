@@ -198,7 +198,8 @@ func (s *Supervisor) PermitsChanged() {
 	})
 }
 
-// Listen takes over the listener of a port that has none. The socket stays open while no child runs.
+// Listen takes over the listener of a port that has none. The socket stays open while no child runs. It closes l even if it
+// fails.
 func (s *Supervisor) Listen(port uint16, l net.Listener) error {
 	fd, err := detach(l)
 	if err != nil {

@@ -100,7 +100,8 @@ func writeOrder(conn *net.UnixConn, o order, fd int) error {
 	return err
 }
 
-// readOrder returns a nil file if none was sent, or if this process has no descriptor left.
+// readOrder returns a nil file if none was sent, or if this process has no descriptor left. It may return a file along with
+// an error. The child then exits, which closes the file.
 func readOrder(conn *net.UnixConn) (o order, file *os.File, err error) {
 	var header [4]byte
 	rights := make([]byte, unix.CmsgSpace(4))
