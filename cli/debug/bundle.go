@@ -72,7 +72,13 @@ func write(ctx context.Context, w io.Writer, o Options) ([]string, error) {
 	addLogs(ctx, b, o)
 	addCluster(ctx, b, o)
 	b.put("missing.txt", []byte(strings.Join(append(b.missing, ""), "\n")))
-	return b.missing, errors.Join(b.err, b.archive.Close(), compressed.Close())
+	// Close both writers even after a failure. The archive comes first, because it writes into the compressor.
+	archiveErr := b.archive.Close()
+	compressErr := compressed.Close()
+	if err := errors.Join(b.err, archiveErr, compressErr); err != nil {
+		return nil, err
+	}
+	return b.missing, nil
 }
 
 // add writes what collect has written, also after its failure. It reports whether the file is complete.

@@ -157,11 +157,14 @@ func (r *run) fetchPlan(ctx context.Context) (report planapi.Report, err error) 
 	}
 	err = r.cluster.Do(ctx, client.Request{Method: http.MethodPost, Path: planapi.Path, Body: request, Idempotent: true}, &report)
 	if apierrors.IsNotFound(err) {
-		err = errors.New("the server is too old for holt deploy: upgrade it")
+		return planapi.Report{}, errors.New("the server is too old for holt deploy: upgrade it")
 	}
-	// Hide the project's record. After an error this is harmless, because the caller discards the report.
+	if err != nil {
+		return planapi.Report{}, err
+	}
+	// Hide the project's record.
 	report.Objects = slices.DeleteFunc(report.Objects, func(o planapi.Object) bool {
 		return o.Kind == configMapKind.Kind && o.Name == r.record.name && o.Action != planapi.Refused
 	})
-	return report, err
+	return report, nil
 }

@@ -116,9 +116,11 @@ func loadManifests(s Source, path string) (*Project, error) {
 	if len(raw) == 0 {
 		return nil, fmt.Errorf("%s has no compose.yaml, and no objects in .yaml, .yml or .json files: specify another directory", path)
 	}
-	// If decoding fails, the project is incomplete, and the caller must discard it.
 	objects, err := apply.Decode(raw)
-	return &Project{name: name, named: s.Name != "", namespace: s.Namespace, manifests: apply.Sorted(objects)}, err
+	if err != nil {
+		return nil, err
+	}
+	return &Project{name: name, named: s.Name != "", namespace: s.Namespace, manifests: apply.Sorted(objects)}, nil
 }
 
 // imageOf returns the name that a built image has, both in the engine and in the cluster.

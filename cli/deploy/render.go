@@ -16,13 +16,16 @@ func (r *run) readKey(ctx context.Context) error {
 	if r.project.compose == nil {
 		return nil
 	}
-	// A first deploy finds no Secret, and keeps the random key. If Get fails, live is nil too, and the error is returned.
 	live, err := r.cluster.Get(ctx, newObject(secretKind, r.project.namespace, compose.KeySecret))
+	if err != nil {
+		return explainForbidden(err)
+	}
+	// A first deploy finds no Secret, and keeps the random key.
 	r.project.compose.Key = []byte(rand.Text())
 	if live != nil {
 		r.project.compose.Key = typed[corev1.Secret](live.Object).Data[compose.KeyField]
 	}
-	return explainForbidden(err)
+	return nil
 }
 
 // render fills r.stages with the objects, and sets their namespaces and the built images.

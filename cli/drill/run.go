@@ -54,7 +54,11 @@ func Run(ctx context.Context, path string, ring encryption.Ring, servers int, pr
 		return nil, err
 	}
 	defer f.Close()
-	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
 		return nil, errors.New("a drill needs a regular file")
 	}
 	found, err := backup.Inspect(progress.File("checking", f), ring)

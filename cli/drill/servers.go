@@ -58,15 +58,15 @@ func startServers(ctx context.Context, h backup.Header, n int) (clients []*clien
 func startServer(ctx context.Context, c server.Config) (*client.Client, error) {
 	loopback, err := netlink.LinkByName("lo")
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("find the loopback interface: %w", err)
 	}
 	if err := netlink.LinkSetUp(loopback); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("bring up the loopback interface: %w", err)
 	}
 	if c.Bind.Is6() {
 		address := &netlink.Addr{IPNet: netlink.NewIPNet(c.Bind.AsSlice()), Flags: unix.IFA_F_NODAD}
 		if err := netlink.AddrAdd(loopback, address); err != nil {
-			return nil, err
+			return nil, fmt.Errorf("add an address to the loopback interface: %w", err)
 		}
 	}
 	// Wait until the server is ready or has failed. Nobody reads an error after that, but requests to the server then fail.

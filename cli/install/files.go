@@ -28,6 +28,15 @@ func exists(path string) bool {
 	return err == nil
 }
 
+// isFree reports whether nothing is at path. Use it instead of exists before replacing a file that may not be Holt's.
+func isFree(path string) (bool, error) {
+	_, err := os.Lstat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return true, nil
+	}
+	return false, err
+}
+
 func openFiles(root string) (*files, error) {
 	// A first install has no record yet, and starts with an empty one.
 	content, err := os.ReadFile(root + Record)
@@ -99,7 +108,11 @@ func (f *files) write(w file) error {
 }
 
 func (f *files) link(target, path string) error {
-	if exists(f.root+path) && !slices.Contains(f.recorded, path) {
+	free, err := isFree(f.root + path)
+	if err != nil {
+		return err
+	}
+	if !free && !slices.Contains(f.recorded, path) { // the file belongs to the administrator
 		return nil
 	}
 	if err := f.record(path); err != nil {

@@ -51,7 +51,7 @@ type Installer struct {
 
 // Run returns the machine's services when they are ready, and the manifests are applied.
 func (i *Installer) Run(ctx context.Context) ([]Service, error) {
-	lock, err := os.Open(i.Root + "/run/systemd/system")
+	lock, err := os.Open(i.Root + "/run/systemd/system") // any error is taken to mean that the directory is missing
 	if err != nil {
 		return nil, errors.New("systemd does not run on this machine; have your init system start: holt server --agent")
 	}
@@ -111,15 +111,17 @@ func (i *Installer) programFiles() (string, []file, error) {
 		}
 		return packagedProgram, nil, nil
 	}
-	// If the program cannot be read, the caller gets the error and writes none of these files.
 	content, err := os.ReadFile(i.Program)
+	if err != nil {
+		return "", nil, err
+	}
 	return localProgram, []file{
 		{path: localProgram, content: content, mode: 0o755},
 		{path: localUnit, content: []byte(packaging.Unit), mode: 0o644, keepOld: true},
 		{path: "/etc/systemd/system/holt@agent.service.d/order.conf", content: []byte(packaging.AgentOrder), mode: 0o644, keepOld: true},
 		{path: "/etc/systemd/logind.conf.d/holt.conf", content: []byte(packaging.Logind), mode: 0o644, keepOld: true},
 		{path: "/etc/systemd/networkd.conf.d/holt.conf", content: []byte(packaging.Networkd), mode: 0o644, keepOld: true},
-	}, err
+	}, nil
 }
 
 // write reports whether a file of the services has changed.
@@ -134,18 +136,27 @@ func (i *Installer) write(program string, writes []file) (changed bool, err erro
 		}
 	}
 	changed = f.changed
-	// From here on, the first error skips the remaining writes and is returned.
 	commands := []string{"holt"}
 	if i.LinkKubectl {
 		commands = append(commands, "kubectl")
-		err = f.link(program, "/usr/local/bin/kubectl")
-	}
-	for _, name := range commands {
-		if path := completionsDir + name; err == nil && !exists(i.Root+path) {
-			err = f.write(file{path: path, content: []byte("source <(" + name + " completion bash)\n"), mode: 0o644})
+		if err := f.link(program, "/usr/local/bin/kubectl"); err != nil {
+			return false, err
 		}
 	}
-	return changed, err
+	for _, name := range commands {
+		path := completionsDir + name
+		free, err := isFree(i.Root + path)
+		if err != nil {
+			return false, err
+		}
+		if !free {
+			continue
+		}
+		if err := f.write(file{path: path, content: []byte("source <(" + name + " completion bash)\n"), mode: 0o644}); err != nil {
+			return false, err
+		}
+	}
+	return changed, nil
 }
 
 func (i *Installer) start(ctx context.Context, unit string, restart bool) error {

@@ -84,19 +84,24 @@ func (r *reader) path(path string) error {
 	if info, err := f.Stat(); err != nil || !info.IsDir() {
 		return r.file(path, f)
 	}
-	// The first error, from ReadDir or from an entry, skips the remaining entries and is returned.
 	entries, err := os.ReadDir(path)
+	if err != nil {
+		return err
+	}
 	for _, e := range entries {
 		if r.noHidden && strings.HasPrefix(e.Name(), ".") {
 			continue
 		}
 		manifest := !e.IsDir() && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(e.Name()))
 		descend := e.IsDir() && r.recursive
-		if err == nil && (manifest || descend) {
-			err = r.path(filepath.Join(path, e.Name()))
+		if !manifest && !descend {
+			continue
+		}
+		if err := r.path(filepath.Join(path, e.Name())); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 func (r *reader) file(name string, in io.Reader) error {
@@ -143,9 +148,13 @@ func (r *reader) add(file string, raw json.RawMessage) error {
 		return nil
 	}
 	var items []json.RawMessage
-	err := json.Unmarshal(head.Items, &items)
-	for i := 0; err == nil && i < len(items); i++ {
-		err = r.add(file, items[i])
+	if err := json.Unmarshal(head.Items, &items); err != nil {
+		return err
 	}
-	return err
+	for _, item := range items {
+		if err := r.add(file, item); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -84,10 +84,12 @@ func (l *layer) compress(ctx context.Context, plain io.Reader, tmp string) (err 
 	if closeErr != nil {
 		return closeErr
 	}
-	// If Seek fails, l.blob is meaningless, and the error fails the whole image.
 	size, err := l.packed.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return err
+	}
 	l.blob = blob{ociv1.MediaTypeImageLayerZstd, sum.Digest(), io.NewSectionReader(l.packed, 0, size)}
-	return err
+	return nil
 }
 
 // hash finds the digest of a compressed layer in Docker's older format, which lists only diff IDs.
@@ -98,10 +100,11 @@ func (l *layer) hash(ctx context.Context, compressed io.Reader) error {
 		return err
 	}
 	defer plain.Close()
-	// If the copy fails, l.digest is meaningless, and the error fails the whole image.
-	err = l.copyVerified(ctx, io.Discard, plain)
+	if err := l.copyVerified(ctx, io.Discard, plain); err != nil {
+		return err
+	}
 	l.digest = sum.Digest()
-	return err
+	return nil
 }
 
 // copyVerified copies a layer and checks its diff ID. Otherwise a damaged layer would get a valid digest,

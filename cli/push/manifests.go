@@ -46,10 +46,11 @@ func (img *Image) writeManifests() error {
 	if unchanged {
 		img.manifests = append(img.manifests, *img.index)
 	} else if len(img.variants) > 1 {
-		// If this fails, the appended index is empty, and the error fails the whole image.
 		data, err := json.Marshal(index)
+		if err != nil {
+			return err
+		}
 		img.manifests = append(img.manifests, document{index.MediaType, data})
-		return err
 	}
 	return nil
 }

@@ -81,10 +81,11 @@ func (s server) exchange(req *http.Request) (*http.Response, []byte, error) {
 		// A response to HEAD has no message. Treat the blob as missing, so that the upload gets the error with its message.
 		resp.StatusCode = http.StatusNotFound
 	}
-	// If the copy fails, the body is incomplete, and callers use only the error.
 	var body bytes.Buffer
-	err = imagefile.Copy(ctx, &body, resp.Body, imagefile.MaxMetadata)
-	return resp, body.Bytes(), err
+	if err := imagefile.Copy(ctx, &body, resp.Body, imagefile.MaxMetadata); err != nil {
+		return nil, nil, err
+	}
+	return resp, body.Bytes(), nil
 }
 
 // watchedBody reports each read.

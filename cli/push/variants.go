@@ -72,12 +72,14 @@ func (img *Image) readLayout(entries []ociv1.Descriptor) error {
 	if !isIndex {
 		return img.readPlatforms(entries)
 	}
-	err = img.readPlatforms(img.withoutAttestations(m.Manifests))
-	// Keep the index only if no platform was left out. After an error, the caller discards the image anyway.
+	if err := img.readPlatforms(img.withoutAttestations(m.Manifests)); err != nil {
+		return err
+	}
+	// Keep the index only if no platform was left out.
 	if len(img.variants) == len(m.Manifests) {
 		img.index = &doc
 	}
-	return err
+	return nil
 }
 
 // withoutAttestations keeps the digest of an unchanged image the same, because attestations have the time of the build.

@@ -70,14 +70,16 @@ func (c *cluster) planDrain(ctx context.Context, p *plan, cert *x509.Certificate
 // podsToEvict returns the node's pods, except finished pods, and DaemonSet and static pods, which would only come back.
 func (c *cluster) podsToEvict(ctx context.Context, node string) ([]corev1.Pod, error) {
 	var l corev1.PodList
-	// If the request fails, the list that is returned with the error may be empty or incomplete.
 	err := c.api.Do(ctx, client.Request{Method: http.MethodGet, Path: "/api/v1/pods", Query: "fieldSelector=spec.nodeName%3D" + node}, &l)
+	if err != nil {
+		return nil, err
+	}
 	return slices.DeleteFunc(l.Items, func(pod corev1.Pod) bool {
 		owner := metav1.GetControllerOf(&pod)
 		isDaemon := owner != nil && owner.Kind == "DaemonSet"
 		isStatic := pod.Annotations[corev1.MirrorPodAnnotationKey] != ""
 		return isDaemon || isStatic || podrules.HasEnded(&pod)
-	}), err
+	}), nil
 }
 
 // drain cordons the node and evicts its pods. The error lists the pods that are still running.
@@ -85,8 +87,12 @@ func (c *cluster) drain(ctx context.Context) error {
 	if err := c.api.Patch(ctx, nodes, "", c.node, "", types.MergePatchType, []byte(`{"spec":{"unschedulable":true}}`), &corev1.Node{}); err != nil {
 		return ignoreNotFound(err)
 	}
-	// Collect all errors, starting with that of the list, so that one pod does not hold up the others. The caller retries.
-	running, failures := c.podsToEvict(ctx, c.node)
+	running, err := c.podsToEvict(ctx, c.node)
+	if err != nil {
+		return err
+	}
+	// Collect all errors, so that one pod does not hold up the others. The caller retries.
+	var failures error
 	agentRuns := len(machine.PIDs(machine.Agent)) > 0 // without an agent an evicted pod never terminates, so do not wait for it
 	for _, pod := range running {
 		var err error

@@ -23,7 +23,11 @@ const (
 // planKeys keeps a copy of the key ring that the reset deletes. Backups that need the keys may exist anywhere, and this
 // machine cannot know about them.
 func planKeys(p *plan, server machine.Role) error {
-	if !isFile(server.Path("lock")) {
+	lock, err := os.Lstat(server.Path("lock"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("nothing was removed, because the server's data directory cannot be examined: %w", err)
+	}
+	if err != nil || !lock.Mode().IsRegular() { // the directory is not Holt's, so the reset deletes nothing in it
 		return nil
 	}
 	ring, err := os.ReadFile(server.Path(keyringFile))

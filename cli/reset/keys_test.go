@@ -1,6 +1,7 @@
 package reset
 
 import (
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -72,5 +74,17 @@ func TestTheKeysOfARemovedServerStay(t *testing.T) {
 	testkit.Must(t, Run(t.Context(), machine.Machine{Server: server}, Options{DryRun: true, Out: &out}))
 	if !strings.Contains(out.String(), "backups need these keys") {
 		t.Errorf("the reset says:\n%s", &out)
+	}
+}
+
+func TestADataDirectoryThatCannotBeExaminedDoesNotCountAsEmpty(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "loop")
+	testkit.Must(t, os.Symlink(dir, dir))
+	server := machine.Role{Name: machine.Server, Present: true, Settings: map[string]string{"data-dir": dir}}
+	if err := planKeys(&plan{}, server); !errors.Is(err, syscall.ELOOP) {
+		t.Errorf("planKeys returned %v, want ELOOP", err)
+	}
+	if _, err := planLeaving(t.Context(), &plan{}, machine.Machine{Server: server}, Options{}); !errors.Is(err, syscall.ELOOP) {
+		t.Errorf("planLeaving returned %v, want ELOOP", err)
 	}
 }

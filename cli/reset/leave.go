@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"time"
 
@@ -46,9 +47,13 @@ func planLeaving(ctx context.Context, p *plan, m machine.Machine, o Options) (*c
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	c := &cluster{notes: map[string]string{}}
-	hasState := machine.Exists(m.Server.Path("raft"))
-	// Only errOtherCluster is fatal. Any other error becomes an objection, which --force can override.
-	err := c.plan(ctx, p, m, o, hasState)
+	_, err := os.Lstat(m.Server.Path("raft"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("nothing was removed, because this server may hold the cluster's state: %w", err)
+	}
+	hasState := err == nil
+	// Of these errors, only errOtherCluster is fatal. Any other becomes an objection, which --force can override.
+	err = c.plan(ctx, p, m, o, hasState)
 	switch {
 	case errors.Is(err, errOtherCluster):
 		c.close()

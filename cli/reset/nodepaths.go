@@ -29,8 +29,10 @@ func planNodePaths(p *plan, agent machine.Role) (taken []string, err error) {
 	}
 	p.add("Delete the logs of Holt's pods", []string{paths.PodLogs(), paths.ContainerLogs()},
 		func(ctx context.Context) error { return removeLogs(ctx, paths, dataDir) })
-	// If this fails, the paths below are meaningless, and the error is returned with them.
 	resolvedDataDir, err := filepath.EvalSymlinks(dataDir)
+	if err != nil {
+		return nil, err
+	}
 	own := nodepaths.Paths{}.OrBelow(dataDir)
 	for _, f := range nodepaths.Directories() {
 		if f.Of(paths) == f.Of(own) {
@@ -40,7 +42,7 @@ func planNodePaths(p *plan, agent machine.Role) (taken []string, err error) {
 	if target, _ := os.Readlink(agent.Path(nodepaths.ReleasedLogs)); target == paths.PodLogs() { // a directory has no target
 		taken = append(taken, filepath.Join(resolvedDataDir, nodepaths.ReleasedLogs))
 	}
-	return taken, err
+	return taken, nil
 }
 
 func planKubelet(p *plan, paths nodepaths.Paths, dataDir string) error {

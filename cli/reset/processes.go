@@ -106,8 +106,10 @@ func planPods(p *plan, r machine.Role) error {
 		return nil
 	}
 	parents := []string{filepath.Join(root, oci.BurstableGroup), filepath.Join(root, oci.BestEffortGroup), root}
-	// This list only provides the count for the plan. Its error is returned after the step has been added.
-	groups, err := podGroups(r, parents)
+	groups, err := podGroups(r, parents) // only for the count in the plan
+	if err != nil {
+		return err
+	}
 	parents = slices.Insert(parents, 0, filepath.Join(root, oci.ShimsGroup)) // shims die first, and do not count as pods
 	p.add("Kill containers and shims", []string{fmt.Sprintf("cgroup %s (pods: %d)", root, len(groups))}, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
@@ -118,13 +120,13 @@ func planPods(p *plan, r machine.Role) error {
 		for _, g := range groups {
 			err = errors.Join(err, g.SendKill())
 		}
-		// Skip AbandonFrozen if any pod may have been missed. The cgroups are removed either way, and all errors are
+		// Skip AbandonFrozen if any pod may have been missed. Each cgroup is still tried below, and all errors are
 		// returned.
 		if err == nil {
 			err = drbd.AbandonFrozen(r.Path(""))
 		}
 		for _, g := range groups {
-			err = errors.Join(err, g.Kill(ctx), g.Remove(ctx))
+			err = errors.Join(err, killAndRemove(ctx, g))
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
 			err = fmt.Errorf("%w; if they wait for an NFS server or a disk, repair that or reboot", err)
@@ -139,7 +141,7 @@ func planPods(p *plan, r machine.Role) error {
 		}
 		return err
 	})
-	return err
+	return nil
 }
 
 func removeGroup(ctx context.Context, path string) error {
@@ -149,7 +151,14 @@ func removeGroup(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(g.Kill(ctx), g.Remove(ctx))
+	return killAndRemove(ctx, g)
+}
+
+func killAndRemove(ctx context.Context, g *cgroup.Group) error {
+	if err := g.Kill(ctx); err != nil {
+		return err
+	}
+	return g.Remove(ctx)
 }
 
 func podGroups(r machine.Role, parents []string) ([]*cgroup.Group, error) {

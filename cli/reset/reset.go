@@ -80,7 +80,11 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 		}
 	}
 	planThaw(&p, m.Agent)
-	if err := errors.Join(planPods(&p, m.Agent), planNetwork(&p, m), planDirectories(&p, m, c.notes)); err != nil {
+	// These only read the machine and add steps, so all three run and report their problems together. No step runs after an error.
+	podsErr := planPods(&p, m.Agent)
+	networkErr := planNetwork(&p, m)
+	directoriesErr := planDirectories(&p, m, c.notes)
+	if err := errors.Join(podsErr, networkErr, directoriesErr); err != nil {
 		return err
 	}
 	if m.Main {

@@ -87,9 +87,11 @@ func (f directory) survey() (survey, error) {
 		}
 		return nil
 	})
-	// If the walk failed, the survey is incomplete, and callers use only the error.
+	if err != nil {
+		return survey{}, err
+	}
 	slices.SortStableFunc(s.own, func(a, b string) int { return f.rank(a) - f.rank(b) })
-	return s, err
+	return s, nil
 }
 
 // remove unmounts the pods' volumes and deletes Holt's content. All pods must have stopped first, or one could add a mount
@@ -131,9 +133,12 @@ func (f directory) remove(ctx context.Context) error {
 func (f directory) unmountPods(ctx context.Context) error {
 	for {
 		all, err := mountsBelow(f.dir)
-		i := slices.IndexFunc(all, f.isPodMount)
-		if err != nil || i < 0 {
+		if err != nil {
 			return err
+		}
+		i := slices.IndexFunc(all, f.isPodMount)
+		if i < 0 {
+			return nil
 		}
 		// Make the mount private first. If it is a copy of a shared mount, unmounting its children would otherwise
 		// propagate, and unmount them at the original too.

@@ -93,7 +93,9 @@ func readRecord(file string) ([]string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	// Any other read error is returned at the end, and the caller then discards the paths.
+	if err != nil {
+		return nil, err
+	}
 	self, _ := os.Executable() // only for the order
 	var files, last, dirs []string
 	for _, path := range slices.Backward(strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' || r == '\r' })) {
@@ -108,7 +110,7 @@ func readRecord(file string) ([]string, error) {
 			files = append(files, path)
 		}
 	}
-	return slices.Concat(files, last, dirs), err
+	return slices.Concat(files, last, dirs), nil
 }
 
 func linksToHolt(path string) bool {

@@ -2,7 +2,9 @@ package rotate
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"os"
 
@@ -62,9 +64,12 @@ func hasAuthority(paths, contextName string, authority []byte) bool {
 }
 
 func (r *run) writeKubeconfig(ctx context.Context, authority []byte) error {
-	// An error normally means that the path is free. If the path is unusable, the write at the end fails.
-	if _, err := os.Lstat(r.NewKubeconfig); err == nil {
+	_, err := os.Lstat(r.NewKubeconfig)
+	if err == nil {
 		return fmt.Errorf("%s exists: move it aside, or choose another file with --new-kubeconfig", r.NewKubeconfig)
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w; choose another file with --new-kubeconfig", err)
 	}
 	csr, key, err := pki.NewRequest()
 	if err != nil {

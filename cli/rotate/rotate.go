@@ -68,10 +68,11 @@ func Run(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	status, err := r.ask(ctx, nil)
+	if err != nil {
+		return err
+	}
 	state := status.State
 	switch {
-	case err != nil:
-		return err
 	case state.Phase == rotateapi.None && len(o.Keys) == 0:
 		fmt.Fprintln(o.Out, "No rotation is under way. To begin one, run: holt rotate all")
 		return nil

@@ -171,12 +171,15 @@ func (c Cluster) usage(ctx context.Context, on []string) map[nodestats.ClaimRef]
 			var summary nodestats.Summary
 			// A node that fails adds nothing, and does not stop the others. The first error is shown as a note below.
 			err := c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(nodes, "", node, "proxy") + "/stats/summary"}, &summary)
+			if err != nil {
+				return err
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			for claim, fs := range summary.Claims() {
 				used[claim] = fs.UsedBytes
 			}
-			return err
+			return nil
 		})
 	}
 	if err := group.Wait(); err != nil {

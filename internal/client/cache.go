@@ -236,7 +236,7 @@ func (c *Cache[T, P]) apply(kind string, raw json.RawMessage) error {
 	if kind == "ERROR" {
 		var s metav1.Status
 		if err := json.Unmarshal(raw, &s); err != nil {
-			return errors.New("watch: the server sent an error that cannot be parsed")
+			return fmt.Errorf("watch: the server sent an error that cannot be parsed: %w", err)
 		}
 		return apierrors.FromObject(&s)
 	}

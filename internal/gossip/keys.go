@@ -32,8 +32,11 @@ func (p *Pool) SetKeys(keys [][]byte) error {
 			return err
 		}
 	}
-	// Remove the old keys even if UseKey or another removal fails, and return all errors together.
-	err := p.keys.UseKey(keys[0])
+	if err := p.keys.UseKey(keys[0]); err != nil {
+		return err
+	}
+	// Remove each old key even if another removal fails, and return all errors together.
+	var err error
 	for _, have := range slices.Clone(p.keys.GetKeys()) {
 		if !slices.ContainsFunc(keys, func(key []byte) bool { return bytes.Equal(key, have) }) {
 			err = errors.Join(err, p.keys.RemoveKey(have))

@@ -65,10 +65,13 @@ func appendField(out []byte, number protowire.Number, v reflect.Value) (_ []byte
 		return out, err
 	case reflect.Map:
 		for key, value := range v.Seq2() {
-			entry, keyErr := appendField(nil, 1, key)
+			entry, err := appendField(nil, 1, key)
+			if err != nil {
+				return nil, err
+			}
 			out, err = bytes(appendField(entry, 2, value))
-			if keyErr != nil || err != nil {
-				return nil, errors.Join(keyErr, err)
+			if err != nil {
+				return nil, err
 			}
 		}
 		return out, nil
@@ -189,12 +192,14 @@ func readEntry(data []byte, m reflect.Value) error {
 		}
 		return nil
 	})
-	// After an error, the entry may be incomplete. It is stored anyway, and the error fails the whole message.
+	if err != nil {
+		return err
+	}
 	if m.IsNil() {
 		m.Set(reflect.MakeMap(m.Type()))
 	}
 	m.SetMapIndex(key, element)
-	return err
+	return nil
 }
 
 var errNotText = errors.New("a string is not valid UTF-8")

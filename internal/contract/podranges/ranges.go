@@ -66,10 +66,11 @@ func Parse(data map[string]string, first dualstack.Prefixes) (added dualstack.Pr
 
 func parseRange(text string, others dualstack.Prefixes) (netip.Prefix, error) {
 	r, err := netip.ParsePrefix(text)
+	if err != nil {
+		return r, fmt.Errorf("%.80q is not a range such as 10.48.0.0/12", text)
+	}
 	overlapping := slices.IndexFunc(others, r.Overlaps)
 	switch {
-	case err != nil:
-		return r, fmt.Errorf("%.80q is not a range such as 10.48.0.0/12", text)
 	case r != r.Masked():
 		return r, fmt.Errorf("%s does not begin with its first address: write %s", r, r.Masked())
 	case slices.ContainsFunc(special, r.Overlaps):

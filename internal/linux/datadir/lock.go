@@ -24,6 +24,8 @@ func Lock(dir, owner string) (release func(), err error) {
 	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		err = fmt.Errorf("the data directory %s is in use by another %s; stop it, or choose a different directory with --data-dir", dir, owner)
+	} else if err != nil {
+		err = fmt.Errorf("lock %s: %w", f.Name(), err)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

@@ -2,6 +2,7 @@ package fdstore
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"os"
@@ -36,7 +37,7 @@ func (b Bundle) Close() {
 func PutBundle(name string, b Bundle) error {
 	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
 	if err != nil {
-		return err
+		return fmt.Errorf("create the bundle's memory file: %w", err)
 	}
 	data := os.NewFile(uintptr(fd), name)
 	defer data.Close()
@@ -46,7 +47,7 @@ func PutBundle(name string, b Bundle) error {
 	// Other kinds of sockets report a hang-up when the sender closes, and systemd then drops them.
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return err
+		return fmt.Errorf("create the bundle's socket pair: %w", err)
 	}
 	sender := ends[0]
 	receiver := os.NewFile(uintptr(ends[1]), name)
@@ -55,7 +56,7 @@ func PutBundle(name string, b Bundle) error {
 	_ = unix.SetsockoptInt(sender, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, bundleBuffer) // needs root; if the buffer is too small, Sendmsg fails
 	for fds := range slices.Chunk(append([]int{fd}, b.FDs...), fdsPerMessage) {
 		if err := unix.Sendmsg(sender, []byte{0}, unix.UnixRights(fds...), nil, unix.MSG_DONTWAIT); err != nil {
-			return err
+			return fmt.Errorf("queue the bundle's descriptors: %w", err)
 		}
 	}
 	return Put(name, receiver)
@@ -91,12 +92,12 @@ func receiveAll(socket int) (all []int, err error) {
 		if errors.Is(err, unix.EAGAIN) {
 			return all, nil
 		} else if err != nil {
-			return all, err
+			return all, fmt.Errorf("receive the bundle's descriptors: %w", err)
 		}
 		fds, _ := parseControl(control[:size])
 		all = append(all, fds...)
 		if flags&unix.MSG_CTRUNC != 0 {
-			return all, unix.EMFILE
+			return all, fmt.Errorf("receive the bundle's descriptors: %w", unix.EMFILE)
 		}
 	}
 }

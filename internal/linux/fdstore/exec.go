@@ -1,6 +1,7 @@
 package fdstore
 
 import (
+	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -40,10 +41,11 @@ func keep(name string, fd int) error {
 		return nil
 	}
 	duplicate, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, firstFD)
-	if err == nil {
-		kept.fds[name] = duplicate
+	if err != nil {
+		return fmt.Errorf("duplicate the socket %s: %w", name, err)
 	}
-	return err
+	kept.fds[name] = duplicate
+	return nil
 }
 
 // Exec replaces this process with another program, in which Take returns the stored sockets. Exec returns only if it fails.
@@ -53,7 +55,7 @@ func Exec(path string, args, env []string) error {
 	var entries []string
 	for name, fd := range kept.fds {
 		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0); err != nil {
-			return err
+			return fmt.Errorf("make the socket %s inheritable: %w", name, err)
 		}
 		entries = append(entries, strconv.Itoa(fd)+"="+name)
 	}

@@ -2,6 +2,7 @@ package fdstore
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -52,7 +53,9 @@ func Put(name string, socket syscall.Conn) error {
 	// keep serves Exec and notify serves the supervisor. Both are tried, so after an error one of them may hold the socket.
 	var sendErr error
 	err = raw.Control(func(fd uintptr) {
-		sendErr = errors.Join(keep(name, int(fd)), notify(putPrefix+name, unix.UnixRights(int(fd))))
+		keepErr := keep(name, int(fd))
+		notifyErr := notify(putPrefix+name, unix.UnixRights(int(fd)))
+		sendErr = errors.Join(keepErr, notifyErr)
 	})
 	return errors.Join(err, sendErr)
 }
@@ -67,16 +70,20 @@ func notify(message string, rights []byte) error {
 	}
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return err
+		return fmt.Errorf("open a socket to the supervisor: %w", err)
 	}
 	defer unix.Close(fd)
 	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &unix.Timeval{Sec: 1}); err != nil {
-		return err
+		return fmt.Errorf("set the timeout for notifying the supervisor: %w", err)
 	}
 	for {
+		err := unix.Sendmsg(fd, []byte(message), rights, &unix.SockaddrUnix{Name: address}, 0)
+		if err == nil {
+			return nil
+		}
 		// Retry only if a signal interrupted the call.
-		if err := unix.Sendmsg(fd, []byte(message), rights, &unix.SockaddrUnix{Name: address}, 0); !errors.Is(err, unix.EINTR) {
-			return err
+		if !errors.Is(err, unix.EINTR) {
+			return fmt.Errorf("notify the supervisor: %w", err)
 		}
 	}
 }

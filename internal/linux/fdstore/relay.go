@@ -3,6 +3,7 @@ package fdstore
 import (
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -33,7 +34,7 @@ func NewRelay() (*Relay, error) {
 		err = raw.Control(func(fd uintptr) { optionErr = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PASSCRED, 1) })
 	}
 	if err = errors.Join(err, optionErr); err != nil {
-		return nil, errors.Join(err, conn.Close())
+		return nil, errors.Join(fmt.Errorf("enable SO_PASSCRED on the relay's socket: %w", err), conn.Close())
 	}
 	return &Relay{conn: conn, files: Take()}, nil
 }

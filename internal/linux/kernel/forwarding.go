@@ -26,8 +26,12 @@ func forwardingSysctls() []string {
 // SaveForwarding records the forwarding settings of the calling thread's network namespace, unless runDir has a record.
 func SaveForwarding(runDir string) error {
 	record := filepath.Join(runDir, ForwardingFile)
-	if _, err := os.Stat(record); err == nil {
+	_, err := os.Stat(record)
+	if err == nil {
 		return nil
+	}
+	if !errors.Is(err, fs.ErrNotExist) { // a record may exist, and the original settings in it must not be overwritten
+		return err
 	}
 	values := map[string]string{}
 	for _, file := range forwardingSysctls() {
@@ -37,7 +41,10 @@ func SaveForwarding(runDir string) error {
 		}
 	}
 	data, err := json.Marshal(values)
-	if err = errors.Join(err, os.MkdirAll(runDir, 0o700)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(runDir, 0o700); err != nil {
 		return err
 	}
 	return datadir.Put(record, data)

@@ -25,8 +25,11 @@ func Find(path string) (device string, err error) {
 	}
 	defer file.Close()
 	lock := unix.Flock_t{Type: unix.F_WRLCK}
-	if err := unix.FcntlFlock(file.Fd(), unix.F_OFD_GETLK, &lock); err != nil || lock.Type == unix.F_UNLCK {
-		return "", err
+	if err := unix.FcntlFlock(file.Fd(), unix.F_OFD_GETLK, &lock); err != nil {
+		return "", fmt.Errorf("query the lock of %s: %w", path, err)
+	}
+	if lock.Type == unix.F_UNLCK {
+		return "", nil
 	}
 	return search(file)
 }
@@ -34,10 +37,13 @@ func Find(path string) (device string, err error) {
 // search finds the device of a locked file. The path that the kernel reports may come from another mount namespace, so
 // search selects candidates by the last two path elements and then compares inodes.
 func search(file *os.File) (string, error) {
-	var stat unix.Stat_t
 	path, err := filepath.EvalSymlinks(file.Name())
-	if err = errors.Join(err, unix.Fstat(int(file.Fd()), &stat)); err != nil {
+	if err != nil {
 		return "", err
+	}
+	var stat unix.Stat_t
+	if err := unix.Fstat(int(file.Fd()), &stat); err != nil {
+		return "", fmt.Errorf("stat %s: %w", path, err)
 	}
 	tail := filepath.Join("/", filepath.Base(filepath.Dir(path)), filepath.Base(path))
 	for device, name := range attached() {
