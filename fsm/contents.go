@@ -35,6 +35,7 @@ func ReadContents(r io.Reader) (Contents, error) {
 }
 
 // readContents is like ReadContents, but also passes each object to visit, along with the snapshot's revision.
+// After an error the Contents are incomplete.
 func readContents(r io.Reader, visit func(uint64, snapshotRecord) error) (Contents, error) {
 	c := Contents{Usage: map[string]Usage{}}
 	s, err := scanSnapshot(r, func(items *itemReader, h snapshotHeader) (*state, error) {

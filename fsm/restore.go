@@ -240,6 +240,7 @@ func (s *Schema) fromBackup(k Key, raw []byte) ([]byte, error) {
 
 // TreatAsBackup rewrites the objects as a restore does. It is meant for a state that may lack committed entries. The change
 // is not in any log entry, so only the last remaining server of a cluster may make it, just before it writes a snapshot.
+// If it fails, the store is unchanged.
 func (s *Store) TreatAsBackup() error {
 	current := s.state.Load()
 	t := current.txn(s.schema, s.cache, current.index)

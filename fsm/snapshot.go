@@ -76,6 +76,7 @@ func (o snapshotOutcome) outcome() Outcome {
 }
 
 // WriteTo streams the view as a snapshot. Writes to the store continue in the meantime.
+// The count of written bytes is valid even if there is an error.
 func (v View) WriteTo(w io.Writer) (int64, error) {
 	counted := &countingWriter{w: w}
 	if _, err := counted.Write(append([]byte(snapshotMagic), snapshotVersion)); err != nil {
@@ -142,6 +143,7 @@ func (s *Store) Restore(r io.Reader) error {
 	return nil
 }
 
+// readSnapshot returns the state in a snapshot without publishing it, so a failure leaves the store unchanged.
 func (s *Store) readSnapshot(r io.Reader) (*state, error) {
 	return scanSnapshot(r, func(items *itemReader, h snapshotHeader) (_ *state, err error) {
 		before := emptyState()
@@ -169,6 +171,7 @@ func (s *Store) readSnapshot(r io.Reader) (*state, error) {
 // returns their state. scanSnapshot uses only the digest of that state.
 func scanSnapshot(r io.Reader, load func(*itemReader, snapshotHeader) (*state, error)) (*state, error) {
 	magic := make([]byte, len(snapshotMagic)+1)
+	// Any read error is reported as ErrBadSnapshot here, without its cause.
 	if _, err := io.ReadFull(r, magic); err != nil {
 		return nil, ErrBadSnapshot
 	}

@@ -21,6 +21,7 @@ const maxLog = 2 << 20
 var allowedKeys = []string{"time", "level", "pod", "container", "namespace", "node", "server", "leader", "role", "service", "controller",
 	"name", "resource", "kind", "uid", "image", "address", "port", "subnet", "pods", "term", "revision", "took", "bytes", "pid", "signal"}
 
+// addLogs adds the logs that it can find. b.add lists each failure in missing.txt.
 func addLogs(ctx context.Context, b *bundle, o Options) {
 	found := false
 	add := func(name string, read func(context.Context) (string, error)) {
@@ -46,6 +47,7 @@ func addLogs(ctx context.Context, b *bundle, o Options) {
 			add(r.Name, func(context.Context) (string, error) { return tail(file) })
 		}
 	}
+	// A journal directory that cannot be examined counts as missing.
 	if o.Machine.Main && machine.Exists("/run/systemd/journal") {
 		add("journal", journal)
 	}

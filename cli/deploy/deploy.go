@@ -79,6 +79,7 @@ func Run(ctx context.Context, p *Project, o Options) error {
 		skipped:  map[key]bool{},
 	}
 	r.cluster.Adopt = adoptedManagers
+	// closeImages ignores errors, which at worst leave temporary files behind.
 	defer r.closeImages()
 
 	// These steps do not change the cluster.

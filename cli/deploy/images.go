@@ -91,6 +91,7 @@ func (r *run) buildImages(ctx context.Context) error {
 }
 
 // buildImage builds one image under the given tag, and opens it as b.image.
+// Run closes the image.
 func (r *run) buildImage(ctx context.Context, e engine.Engine, b *build, tag string) error {
 	err := e.Build(ctx, engine.Build{
 		Tag:        tag,
@@ -155,6 +156,7 @@ func (r *run) pinImages(ctx context.Context) (err error) {
 
 // pin returns the image's name with its digest. If the servers do not have the image, pin returns the name unchanged,
 // because holt image import may have loaded it directly onto the nodes.
+// After any other error the name is meaningless.
 func (r *run) pin(ctx context.Context, u object, name images.Reference) (string, error) {
 	err := push.ErrNotFound // a pod can pull only from its own namespace
 	if name.Namespace == u.GetNamespace() {

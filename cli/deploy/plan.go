@@ -33,6 +33,8 @@ func (r *run) compare(ctx context.Context) error {
 			r.created = append(r.created, u)
 			continue
 		}
+		// mustReplace and skipsNamespace may send a dry run. After an unexpected error they return false, and the plan
+		// checks the object again.
 		k := keyOf(u)
 		switch {
 		case r.mustReplace(ctx, u, live):
@@ -86,6 +88,7 @@ func (r *run) skipsNamespace(ctx context.Context, u, live object) bool {
 
 // mustReplace reports whether the live object has to be deleted and created again. That applies only to Jobs and Services,
 // which have immutable fields and hold no data.
+// If the dry run fails for any reason other than Invalid, the Job is not replaced.
 func (r *run) mustReplace(ctx context.Context, u, live object) bool {
 	headless := func(u object) bool { return field[string](u, "spec.clusterIP") == corev1.ClusterIPNone }
 	switch kindOf(u) {

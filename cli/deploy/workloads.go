@@ -56,6 +56,7 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 		if seen[u], err = r.readWorkload(ctx, live); err != nil {
 			return o, err
 		}
+		// observe cannot fail. If the diagnosis does, the workload stays unready and is polled again.
 		o = r.observe(ctx, seen[u])
 		wasUnready[u] = wasUnready[u] || !o.ready || o.restarts > 0
 		if wasUnready[u] && !is(u, jobKind) {
@@ -68,6 +69,7 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 	}
 	for _, w := range pending {
 		if !w.last.ready || !w.starting() { // a crashing container may happen to be ready at this moment
+			// explain only prints, which includes any failure to read a log.
 			r.explain(ctx, seen[w.object], w.why)
 		}
 		delete(seen, w.object)
@@ -101,6 +103,7 @@ func (r *run) observe(ctx context.Context, w workload) (o observation) {
 
 // examine diagnoses a workload that is not ready, through one of its new pods if possible. The diagnosis of the workload
 // itself would include the faults of old pods, and would report a slow start as an error.
+// A failed diagnosis yields an observation that is neither ready nor faulty, so the caller polls again.
 func (r *run) examine(ctx context.Context, w workload) (o observation) {
 	unready := slices.DeleteFunc(slices.Clone(w.pods), podutil.Ready)
 	failed := hasFailed(w.live)

@@ -25,6 +25,7 @@ import (
 const raftTimeout = 2 * time.Second
 
 // startServers starts a new cluster with the backup's address ranges, and returns a client of each server.
+// If it fails, the servers that have started keep running until ctx is canceled or the process exits.
 func startServers(ctx context.Context, h backup.Header, n int) (clients []*client.Client, err error) {
 	c := server.Config{NoControllers: true, NoSites: true, Bind: netip.MustParseAddr("127.0.1.0"), Port: server.DefaultPort,
 		GossipPort: ports.Gossip, HeartbeatTimeout: raftTimeout, ElectionTimeout: raftTimeout, MinVoters: 1, Log: slog.New(slog.DiscardHandler)}
@@ -55,6 +56,8 @@ func startServers(ctx context.Context, h backup.Header, n int) (clients []*clien
 	return clients, nil
 }
 
+// startServer runs a server in the background until ctx is canceled, even if connecting to it fails. It returns an
+// administrator's client.
 func startServer(ctx context.Context, c server.Config) (*client.Client, error) {
 	loopback, err := netlink.LinkByName("lo")
 	if err != nil {

@@ -31,6 +31,7 @@ func (e Engine) Save(ctx context.Context, image, dir string) (string, error) {
 }
 
 // saveByStdout also works with an engine that has its own temporary directory, such as Docker from a snap.
+// If it fails, the caller must remove the partial file.
 func (e Engine) saveByStdout(ctx context.Context, image, path string) error {
 	// If the inspection fails, the name is used as given, and save reports any real problem.
 	if e.Name == "docker" && e.ask(ctx, "image", "inspect", "--", image+":latest") == nil {

@@ -99,6 +99,7 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 	}
 	if len(services) == 0 {
 		for _, role := range []string{pki.RoleServer, pki.RoleAgent} {
+			// trust is empty for an identity that cannot be loaded, so that counts as never having run.
 			if (Service{Role: role}).trust(i.Root).ClusterID() != "" {
 				return nil, nil, fmt.Errorf("holt %s has run here without a unit; to keep its data, stop it "+
 					"and write its flags into %s; %s", role, configFile(role), resetAdvice)
@@ -140,6 +141,7 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 const resetAdvice = "to start over, run holt reset --dry-run to see which state, keys and volumes a reset would delete"
 
 // checkJoin rejects a new configuration with which the service would not enter the cluster that the user means.
+// A service whose identity cannot be loaded counts as not having joined.
 func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token) error {
 	if servers, ok := i.Settings["join"].(string); ok {
 		for server := range strings.SplitSeq(servers, ",") {

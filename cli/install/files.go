@@ -23,6 +23,7 @@ type files struct {
 	changed  bool
 }
 
+// exists reports whether something is at path. It returns false if the path cannot be examined.
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
@@ -44,6 +45,7 @@ func openFiles(root string) (*files, error) {
 		return nil, err
 	}
 	f := &files{root: root, recorded: strings.Fields(string(content))}
+	// If the directory exists but cannot be examined, makeDir fails.
 	if dir := filepath.Dir(Record); !exists(root + dir) {
 		if err := makeDir(root + dir); err != nil {
 			return nil, err
@@ -61,6 +63,7 @@ func makeDir(path string) error {
 }
 
 // record creates the missing directories above a path, and adds them and the path to the record.
+// If a directory exists but cannot be examined, creating it fails. Nothing is undone after an error.
 func (f *files) record(path string) error {
 	if dir := filepath.Dir(filepath.Clean(path)); !exists(f.root + dir) {
 		if err := f.record(dir + "/"); err != nil {

@@ -50,6 +50,7 @@ type Installer struct {
 }
 
 // Run returns the machine's services when they are ready, and the manifests are applied.
+// If only the manifests fail, it returns the services along with the error. Nothing is undone after a failure.
 func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 	lock, err := os.Open(i.Root + "/run/systemd/system") // any error is taken to mean that the directory is missing
 	if err != nil {
@@ -91,6 +92,7 @@ func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 		// A restart could cut the connection over which this command runs.
 		_, _ = fmt.Fprintln(i.Out, "systemd-networkd may remove Holt's routes for a moment, until you reboot or run: systemctl restart systemd-networkd")
 	}
+	// runs returns false if it cannot tell, which only causes a restart.
 	for _, s := range services {
 		if err := i.start(ctx, s.unit(), changed || !i.runs(ctx, s.unit(), program)); err != nil {
 			return nil, err
@@ -100,6 +102,7 @@ func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 }
 
 // programFiles returns the path that the unit starts, and the files that no package has brought.
+// A file that cannot be examined counts as missing, and as different from this program.
 func (i *Installer) programFiles() (string, []file, error) {
 	if exists(i.Root+packagedUnit) && exists(i.Root+packagedProgram) {
 		if exists(i.Root+localProgram) || exists(i.Root+localUnit) {
@@ -125,6 +128,7 @@ func (i *Installer) programFiles() (string, []file, error) {
 }
 
 // write reports whether a file of the services has changed.
+// After an error, the files written so far stay, and repeating the install completes them.
 func (i *Installer) write(program string, writes []file) (changed bool, err error) {
 	f, err := openFiles(i.Root)
 	if err != nil {

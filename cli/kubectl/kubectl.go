@@ -13,6 +13,7 @@ const RootCache = "/var/cache/holt"
 
 // Exec replaces this process with kubectl, and returns only if that fails. If KUBECONFIG is not set, kubectl gets the
 // first readable file of kubeconfigs.
+// The environment stays changed after a failure.
 func Exec(args []string, kubeconfigs ...string) error {
 	program, err := find()
 	if err != nil {

@@ -42,6 +42,7 @@ func unpack(files fs.FS, cache string) (string, error) {
 	}
 	defer lock.Close()
 	program := filepath.Join(dir, "kubectl"+programSuffix)
+	// After any error from Stat the program is unpacked again, which is harmless.
 	if _, err := os.Stat(program); err == nil {
 		return program, nil
 	}

@@ -47,6 +47,7 @@ func (m Machine) Grant() join.Grant {
 // Connect returns a client of all known servers. It takes the given kubeconfig, or the server's, or the agent's
 // certificate. admin is false for the agent's certificate. An empty contextName means the kubeconfig's current context.
 func (m Machine) Connect(ctx context.Context, file, contextName string) (c *client.Client, admin bool, err error) {
+	// A server's kubeconfig that cannot be examined, as by a user other than root, counts as missing.
 	if own := m.Server.Path("admin.kubeconfig"); file == "" && Exists(own) {
 		file = own
 	}
@@ -61,6 +62,7 @@ func (m Machine) Connect(ctx context.Context, file, contextName string) (c *clie
 	if contextName != "" {
 		return nil, false, errors.New("--context needs --kubeconfig, because this machine has no admin.kubeconfig")
 	}
+	// An identity that is missing, unreadable or damaged gets the same advice.
 	id, _, err := m.Agent.Identity()
 	if err != nil {
 		return nil, false, errors.New("this machine has no credentials for a cluster: pass --kubeconfig")

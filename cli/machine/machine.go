@@ -99,6 +99,7 @@ func (r *Role) adopt(defaults bool, given map[string]string) {
 			r.Settings[key] = path
 		}
 	}
+	// A lock file that cannot be examined counts as missing.
 	r.Present = r.Present || Exists(r.Path("lock"))
 }
 
@@ -122,6 +123,7 @@ func (r Role) Path(name string) string {
 }
 
 // Exists reports whether there is a file, a directory or a link.
+// It returns false if the path cannot be examined.
 func Exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil

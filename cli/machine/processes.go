@@ -28,6 +28,7 @@ func processes(role string) []process {
 		if len(args) > 2 && !strings.HasPrefix(args[2], "-") { // a subcommand
 			continue
 		}
+		// sameFile and startedByRoot return false if /proc cannot be read, so such a process is skipped.
 		isHolt := strings.HasPrefix(filepath.Base(args[0]), "holt") || sameFile(dir+"/exe", "/proc/self/exe")
 		if !isHolt || !startedByRoot(dir) ||
 			!sameFile(dir+"/ns/net", ownNetwork) || !sameFile(dir+"/root", "/") {

@@ -42,6 +42,7 @@ func Open(ctx context.Context, source Source) (*Image, error) {
 	return img, nil
 }
 
+// load fills img from the source. If it fails, the caller must close img, which releases whatever was opened.
 func (img *Image) load(ctx context.Context, source Source) (err error) {
 	if img.archive, err = source.open(ctx, img.tmp); err != nil {
 		return err

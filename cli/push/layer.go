@@ -66,6 +66,7 @@ func (l *layer) pack(ctx context.Context, tmp string, m *meter) error {
 
 // compress writes the layer to a temporary file with zstd. Do not change the encoder's settings, or every layer would get
 // a new digest and be sent again.
+// Image.Close closes and removes the file, even if compress fails.
 func (l *layer) compress(ctx context.Context, plain io.Reader, tmp string) (err error) {
 	if l.packed, err = os.CreateTemp(tmp, "layer-"); err != nil {
 		return err

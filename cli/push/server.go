@@ -28,6 +28,7 @@ type server struct {
 }
 
 // ask sends a request without a body.
+// An error response is returned as an error, along with its body.
 func (s server) ask(ctx context.Context, method, path string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "https://"+images.Host+path, nil)
 	if err != nil {

@@ -24,6 +24,7 @@ type Source struct {
 }
 
 // open opens the source as an archive. It may write files into the directory tmp.
+// The caller removes those, even after an error.
 func (s Source) open(ctx context.Context, tmp string) (a *imagefile.Archive, err error) {
 	path := s.Name
 	if s.Engine != (engine.Engine{}) {
@@ -56,6 +57,7 @@ func (s Source) open(ctx context.Context, tmp string) (a *imagefile.Archive, err
 }
 
 // spool copies a pipe to a file. It returns when ctx is canceled, even if a read from the pipe is still blocked.
+// If it fails, the caller must remove the partial file.
 func spool(ctx context.Context, pipe io.Reader, path string) error {
 	file, err := os.Create(path)
 	if err != nil {

@@ -54,6 +54,7 @@ func checkDataDir(r machine.Role) error {
 }
 
 // tryLock fails if a process holds the lock of the data directory, such as a host of a local cluster.
+// A lock file that is missing or cannot be examined counts as not held.
 func tryLock(r machine.Role) error {
 	if !isFile(r.Path("lock")) {
 		return nil
@@ -67,6 +68,7 @@ func tryLock(r machine.Role) error {
 
 // planDirectories adds the steps that delete Holt's directories. It continues after an error, and returns all errors
 // together.
+// A marker file that cannot be examined counts as missing, so the content of its directory is kept.
 func planDirectories(p *plan, m machine.Machine, notes map[string]string) error {
 	taken, err := planNodePaths(p, m.Agent)
 	if run := m.Agent.Settings["run-dir"]; isFile(filepath.Join(run, "boot")) || isFile(filepath.Join(run, kernel.ForwardingFile)) {
@@ -90,6 +92,7 @@ func planDirectories(p *plan, m machine.Machine, notes map[string]string) error 
 	return err
 }
 
+// isFile reports whether path is a regular file. It returns false if the path cannot be examined.
 func isFile(path string) bool {
 	info, err := os.Lstat(path)
 	return err == nil && info.Mode().IsRegular()

@@ -25,6 +25,7 @@ var (
 	pods  = corev1.SchemeGroupVersion.WithResource("pods")
 )
 
+// planDrain adds the step that drains this node. A Node that does not exist needs no drain, and is not an error.
 func (c *cluster) planDrain(ctx context.Context, p *plan, cert *x509.Certificate, limit time.Duration) error {
 	name := machine.NameIn(cert)
 	var node corev1.Node
@@ -84,6 +85,7 @@ func (c *cluster) podsToEvict(ctx context.Context, node string) ([]corev1.Pod, e
 
 // drain cordons the node and evicts its pods. The error lists the pods that are still running.
 func (c *cluster) drain(ctx context.Context) error {
+	// A Node that has been deleted counts as drained.
 	if err := c.api.Patch(ctx, nodes, "", c.node, "", types.MergePatchType, []byte(`{"spec":{"unschedulable":true}}`), &corev1.Node{}); err != nil {
 		return ignoreNotFound(err)
 	}

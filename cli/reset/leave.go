@@ -43,6 +43,7 @@ func (c *cluster) close() {
 
 // planLeaving adds the drain and prepares the server's removal. If either is unsafe or impossible, it adds
 // an objection to the plan.
+// The caller closes the returned cluster. After an error there is nothing to close.
 func planLeaving(ctx context.Context, p *plan, m machine.Machine, o Options) (*cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
@@ -68,6 +69,7 @@ func planLeaving(ctx context.Context, p *plan, m machine.Machine, o Options) (*c
 	return c, nil
 }
 
+// plan connects to the cluster, and plans the removal and the drain. The caller must close c even if plan fails.
 func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Options, hasState bool) (err error) {
 	// An identity that exists but cannot be read counts as a node. c.certificate reports that error below.
 	_, _, err = m.Agent.Identity()
@@ -100,6 +102,7 @@ func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Option
 }
 
 // certificate returns the role's certificate, if this cluster has issued it. Another cluster may use the same names.
+// The certificate is meaningless if there is an error.
 func (c *cluster) certificate(ctx context.Context, r machine.Role) (*x509.Certificate, error) {
 	id, cert, err := r.Identity()
 	if err != nil {

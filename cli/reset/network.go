@@ -55,6 +55,7 @@ func planNetwork(p *plan, m machine.Machine) error {
 		return failures
 	})
 	run := m.Agent.Settings["run-dir"]
+	// If the record is missing or cannot be examined, IP forwarding stays as it is.
 	if run == "" || !machine.Exists(filepath.Join(run, kernel.ForwardingFile)) {
 		return nil
 	}

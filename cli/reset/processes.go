@@ -90,6 +90,7 @@ func stop(ctx context.Context, r machine.Role) error {
 }
 
 // planPods adds the step that kills all containers and shims. Other cgroups below the agent's root stay.
+// A cgroup that cannot be examined counts as missing, and gets no step.
 func planPods(p *plan, r machine.Role) error {
 	root := r.Settings["cgroup-root"]
 	hierarchies, err := mountinfo.GetMounts(mountinfo.FSTypeFilter("cgroup", "cgroup2"))
@@ -161,6 +162,8 @@ func killAndRemove(ctx context.Context, g *cgroup.Group) error {
 	return g.Remove(ctx)
 }
 
+// podGroups returns the pods' cgroups below the parents. A cgroup with an unusual name is left out unless its pod directory
+// can be found.
 func podGroups(r machine.Role, parents []string) ([]*cgroup.Group, error) {
 	var groups []*cgroup.Group
 	ofPod := regexp.MustCompile(`^pod[0-9a-f-]{16,}$`)

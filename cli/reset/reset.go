@@ -113,6 +113,7 @@ func (p *plan) execute(ctx context.Context, o Options, repeat string) error {
 	if o.DryRun {
 		return nil
 	}
+	// An answer that cannot be read counts as no, and so does an interruption.
 	if !o.Yes && !confirmed(ctx, o) {
 		return errors.New("nothing was changed: answer yes, or pass --yes")
 	}

@@ -36,6 +36,8 @@ func systemctl(ctx context.Context, args ...string) error {
 	return nil
 }
 
+// planUninstall adds the steps that remove temporary and installed files. Exists and hasUnits return false for a path that
+// cannot be examined, which never causes more to be deleted.
 func planUninstall(p *plan) error {
 	temporary := []string{cacheDir}
 	self, _ := os.Executable() // the usual directories are searched too
@@ -106,6 +108,7 @@ func readRecord(file string) ([]string, error) {
 			dirs = append(dirs, path)
 		case path == file || path == self:
 			last = append(last, path)
+		// A kubectl link that cannot be read is kept.
 		case !strings.HasSuffix(path, "/bin/kubectl") || linksToHolt(path): // the administrator may have replaced the link
 			files = append(files, path)
 		}

@@ -60,6 +60,7 @@ func readBinary(path string) (Binary, error) {
 		return Binary{}, err
 	}
 	defer f.Close()
+	// Any failure to read the build information is taken to mean that the file is not a Go program.
 	build, err := buildinfo.Read(f)
 	if err != nil || build.Path != mainPackage {
 		return Binary{}, notHolt

@@ -84,6 +84,7 @@ func Run(ctx context.Context, api API, o Options, out io.Writer) error {
 }
 
 // plan waits for a healthy cluster, and returns the members to upgrade.
+// The caller must not upgrade any of them if there is an error.
 func (r *rollout) plan(ctx context.Context) (pending []*member, err error) {
 	var servers, nodes []*member
 	if err := r.retry(ctx, max(retryTimeout, r.Timeout), func() error {

@@ -97,6 +97,7 @@ func (r *rollout) servers(ctx context.Context) (servers []*member, err error) {
 }
 
 // nodes returns the nodes that have an agent and are not skipped. It fails unless all are healthy.
+// With such an error it still returns the Ready nodes.
 func (r *rollout) nodes(ctx context.Context) (nodes []*member, err error) {
 	var list corev1.NodeList
 	if err := r.get(ctx, "/api/v1/nodes", &list); err != nil {

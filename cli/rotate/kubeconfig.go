@@ -32,6 +32,8 @@ func (r *run) switchKubeconfig(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// hasAuthority returns false for a file that cannot be loaded. That is safe, because writeKubeconfig never replaces a
+	// file.
 	path := r.Kubeconfig
 	contextName := r.Context
 	if !hasAuthority(path, contextName, authority) {
@@ -47,6 +49,7 @@ func (r *run) switchKubeconfig(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// Run closes the new client, even if the check below fails.
 	r.api.Close()
 	r.api = api
 	if _, err := r.ask(ctx, nil); err != nil {
@@ -63,6 +66,7 @@ func hasAuthority(paths, contextName string, authority []byte) bool {
 	return err == nil && current.IsOf(authority)
 }
 
+// writeKubeconfig gets a certificate from the new CA, and writes NewKubeconfig. It fails if that file exists.
 func (r *run) writeKubeconfig(ctx context.Context, authority []byte) error {
 	_, err := os.Lstat(r.NewKubeconfig)
 	if err == nil {

@@ -64,6 +64,7 @@ func (c Cluster) ExportSnapshot(ctx context.Context, namespace, name string, out
 }
 
 // export verifies the archive while it writes it.
+// After an error, out holds an incomplete or damaged archive.
 func (c Cluster) export(ctx context.Context, v stored, out io.Writer) error {
 	if _, err := c.readyNode(ctx, v.node()); err != nil {
 		return err

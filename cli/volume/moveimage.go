@@ -67,6 +67,7 @@ func (c Cluster) moveImage(ctx context.Context, v stored, target *corev1.Node) e
 }
 
 // copyAndSwitch creates a copy on the target node, calls upload to fill it, and then makes it the volume's Current copy.
+// If it fails, the new copy may stay in the record, and the caller must close the source's stream to cancel the move.
 func (c Cluster) copyAndSwitch(ctx context.Context, v stored, to string, upload func() error) error {
 	arriving, err := c.addCopy(ctx, v, to)
 	if err != nil {
@@ -109,6 +110,7 @@ func (c Cluster) awaitOneCopy(ctx context.Context, name string) error {
 }
 
 // addCopy adds the Joining copy, and waits until the target has created its disk image.
+// If it fails, the copy may stay in the record until the source cancels the move.
 func (c Cluster) addCopy(ctx context.Context, v stored, to string) (id int64, err error) {
 	err = c.change(ctx, v.name, func(s *copies.Spec) error {
 		s.BeginMove(to)

@@ -148,6 +148,7 @@ func (c *Cache[T, P]) Run(ctx context.Context) {
 			delay = absentRetryDelay
 		}
 		c.log.Log(ctx, level, "watch stopped; reconnecting", "resource", c.resource.Resource, "error", err)
+		// A cancellation cuts the wait short, and the loop then stops.
 		sleep.For(ctx, backoff.Jitter(delay))
 		delay = watchBackoff.Next(delay)
 	}

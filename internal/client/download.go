@@ -28,6 +28,7 @@ func (c *Client) Download(ctx context.Context, d Download) error {
 		}
 		body := &downloadBody{stream: stream}
 		err = d.Receive(body)
+		// Closing a response that was only read cannot lose data, so its error is ignored.
 		stream.Close()
 		if err == nil || body.failure == nil || ctx.Err() != nil {
 			return err

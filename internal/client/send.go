@@ -98,6 +98,7 @@ func (c *Client) send(ctx context.Context, r Request, consume func(io.Reader) er
 }
 
 // sendToEach tries each server once.
+// The prospect says whether another round may succeed, and is valid along with an error.
 func (c *Client) sendToEach(ctx context.Context, call call) (*http.Response, prospect, error) {
 	var answers, failures error // the answers explain more, so the error begins with them
 	outlook := hopeless
@@ -188,6 +189,7 @@ func (c *Client) explainLoginFailure(err error) error {
 func unavailable(s apierrors.APIStatus) bool { return s.Status().Code == http.StatusServiceUnavailable }
 
 // sendTo sends the request to one server. sent is false only if the server certainly did not get it.
+// sent is valid even if there is an error.
 func (c *Client) sendTo(ctx context.Context, server string, call call) (resp *http.Response, sent bool, err error) {
 	var conn net.Conn
 	release := func() {}

@@ -20,6 +20,7 @@ func NewKey() []byte {
 }
 
 // SetKeys replaces Config.Keys. It must not be called concurrently.
+// If it fails, some of the new keys may have been added.
 func (p *Pool) SetKeys(keys [][]byte) error {
 	if len(keys) == 0 { // memberlist would send plaintext
 		return errors.New("gossip: at least one key is required")

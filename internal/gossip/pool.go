@@ -235,6 +235,7 @@ func (p *Pool) Names(role string) []string {
 
 // Ping reports whether the member's process answers one datagram within probeTimeout. If the pool considers the member dead,
 // Ping uses its last known address.
+// An unknown member or any error counts as no answer.
 func (p *Pool) Ping(name string) bool {
 	address, err := netip.ParseAddrPort(p.lastAddress(name))
 	if err != nil {

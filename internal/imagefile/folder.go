@@ -17,6 +17,7 @@ type directory struct {
 	opened []*os.File // guarded by mu
 }
 
+// open returns the content of a regular file, which stays open until the directory is closed.
 func (f *directory) open(name string) (*io.SectionReader, error) {
 	info, err := f.root.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {

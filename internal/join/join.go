@@ -255,6 +255,7 @@ func call(ctx context.Context, c *tls.Config, method, url string, body []byte) (
 // responseError converts an error response. A 4xx status other than 429 is final, so it matches ErrRefused.
 func responseError(resp *http.Response, data []byte) error {
 	var r Refusal
+	// A body that cannot be decoded may come from a proxy, so the HTTP status says more than the decoding error.
 	if json.Unmarshal(data, &r) != nil || r.Error == "" {
 		r.Error = resp.Status
 	}

@@ -30,6 +30,7 @@ func (g Grant) Validate() error {
 }
 
 // Bind gives the role to the user, and returns the binding as KIND/NAME. It is safe to call again.
+// The name is meaningless if there is an error.
 func (g Grant) Bind(ctx context.Context, c *client.Client, user string) (string, error) {
 	// Look the role up first, because the API would accept a binding to a role that does not exist.
 	err := c.Get(ctx, rbacv1.SchemeGroupVersion.WithResource("clusterroles"), "", g.Role, &rbacv1.ClusterRole{})

@@ -118,6 +118,7 @@ func indexOfCluster(config v1.Config, name string) int {
 // merge concatenates the files in paths. It skips files that do not exist, but at least one must.
 func merge(paths string) (v1.Config, error) {
 	files := filepath.SplitList(paths)
+	// If Stat fails, paths is treated as a list, and reading its files reports any problem.
 	if _, err := os.Stat(paths); err == nil { // the name of a single file may contain a colon
 		files = []string{paths}
 	}

@@ -53,6 +53,7 @@ func runPlugin(ctx context.Context, p *v1.ExecConfig, cluster v1.Cluster, unatte
 		APIVersion string
 		Status     credential
 	}
+	// The decoding error is left out, because it could quote a part of the credential.
 	if json.Unmarshal(out, &answer) != nil || answer.APIVersion != p.APIVersion || answer.Status.empty() {
 		return credential{}, fmt.Errorf("the credential plugin %s must print an ExecCredential with the apiVersion %s and a token or a certificate",
 			p.Command, p.APIVersion)

@@ -56,6 +56,7 @@ func (u User) Validate() error {
 
 // Issue generates a private key, and gets a certificate for it by creating and approving a CertificateSigningRequest. The
 // key never leaves this machine.
+// After an error the identity is incomplete, and a request that was created stays in the cluster.
 func (u User) Issue(ctx context.Context, c *client.Client) (id pki.Identity, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

@@ -34,6 +34,7 @@ func (l *Limit) In(annotations map[string]string) int64 {
 	return l.Default
 }
 
+// parse reads a quantity. It returns false unless the text is a whole number that is not negative and fits an int64.
 func parse(text string) (int64, bool) {
 	if text == "" || len(text) > 20 || strings.ContainsAny(text, "eE") { // a huge exponent takes long to parse
 		return 0, false

@@ -46,6 +46,7 @@ type Options struct {
 // Write replaces the file at path atomically. It passes a new temporary file to write, which must not close it, and then
 // renames that file to path. If anything fails up to and including the rename, the old file stays and the temporary
 // file is removed.
+// If only the final sync of the directory fails, the new file is in place but may not survive a power cut.
 func Write(path string, opts Options, write func(*os.File) error) error {
 	f, err := createTemp(path, opts)
 	if err != nil {

@@ -30,6 +30,7 @@ func KeepForExec() {
 }
 
 // keep replaces the copy of a socket. A negative fd removes it.
+// If it fails, the old copy is gone too.
 func keep(name string, fd int) error {
 	kept.Lock()
 	defer kept.Unlock()
@@ -49,6 +50,7 @@ func keep(name string, fd int) error {
 }
 
 // Exec replaces this process with another program, in which Take returns the stored sockets. Exec returns only if it fails.
+// The stored sockets may then be left inheritable, so the caller must exit instead of starting other programs.
 func Exec(path string, args, env []string) error {
 	kept.Lock()
 	defer kept.Unlock()

@@ -63,6 +63,7 @@ func (r *Relay) Run(ready func()) {
 		if err != nil {
 			return
 		}
+		// r.set ignores failures to reach systemd, because this process holds the file either way.
 		fds, trusted := parseControl(control[:controlLen])
 		message := string(text[:n])
 		switch {

@@ -94,6 +94,8 @@ func legacyChains(family nftables.TableFamily) ([]baseChain, error) {
 	return []baseChain{{name: "INPUT", family: family, input: true, table: table}, {name: "FORWARD", family: family, table: table}}, nil
 }
 
+// readLegacy returns the rules of the filter table by chain. A failed system call yields a bare errno, which legacyChains
+// wraps.
 func readLegacy(family nftables.TableFamily) (map[string][]rule, error) {
 	domain := unix.AF_INET
 	level := unix.SOL_IP

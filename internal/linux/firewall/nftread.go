@@ -14,6 +14,7 @@ import (
 )
 
 // nftChains reads the base chains of nftables that filter the input or forwarding of one family.
+// If a table cannot be read, it returns the chains found so far along with the error.
 func nftChains(family nftables.TableFamily) ([]baseChain, error) {
 	all, err := new(nftables.Conn).ListChains()
 	if err != nil {

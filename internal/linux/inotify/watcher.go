@@ -29,6 +29,7 @@ func Watch(dir string, mask uint32) (*Watcher, error) {
 	w := &Watcher{Changes: changes, fd: fd, events: os.NewFile(uintptr(fd), "inotify"), done: make(chan struct{})}
 	go w.read(changes)
 	if err := w.Add(dir, mask); err != nil {
+		// Close releases the descriptor and stops the goroutine.
 		w.Close()
 		return nil, err
 	}

@@ -63,6 +63,7 @@ func fitNeighbours(ctx context.Context, sysctls string, m Members, log *slog.Log
 // It tries every limit and joins the errors. raised is meaningful only if there are none.
 func raiseNeighbours(sysctls string, room int) (raised bool, errs error) {
 	for _, family := range []string{"ipv4", "ipv6"} {
+		// Skip a family that the kernel lacks. After any other error, reading the limits below fails too.
 		if _, err := os.Stat(filepath.Join(sysctls, family)); errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

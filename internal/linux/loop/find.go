@@ -36,6 +36,7 @@ func Find(path string) (device string, err error) {
 
 // search finds the device of a locked file. The path that the kernel reports may come from another mount namespace, so
 // search selects candidates by the last two path elements and then compares inodes.
+// If sysfs cannot be read, it finds no device and fails.
 func search(file *os.File) (string, error) {
 	path, err := filepath.EvalSymlinks(file.Name())
 	if err != nil {

@@ -38,6 +38,7 @@ func Check() error {
 }
 
 // Attach returns the device of a file, such as /dev/loop8. It creates the device if the file has none.
+// If a step fails after the file was attached, the device stays, and the next call reuses it.
 func Attach(path string) (device string, err error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -64,6 +65,7 @@ func Attach(path string) (device string, err error) {
 	return device, nil
 }
 
+// configure creates a device for the file. After an error the device name is meaningless.
 func configure(file *os.File) (device string, err error) {
 	config := unix.LoopConfig{Fd: uint32(file.Fd()), Size: sectorSize, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_DIRECT_IO}}
 	err = retryWhileBusy(func() error { // another program may take the new device first
@@ -116,6 +118,7 @@ func Detach(path string) error {
 }
 
 // DetachBelow removes the devices of all files below a directory, including deleted files.
+// It tries every device and joins the errors. If sysfs cannot be read, it finds no devices and returns nil.
 func DetachBelow(dir string) error {
 	// If the path cannot be resolved, use it as given. The directory may be deleted while its files still have devices.
 	if real, err := filepath.EvalSymlinks(dir); err == nil {
@@ -130,6 +133,8 @@ func DetachBelow(dir string) error {
 	return errors.Join(errs...)
 }
 
+// remove detaches a device from its file, and deletes the device. An attribute that cannot be read is empty, as for a
+// device without a file.
 func remove(device string) error {
 	file := attribute(device, backingFile)
 	err := retryWhileBusy(func() error {
@@ -169,6 +174,8 @@ func retryWhileBusy(try func() error) error {
 	}
 }
 
+// request sends an ioctl to the loop control device. If the ioctl fails, the error is the bare errno, and the caller adds
+// the context.
 func request(what uintptr, number int) (int, error) {
 	f, err := os.OpenFile(control, os.O_RDWR, 0)
 	if err != nil {
