@@ -66,9 +66,11 @@ func undefinedKind(stored string) *Kind {
 func (k *Kind) Convert(ctx context.Context, v fsm.Value) (fsm.Value, error) {
 	if o, ok := v.(*CustomObject); ok {
 		one := []*CustomObject{o}
-		// Convert replaces the element in place. The result must not be used on error.
-		err := k.Custom.Convert(ctx, one)
-		return one[0], err
+		// Convert replaces the element in place.
+		if err := k.Custom.Convert(ctx, one); err != nil {
+			return nil, err
+		}
+		return one[0], nil
 	}
 	if Compressed(v) {
 		return WholeDefinition(v)

@@ -156,8 +156,11 @@ func (o *CustomObject) MarshalJSON() ([]byte, error) {
 		return nil, err
 	}
 	content, err := o.contentJSON()
-	if err != nil || len(content) == len("{}") {
-		return head, err
+	if err != nil {
+		return nil, err
+	}
+	if len(content) == len("{}") {
+		return head, nil
 	}
 	// Join the two JSON objects: replace the closing brace of the first, and skip the opening brace of the second.
 	head[len(head)-1] = ','

@@ -52,7 +52,10 @@ func (g *Registry) parse(r io.Reader) (*document, error) {
 		return nil, err
 	}
 	d := new(document)
-	return d, json.Unmarshal(data, d)
+	if err := json.Unmarshal(data, d); err != nil {
+		return nil, err
+	}
+	return d, nil
 }
 
 // spec validates the document, whose own blob is self. contentType counts only if the document has no media type.

@@ -14,8 +14,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// desiredCounts returns how many pods are expected, and how many of them must be healthy. The counts are meaningless if it
-// returns an error.
+// desiredCounts returns how many pods are expected, and how many of them must be healthy.
 func (k *budgetPlanner) desiredCounts(all []*corev1.Pod) (expected, healthy int32, err error) {
 	spec := &k.budget.Spec
 	switch {
@@ -25,7 +24,10 @@ func (k *budgetPlanner) desiredCounts(all []*corev1.Pod) (expected, healthy int3
 			return 0, 0, err
 		}
 		n, err := intstr.GetScaledValueFromIntOrPercent(spec.MaxUnavailable, int(expected), true)
-		return expected, max(0, expected-int32(n)), err
+		if err != nil {
+			return 0, 0, err
+		}
+		return expected, max(0, expected-int32(n)), nil
 	case spec.MinAvailable == nil:
 		return 0, 0, nil
 	case spec.MinAvailable.Type == intstr.Int:
@@ -36,7 +38,10 @@ func (k *budgetPlanner) desiredCounts(all []*corev1.Pod) (expected, healthy int3
 		return 0, 0, err
 	}
 	n, err := intstr.GetScaledValueFromIntOrPercent(spec.MinAvailable, int(expected), true)
-	return expected, int32(n), err
+	if err != nil {
+		return 0, 0, err
+	}
+	return expected, int32(n), nil
 }
 
 // expected adds up the scales of the pods' controllers. Pods without a controller are not counted, and cause a warning.

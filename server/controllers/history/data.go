@@ -35,8 +35,10 @@ func Template(r *appsv1.ControllerRevision) (*corev1.PodTemplateSpec, error) {
 			Template corev1.PodTemplateSpec `json:"template"`
 		} `json:"spec"`
 	}
-	err := json.Unmarshal(r.Data.Raw, &patch)
-	return &patch.Spec.Template, err
+	if err := json.Unmarshal(r.Data.Raw, &patch); err != nil {
+		return nil, err
+	}
+	return &patch.Spec.Template, nil
 }
 
 // sameData reports whether a revision stores the template t, whose encoding is data. Comparing bytes is not enough,

@@ -40,9 +40,11 @@ func readPods(t *planner, source *autoscalingv2.PodsMetricSource) (reading, erro
 	if err != nil {
 		return reading{}, err
 	}
-	// On error, n and ratio are zero, and the caller discards the reading.
 	n, ratio, err := t.replicas(s, average(source.Target.AverageValue.MilliValue()))
-	return reading{n, autoscalingv2.MetricValueStatus{AverageValue: milli(ratio.average)}}, err
+	if err != nil {
+		return reading{}, err
+	}
+	return reading{n, autoscalingv2.MetricValueStatus{AverageValue: milli(ratio.average)}}, nil
 }
 
 // readObject reads a custom metric of one object. A Namespace is always the autoscaler's own.

@@ -61,10 +61,12 @@ func newAddressPool(v fsm.View, ranges []lb.Range, virtualIP netip.Addr, all []*
 // IP families, or is the second of its family.
 func requests(svc *corev1.Service) (addresses []netip.Addr, ok bool) {
 	for _, text := range lb.SplitList(lb.RequestedAddresses(svc)) {
-		// After a parse error, a is the zero address, and its family is not used.
 		a, err := netip.ParseAddr(text)
+		if err != nil {
+			return nil, false
+		}
 		family := dualstack.Family(a)
-		if err != nil || !slices.Contains(svc.Spec.IPFamilies, family) || ofFamily(addresses, family).IsValid() {
+		if !slices.Contains(svc.Spec.IPFamilies, family) || ofFamily(addresses, family).IsValid() {
 			return nil, false
 		}
 		addresses = append(addresses, a)

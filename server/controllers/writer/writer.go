@@ -134,8 +134,10 @@ func (w *Writer) step(ctx context.Context, ch controllers.Change, now metav1.Tim
 	if err != nil {
 		return step{}, err
 	}
-	_, err = w.admitChange(ctx, k, ch.Verb, stored.Value, nil)
-	return step{op: op}, err
+	if _, err := w.admitChange(ctx, k, ch.Verb, stored.Value, nil); err != nil {
+		return step{}, err
+	}
+	return step{op: op}, nil
 }
 
 func (w *Writer) create(ctx context.Context, k *kinds.Kind, obj fsm.Value, now metav1.Time) (step, error) {
@@ -180,9 +182,11 @@ func (w *Writer) update(ctx context.Context, k *kinds.Kind, stored *fsm.Object, 
 	if mutated && bytes.Equal(op.Raw, stored.Raw) {
 		return step{op: op, undone: true}, nil
 	}
-	// On error, the caller discards the step.
 	attempt, err := w.limitGrowth(ctx, k, old, obj)
-	return step{op: op, attempt: attempt}, err
+	if err != nil {
+		return step{}, err
+	}
+	return step{op: op, attempt: attempt}, nil
 }
 
 // applyChange returns the object that results from an update, a subresource update or a binding.

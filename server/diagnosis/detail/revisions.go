@@ -3,7 +3,6 @@ package detail
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -82,20 +81,22 @@ func revisionOf(app, stored fsm.Value) (r Revision, err error) {
 		}
 	case *appsv1.ControllerRevision:
 		if template, err = history.Template(stored); err != nil {
-			return r, err
+			return Revision{}, err
 		}
 		r.Patch = json.RawMessage(stored.Data.Raw)
 		r.PatchType = string(types.StrategicMergePatchType)
 	}
 	r.Images = summary.Images(template)
-	// A failed comparison also has no fields, but the caller discards r on error.
 	r.Fields, err = templateChanges(summary.Template(app), template)
+	if err != nil {
+		return Revision{}, err
+	}
 	if len(r.Fields) == 0 {
 		r.Current = true
 		r.Patch = nil
 		r.PatchType = ""
 	}
-	return r, err
+	return r, nil
 }
 
 func undo(d *appsv1.Deployment, to *appsv1.ReplicaSet, template *corev1.PodTemplateSpec) []map[string]any {
@@ -114,9 +115,12 @@ func undo(d *appsv1.Deployment, to *appsv1.ReplicaSet, template *corev1.PodTempl
 }
 
 func templateChanges(from, to *corev1.PodTemplateSpec) ([]fielddiff.Field, error) {
-	before, errBefore := json.Marshal(map[string]any{"spec": map[string]any{"template": from}})
-	after, errAfter := json.Marshal(map[string]any{"spec": map[string]any{"template": to}})
-	if err := errors.Join(errBefore, errAfter); err != nil {
+	before, err := json.Marshal(map[string]any{"spec": map[string]any{"template": from}})
+	if err != nil {
+		return nil, err
+	}
+	after, err := json.Marshal(map[string]any{"spec": map[string]any{"template": to}})
+	if err != nil {
 		return nil, err
 	}
 	return diff.Fields(before, after, false)

@@ -97,8 +97,11 @@ func guard(call interpreter.InterpretableCall, f *decls.FunctionDecl) (interpret
 		return call, nil
 	}
 	bindings, err := f.Bindings()
-	if err != nil || len(bindings) == 0 {
-		return call, err
+	if err != nil {
+		return nil, err
+	}
+	if len(bindings) == 0 {
+		return call, nil
 	}
 	binding := bindings[len(bindings)-1] // the last binding selects the overload by the arguments
 	run := func(args ...ref.Val) ref.Val {

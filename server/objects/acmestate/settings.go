@@ -43,16 +43,18 @@ func LoadSettings(v fsm.View) (s Settings, on bool, err error) {
 	if !found {
 		return s, false, nil
 	}
-	// An error from ParseSettings skips the DNS-01 settings, and is returned at the end.
 	s, err = ParseSettings(o.Value.(*corev1.Secret).Data)
-	if o, found := v.Get(SystemKey(DNSName)); found && err == nil {
+	if err != nil {
+		return Settings{}, false, err
+	}
+	if o, found := v.Get(SystemKey(DNSName)); found {
 		data := o.Value.(*corev1.Secret).Data
 		if _, err := ParseDNS(data); err != nil { // turn ACME off rather than lose the limits on namespaces
 			return Settings{}, false, fmt.Errorf("the Secret %s: %w", DNSName, err)
 		}
 		s.DNSHash = Hash(string(data[dnsKey]))
 	}
-	return s, err == nil, err
+	return s, true, nil
 }
 
 // ParseSettings reads the data of the operator's Secret. An error never shows a value.

@@ -67,8 +67,11 @@ func (b Bundle) CreateOps(reg *kinds.Registry, now time.Time) ([]fsm.Op, error) 
 		obj.SetCreationTimestamp(created)
 		obj.SetGeneration(1)
 		op, err := writepath.CreateOp(reg.ByStore(resource), obj)
+		if err != nil {
+			return err
+		}
 		ops = append(ops, op)
-		return err
+		return nil
 	}
 	for _, d := range all {
 		d.ManagedFields = managedFields()
@@ -85,6 +88,8 @@ func (b Bundle) CreateOps(reg *kinds.Registry, now time.Time) ([]fsm.Op, error) 
 			return nil, err
 		}
 	}
-	err = add(kinds.CustomObjects+all[0].Name, class)
-	return ops, err
+	if err := add(kinds.CustomObjects+all[0].Name, class); err != nil {
+		return nil, err
+	}
+	return ops, nil
 }

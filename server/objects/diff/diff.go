@@ -1,7 +1,6 @@
 package diff
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -26,7 +25,10 @@ const (
 // Fields compares two versions of an object in JSON, without the fields that every write changes. secret hides all values.
 func Fields(before, after []byte, secret bool) ([]fielddiff.Field, error) {
 	var from, to map[string]any
-	if err := errors.Join(json.Unmarshal(before, &from), json.Unmarshal(after, &to)); err != nil {
+	if err := json.Unmarshal(before, &from); err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(after, &to); err != nil {
 		return nil, err
 	}
 	for _, o := range []map[string]any{from, to} {

@@ -51,7 +51,10 @@ func (t *Tracker) ApplyScale(k *kinds.Kind, obj fsm.Value, live *autoscalingv1.S
 		return nil, nil, fmt.Errorf("the merged scale is of type %T", merged)
 	}
 	entries, err := h.ToParent(scale.ManagedFields)
-	return scale, entries, err
+	if err != nil {
+		return nil, nil, err
+	}
+	return scale, entries, nil
 }
 
 // scaleHandler translates between the managedFields of obj and those of its scale. Every built-in kind with a scale

@@ -56,12 +56,16 @@ func OrderOf(v fsm.View, c *corev1.PersistentVolumeClaim, class *storagev1.Stora
 		o.spec.FSType = ""
 	}
 	o.spec.Request = ImageSize(c, o.spec.FSType)
-	// SourceOf returns no source when it fails, so Fill cannot overwrite its error. o must not be used on error.
 	o.source, err = SourceOf(v, c)
-	if o.source != nil {
-		err = o.source.Fill(&o.spec)
+	if err != nil {
+		return nil, err
 	}
-	return o, err
+	if o.source != nil {
+		if err := o.source.Fill(&o.spec); err != nil {
+			return nil, err
+		}
+	}
+	return o, nil
 }
 
 // SingleWriter reports whether the claim's access modes need only one node.

@@ -30,7 +30,7 @@ type Reader struct {
 func (s *Store) Read(k Key) (r *Reader, err error) {
 	r = &Reader{store: s, key: k}
 	err = fs.ErrNotExist
-	// find calls the function only if the blob exists. Otherwise err stays fs.ErrNotExist. r must not be used on error.
+	// find calls the function only if the blob exists. Otherwise err stays fs.ErrNotExist.
 	s.find(k, func(e *entry) {
 		r.entry = e
 		if time.Since(e.checked) >= checkInterval {
@@ -38,7 +38,10 @@ func (s *Store) Read(k Key) (r *Reader, err error) {
 		}
 		r.file, err = os.Open(s.path(k))
 	})
-	return r, err
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
 }
 
 // Read implements io.Reader.

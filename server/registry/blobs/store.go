@@ -60,6 +60,9 @@ func Open(cfg Config) (*Store, error) {
 	// Glob fails only for a malformed pattern, and ignores a missing or unreadable directory. A file that cannot be
 	// examined is skipped, so its blob counts as missing.
 	names, err := fs.Glob(os.DirFS(cfg.Dir), "*/sha*")
+	if err != nil {
+		return nil, err
+	}
 	for _, name := range names {
 		digest, ok := images.DigestOf(filepath.Base(name))
 		if info, err := os.Stat(filepath.Join(cfg.Dir, name)); ok && err == nil {
@@ -67,7 +70,7 @@ func Open(cfg Config) (*Store, error) {
 			s.used += info.Size() + fileCost
 		}
 	}
-	return s, err
+	return s, nil
 }
 
 func (s *Store) path(k Key) string {
@@ -117,11 +120,14 @@ func (s *Store) fits(more int64) error {
 		return fmt.Errorf("%w: they would exceed the --image-quota of %d MiB", ErrNoRoom, s.cfg.Quota>>20)
 	}
 	free, _, err := s.cfg.Space(s.cfg.Dir)
-	if err == nil && more > int64(free)-s.cfg.Reserve {
+	if err != nil {
+		return fmt.Errorf("measure the free space of %s: %w", s.cfg.Dir, err)
+	}
+	if more > int64(free)-s.cfg.Reserve {
 		return fmt.Errorf("%w: the disk is too full: it has %d MiB free, and --image-reserve keeps %d MiB for the cluster's state",
 			ErrNoRoom, free>>20, s.cfg.Reserve>>20)
 	}
-	return err
+	return nil
 }
 
 // take counts more bytes as used, if they fit.

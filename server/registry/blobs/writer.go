@@ -86,10 +86,12 @@ func (w *Writer) take(bytes int64) error {
 
 // Append adds all of r. If the announced size does not fit, Append fails before it reads. A negative size is unknown.
 func (w *Writer) Append(r io.Reader, announced int64) error {
-	// The first error ends both loops, and io.EOF counts as success. Bytes that were read before an error are still
-	// written.
-	err := w.reclaiming(w.store.Fits, max(announced, 0))
+	if err := w.reclaiming(w.store.Fits, max(announced, 0)); err != nil {
+		return err
+	}
 	buffer := make([]byte, bufferSize)
+	// A read error ends both loops, and io.EOF counts as success. Bytes that were read before an error are still written.
+	var err error
 	for err == nil {
 		filled := 0
 		for filled < len(buffer) && err == nil { // io.ReadFull would hide a body that ends too early
@@ -163,15 +165,21 @@ func (w *Writer) Commit(k Key) (err error) {
 // persist syncs the file, renames it to the blob's path, and syncs the directories that lead to it.
 func (w *Writer) persist(k Key) error {
 	s := w.store
-	backgroundErr := <-w.synced
-	if err := errors.Join(backgroundErr, w.file.Sync()); err != nil {
+	if err := <-w.synced; err != nil { // the result of the last background sync
+		return err
+	}
+	if err := w.file.Sync(); err != nil {
 		return err
 	}
 	if err := s.rename(w.file.Name(), k); err != nil {
 		return err
 	}
-	dir := filepath.Dir(s.path(k))
-	return errors.Join(datadir.Sync(dir), datadir.Sync(s.cfg.Dir), datadir.Sync(filepath.Dir(s.cfg.Dir)))
+	for _, dir := range []string{filepath.Dir(s.path(k)), s.cfg.Dir, filepath.Dir(s.cfg.Dir)} {
+		if err := datadir.Sync(dir); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // rename moves file to the blob's path. If the blob already has an entry, it replaces that with a freshly leased copy.

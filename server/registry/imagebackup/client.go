@@ -82,12 +82,14 @@ func (c *Client) Restore(ctx context.Context) (Result, error) {
 			return false, fmt.Errorf("the directory has no file %s: use another directory, or push the image again", name)
 		}
 		open := func() (io.ReadCloser, error) {
-			// On error, the request fails without using the reader.
 			content, err := c.storage.get(ctx, name)
+			if err != nil {
+				return nil, err
+			}
 			return struct {
 				io.Reader
 				io.Closer
-			}{c.progress.Reader(name[:19], content, b.Size), content}, err
+			}{c.progress.Reader(name[:19], content, b.Size), content}, nil
 		}
 		return true, c.api.Do(ctx, client.Request{Method: http.MethodPost, Path: path + "uploads/", Query: "digest=" + b.Digest,
 			Body: open, ContentType: "application/octet-stream", Idempotent: true}, nil)
@@ -96,8 +98,10 @@ func (c *Client) Restore(ctx context.Context) (Result, error) {
 
 // forEach calls transfer for each blob, with the path of its repository's blobs. A failed image does not stop the others.
 func (c *Client) forEach(ctx context.Context, transfer func(path string, b images.Blob) (copied bool, err error)) (Result, error) {
-	// An error from listing the manifests is returned at the end.
 	manifests, err := Manifests(ctx, c.api)
+	if err != nil {
+		return Result{}, err
+	}
 	r := Result{Manifests: len(manifests)}
 	var failures []error
 	for _, m := range manifests {
@@ -121,7 +125,7 @@ func (c *Client) forEach(ctx context.Context, transfer func(path string, b image
 		}
 	}
 	if n := len(failures); n > 0 {
-		err = fmt.Errorf("%d of %d images were not copied:\n%w", n, r.Manifests, errors.Join(failures[:min(n, maxListedFailures)]...))
+		return r, fmt.Errorf("%d of %d images were not copied:\n%w", n, r.Manifests, errors.Join(failures[:min(n, maxListedFailures)]...))
 	}
-	return r, err
+	return r, nil
 }

@@ -44,19 +44,19 @@ func copyChecked(w io.Writer, b images.Blob, content io.Reader) error {
 type directory string
 
 // sizes returns the size of each file by its name. A missing directory counts as empty, and a file that cannot be examined
-// counts as absent. Any other error from reading the directory is returned at the end.
+// counts as absent.
 func (d directory) sizes(context.Context) (map[string]int64, error) {
 	sizes := map[string]int64{}
 	entries, err := os.ReadDir(string(d))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
 	for _, e := range entries {
 		if info, err := os.Stat(filepath.Join(string(d), e.Name())); err == nil {
 			sizes[e.Name()] = info.Size()
 		}
 	}
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
-	return sizes, err
+	return sizes, nil
 }
 
 func (d directory) put(_ context.Context, b images.Blob, content io.Reader) error {

@@ -116,13 +116,15 @@ func (u *Uploader) readList(ctx context.Context, name string, into sets.Set[stri
 		return err
 	}
 	defer content.Close()
-	// After a read error, into gets a partial list, and the error that is returned at the end stops the round.
 	text, err := io.ReadAll(io.LimitReader(content, maxList))
+	if err != nil {
+		return fmt.Errorf("read %s: %w", u.bucket.Address(u.bucket.prefix+name), err)
+	}
 	if len(text) == maxList {
 		return fmt.Errorf("%s is too large to be a list of blobs: delete that file", u.bucket.Address(u.bucket.prefix+name))
 	}
 	into.Insert(strings.Fields(string(text))...)
-	return err
+	return nil
 }
 
 // upload copies the blobs that S3 lacks. It skips a blob that the servers have lost or that is too large for S3, and

@@ -101,12 +101,12 @@ func (inv *Inventory) snapshot(q query, nodes []*corev1.Node) *snapshot {
 // the error becomes a fatal verdict for the first node.
 func (s *snapshot) allocate(ctx context.Context, compiled selectors, timeout time.Duration) map[string]verdict {
 	cache, err := compiled()
+	if err != nil {
+		return map[string]verdict{s.nodes[0].Name: {refusal: err.Error(), fatal: true}}
+	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var allocator structured.Allocator
-	if err == nil {
-		allocator, err = structured.NewAllocator(ctx, features, s.allocated(), classLister{s.view}, s.tainted(), cache)
-	}
+	allocator, err := structured.NewAllocator(ctx, features, s.allocated(), classLister{s.view}, s.tainted(), cache)
 	if err != nil {
 		return map[string]verdict{s.nodes[0].Name: {refusal: err.Error(), fatal: true}}
 	}

@@ -2,7 +2,6 @@ package jsonstream
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"time"
 
@@ -28,13 +27,15 @@ func Serve(w http.ResponseWriter, r *http.Request, run func(context.Context, Sen
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	control := http.NewResponseController(w)
 	run(r.Context(), func(message []byte) error {
-		_ = control.SetWriteDeadline(time.Now().Add(writeTimeout)) // fails only on a closed connection
+		// Setting a deadline fails only on a closed connection, which a write reports too.
+		_ = control.SetWriteDeadline(time.Now().Add(writeTimeout))
+		defer control.SetWriteDeadline(time.Time{}) // in HTTP/2, a deadline also ends a stream that does not write
 		// The limited capacity makes append copy the message instead of writing into the caller's array.
 		line := append(message[:len(message):len(message)], '\n')
-		_, err := w.Write(line)
-		err = errors.Join(err, control.Flush())
-		_ = control.SetWriteDeadline(time.Time{}) // in HTTP/2, a deadline also ends a stream that does not write
-		return err
+		if _, err := w.Write(line); err != nil {
+			return err
+		}
+		return control.Flush()
 	})
 }
 
@@ -52,9 +53,10 @@ func serveWebSocket(w http.ResponseWriter, r *http.Request, run func(context.Con
 		_, _, _ = conn.NextReader() // answers pings, and returns at the end; a client sends no messages
 	}()
 	run(ctx, func(message []byte) error {
-		deadlineErr := conn.SetWriteDeadline(time.Now().Add(writeTimeout))
-		writeErr := conn.WriteMessage(websocket.TextMessage, message)
-		return errors.Join(deadlineErr, writeErr)
+		if err := conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+			return err
+		}
+		return conn.WriteMessage(websocket.TextMessage, message)
 	})
 	// If the close message cannot be sent, the client sees the connection close without it.
 	_ = conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""), time.Now().Add(time.Second))

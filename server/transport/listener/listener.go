@@ -81,9 +81,16 @@ func Open(address string, server *tls.Config, client func() *tls.Config, trusted
 
 // AlsoOn accepts connections at a virtual IP too, which the machine need not have yet. Call it at most once, and before Refuse.
 func (l *Listener) AlsoOn(address netip.AddrPort) error {
-	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
-		controlErr := c.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_IP, syscall.IP_FREEBIND, 1) })
-		return errors.Join(controlErr, err)
+	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
+		var optionErr error
+		err := c.Control(func(fd uintptr) { optionErr = syscall.SetsockoptInt(int(fd), syscall.SOL_IP, syscall.IP_FREEBIND, 1) })
+		if err != nil {
+			return err
+		}
+		if optionErr != nil {
+			return fmt.Errorf("set IP_FREEBIND: %w", optionErr)
+		}
+		return nil
 	}}
 	config.SetMultipathTCP(false) // sockets of Multipath TCP, which is Go's default, cannot take the filter that Refuse attaches
 	tcp, err := config.Listen(l.lifetime, "tcp", address.String())

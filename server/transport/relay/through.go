@@ -79,8 +79,10 @@ func DialPod(ctx context.Context, agent Target, namespace, pod, port string) (_ 
 		defer response.Body.Close()
 		return nil, agentError(response)
 	}
-	// If the deadline cannot be cleared, the deferred function closes conn, and the caller gets the error.
-	return &tunnel{Conn: conn, in: in}, conn.SetDeadline(time.Time{})
+	if err := conn.SetDeadline(time.Time{}); err != nil {
+		return nil, err
+	}
+	return &tunnel{Conn: conn, in: in}, nil
 }
 
 // agentError converts an agent's error response to an error.

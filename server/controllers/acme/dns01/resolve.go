@@ -20,21 +20,23 @@ func (c *Client) Locate(ctx context.Context, host, value string) (Record, error)
 	name := "_acme-challenge." + host
 	for range maxCNAMEs + 1 {
 		zone, writable := acmestate.Closest(c.settings.Zones, name)
-		// If either lookup fails, the switch below returns the error.
 		target, err := c.cname(ctx, name)
+		if err != nil {
+			return Record{}, err
+		}
 		_, parent, _ := strings.Cut(name, ".")
-		if err == nil && target != "" && writable {
+		if target != "" && writable {
 			// A wildcard CNAME answers for every name that does not exist. Do not follow it, because the new record
 			// overrides it.
-			var wildcard string
-			wildcard, err = c.cname(ctx, "*."+parent)
+			wildcard, err := c.cname(ctx, "*."+parent)
+			if err != nil {
+				return Record{}, err
+			}
 			if wildcard == target {
 				target = ""
 			}
 		}
 		switch {
-		case err != nil:
-			return Record{}, err
 		case target != "":
 			name = target
 		case !writable:
@@ -48,14 +50,16 @@ func (c *Client) Locate(ctx context.Context, host, value string) (Record, error)
 
 // cname returns "" for a name without a CNAME.
 func (c *Client) cname(ctx context.Context, name string) (string, error) {
-	// A failed lookup has no answers, so the loop is skipped and the error is returned.
 	answers, err := c.resolve(ctx, name, dns.TypeCNAME)
+	if err != nil {
+		return "", err
+	}
 	for _, rr := range answers {
 		if alias, ok := rr.(*dns.CNAME); ok && strings.EqualFold(alias.Hdr.Name, dns.Fqdn(name)) {
 			return strings.ToLower(strings.TrimSuffix(alias.Target, ".")), nil
 		}
 	}
-	return "", err
+	return "", nil
 }
 
 // resolve returns the answer of the first resolver that has one. If all fail, it returns the last error. An unreadable

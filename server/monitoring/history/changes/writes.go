@@ -2,7 +2,6 @@ package changes
 
 import (
 	"encoding/json"
-	"errors"
 	"maps"
 	"reflect"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/fielddiff"
 	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
@@ -97,12 +97,10 @@ func (b *batch) edit(e fsm.Event) {
 	if !b.affords(b.streamOf(o, writes), cost) {
 		return
 	}
-	// If any of these three calls fails, the edit is still recorded, but without its fields.
-	before, errBefore := intent(e.Prev.Value)
-	after, errAfter := intent(o.Value)
-	fields, err := diff.Fields(before, after, o.Resource == "secrets")
+	// If the comparison fails, the edit is still recorded, but without its fields.
+	fields, err := editedFields(e)
 	r := record{Change: historyapi.Change{Type: historyapi.Edited, Summary: "changed; the versions cannot be compared"}} // an error may quote a value
-	if errors.Join(errBefore, errAfter, err) == nil {
+	if err == nil {
 		if len(fields) == 0 {
 			return
 		}
@@ -123,6 +121,19 @@ func (b *batch) edit(e fsm.Event) {
 	}
 	b.identify(&r, o)
 	b.add(b.streamOf(o, writes), &r)
+}
+
+// editedFields returns the fields in which the intent of the event's object differs from that of its previous version.
+func editedFields(e fsm.Event) ([]fielddiff.Field, error) {
+	before, err := intent(e.Prev.Value)
+	if err != nil {
+		return nil, err
+	}
+	after, err := intent(e.Object.Value)
+	if err != nil {
+		return nil, err
+	}
+	return diff.Fields(before, after, e.Object.Resource == "secrets")
 }
 
 // intent returns the JSON of an object without its status and the bookkeeping of controllers.

@@ -89,20 +89,19 @@ func (r *oldReader) readLines(body io.Reader, line podlogs.Line) error {
 	in := bufio.NewReaderSize(body, pieceBytes)
 	room := r.request.Limit
 	for {
-		// An error other than io.EOF skips the timestamp and is returned below.
 		text, partial, err := in.ReadLine()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
-		if err == nil && !line.Partial {
+		if err != nil {
+			return err
+		}
+		if !line.Partial {
 			var stamp []byte
 			stamp, text, _ = bytes.Cut(text, []byte(" "))
 			if line.Time.UnmarshalText(stamp) != nil { // a full disk has truncated the record
 				continue
 			}
-		}
-		if err != nil {
-			return err
 		}
 		if !r.request.Until.IsZero() && line.Time.After(r.request.Until) {
 			return nil

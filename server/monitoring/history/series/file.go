@@ -59,5 +59,8 @@ func (h *History) encrypt(file io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(h.table.Encode(w), w.Close())
+	if err := h.table.Encode(w); err != nil {
+		return err // w needs no Close, which would only mark the stream as complete
+	}
+	return w.Close()
 }

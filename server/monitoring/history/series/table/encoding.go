@@ -47,15 +47,18 @@ func (t *Table) Merge(from io.Reader, now time.Time) error {
 	decoder := decoding.NewDecoder(io.LimitReader(from, MaxBytes))
 	var h header
 	if err := decoder.Decode(&h); err != nil {
-		return err
+		return fmt.Errorf("decode the header: %w", err)
 	}
 	if h.Version != version {
 		return fmt.Errorf("unsupported format version %d; this release reads version %d", h.Version, version)
 	}
 	for {
 		var r *record
-		if err := decoder.Decode(&r); err != nil || r == nil {
-			return err
+		if err := decoder.Decode(&r); err != nil {
+			return fmt.Errorf("decode a record: %w", err)
+		}
+		if r == nil { // the end marker
+			return nil
 		}
 		r.shape = shapeOf(r.Name)
 		if r.shape == nil || len(r.Rings) != r.shape.bytes() || len(r.Objects) == 0 || len(r.Objects) > maxObjects || r.Minute < 0 {

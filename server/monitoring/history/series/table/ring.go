@@ -36,8 +36,11 @@ func (v *Value) UnmarshalJSON(text []byte) error {
 		return nil
 	}
 	f, err := strconv.ParseFloat(string(text), 32)
+	if err != nil {
+		return err
+	}
 	*v = Value(f)
-	return err
+	return nil
 }
 
 // ring holds the newest values of a series, in the form that they have on disk. Steps count from the Unix epoch.
