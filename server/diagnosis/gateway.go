@@ -52,6 +52,7 @@ func fieldsOf(o *kinds.CustomObject) (f gatewayFields, err error) {
 	return f, err
 }
 
+// gatewayObject examines a Gateway or a route. If it cannot decode the object, the error becomes a finding.
 func (v visit) gatewayObject(o *kinds.CustomObject) {
 	v.checked("conditions")
 	switch f, err := fieldsOf(o); {

@@ -60,7 +60,8 @@ func validateSigningRequest(obj fsm.Value) field.ErrorList {
 }
 
 // ParseSigningRequest parses the PEM-encoded PKCS #10 request of a CertificateSigningRequest. It also checks the
-// signature, which proves that the sender has the private key.
+// signature, which proves that the sender has the private key. If only that check fails, it returns the request along with
+// the error.
 func ParseSigningRequest(data []byte) (*x509.CertificateRequest, error) {
 	block, _ := pem.Decode(data)
 	if block == nil || block.Type != "CERTIFICATE REQUEST" {

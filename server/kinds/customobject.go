@@ -114,7 +114,7 @@ func (o *CustomObject) Map() map[string]any {
 }
 
 // SetMap replaces the object with m, whose values it shares instead of copying. It returns the paths of unknown fields in
-// the metadata.
+// the metadata. On error, the object is unchanged.
 func (o *CustomObject) SetMap(m map[string]any) (unknown []string, err error) {
 	apiVersion, _, err := unstructured.NestedString(m, "apiVersion")
 	if err != nil {

@@ -93,7 +93,8 @@ func compressDefinition(whole *definition) (*definition, error) {
 	return &d, nil
 }
 
-// decompress returns the complete metadata of a compressed CRD, and its encoded schemas.
+// decompress returns the complete metadata of a compressed CRD, and its encoded schemas. If the frame is damaged, it
+// returns the error along with the stored metadata, which lacks the last applied configuration.
 func decompress(d *definition) (meta metav1.ObjectMeta, schemas []byte, err error) {
 	z := decompressors.Get().(*zstd.Decoder)
 	defer decompressors.Put(z)

@@ -65,7 +65,7 @@ func generateMirrorSecret(obj, _ fsm.Value) {
 }
 
 // markRestored marks a replicated volume as restored from a backup. Agents must not trust its recorded states, which may
-// be older than the data in the copies.
+// be older than the data in the copies. If the record cannot be decoded, it returns raw along with the error.
 func markRestored(raw []byte) ([]byte, error) {
 	var record copies.VolumeCopies
 	if err := record.Unmarshal(raw); err != nil {

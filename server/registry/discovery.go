@@ -68,6 +68,7 @@ type referrer struct {
 }
 
 // listReferrers lists the manifests that refer to a digest. It reads at most maxManifest bytes of manifests for one page.
+// One unreadable manifest fails the whole request.
 func (g *Registry) listReferrers(c *call) error {
 	query := c.URL.Query()
 	artifactType := query.Get("artifactType")

@@ -39,6 +39,8 @@ func (g *Registry) beginUpload(c *call) error {
 	return nil
 }
 
+// continueUpload handles a request for a parked upload. After a wrong Content-Range, the upload stays parked so that the
+// client can try again. Any other failure discards it.
 func (g *Registry) continueUpload(c *call) error {
 	u := g.uploads.take(uploadKey{c.space, c.upload})
 	switch {
@@ -89,6 +91,8 @@ func (g *Registry) park(c *call, u *upload) {
 	g.uploads.park(u)
 }
 
+// finishUpload stores the blob on a majority of the servers. It ends the upload even if it fails. If only Spread fails,
+// this server keeps the blob until a sweep finds it unused.
 func (g *Registry) finishUpload(c *call, u *upload) error {
 	defer g.uploads.end(u)
 	digest := c.URL.Query().Get("digest")

@@ -20,6 +20,8 @@ const (
 	maxAttempts = 20
 )
 
+// putManifest stores a manifest and its tag. A failure undoes nothing: the manifests written so far stay, and unused blobs
+// are swept later.
 func (g *Registry) putManifest(c *call) error {
 	spec, err := g.receiveManifest(c)
 	if err != nil {
@@ -53,7 +55,7 @@ func (g *Registry) putManifest(c *call) error {
 	return c.created("manifests", spec.Digest)
 }
 
-// receiveManifest validates the body, and stores it as a blob of this server.
+// receiveManifest validates the body, and stores it as a blob of this server. Do not use spec on error.
 func (g *Registry) receiveManifest(c *call) (spec images.ManifestSpec, err error) {
 	tooLarge := newError(http.StatusRequestEntityTooLarge, "MANIFEST_INVALID", "a manifest may have at most %d MiB", maxManifest>>20)
 	if c.ContentLength > maxManifest {
@@ -120,7 +122,8 @@ func (g *Registry) checkBlobs(ctx context.Context, c *call, list []images.Blob) 
 	return nil
 }
 
-// publish writes the objects of a closure, the members first, and then the tag.
+// publish writes the objects of a closure, the members first, and then the tag. It stops at the first failure, and the
+// objects written so far stay.
 func (g *Registry) publish(ctx context.Context, c *call, all []images.ManifestSpec) error {
 	space := c.space
 	tag := c.ref

@@ -61,6 +61,7 @@ func (g *Registry) Serve(w http.ResponseWriter, r *http.Request, user auth.User)
 	}
 }
 
+// serve handles a request. If it returns an error, the caller writes the response.
 func (g *Registry) serve(c *call) (err error) {
 	switch c.URL.Path {
 	case images.Path:
@@ -85,6 +86,7 @@ func (c *call) key(digest string) blobs.Key { return blobs.Key{Space: c.space, D
 
 func (c *call) location(rest string) string { return images.Path + c.ref.Repository() + "/" + rest }
 
+// json writes a response. It always returns nil, so that a handler can end with it.
 func (c *call) json(status int, mediaType string, v any) error {
 	c.w.Header().Set("Content-Type", mediaType)
 	c.w.WriteHeader(status)

@@ -42,6 +42,7 @@ type target struct {
 	upload string
 }
 
+// parseTarget finds the route and the reference of a request. Do not use the target on error.
 func parseTarget(method, path string) (t target, err error) {
 	m := paths.FindStringSubmatch(path)
 	if m == nil || (m[2] == "tags" && m[3] != "list") {

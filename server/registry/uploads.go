@@ -32,6 +32,7 @@ type uploads struct {
 	open   map[string]int        // by space; guarded by mu
 }
 
+// begin starts an upload, which the caller must end or park. If it fails, nothing is left open.
 func (s *uploads) begin(space string, create func() (*blobs.Writer, error)) (*upload, error) {
 	w, err := create()
 	if err != nil {

@@ -58,7 +58,7 @@ func (l *lookup) ConfigMap(name types.NamespacedName) *corev1.ConfigMap {
 }
 
 // Certificate returns why a TLS Secret cannot be used, or nil. A Secret that has not changed since the previous plan gets
-// the same result without being parsed again.
+// the same result without being parsed again. If l.checked is nil, it checks nothing and returns nil.
 func (l *lookup) Certificate(name types.NamespacedName) error {
 	l.read[keyOf(secrets, name)] = true
 	s := sitefeed.Secret(l.view, name.Namespace, name.Name)

@@ -14,7 +14,8 @@ type metricError struct {
 	err    error
 }
 
-// read returns the number of replicas that one metric asks for, the metric's name for messages, and its status.
+// read returns the number of replicas that one metric asks for, the metric's name for messages, and its status. If the
+// metric cannot be read, only the error is set.
 func (t *planner) read(m *autoscalingv2.MetricSpec) (int32, string, *autoscalingv2.MetricStatus, *metricError) {
 	fail := func(reason, format string, args ...any) (int32, string, *autoscalingv2.MetricStatus, *metricError) {
 		return 0, "", nil, &metricError{reason, fmt.Errorf(format, args...)}

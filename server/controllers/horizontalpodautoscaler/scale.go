@@ -99,6 +99,7 @@ func (t *planner) resize(to *target, replicas int32, reason string) {
 // if no decision can be made. If a metric cannot be read, propose returns its error, and the other metrics may scale the
 // target up but not down.
 func (t *planner) propose() (replicas int32, metric string, err error) {
+	// An invalid selector is reported like a missing one, without the parse error.
 	selector, err := labels.Parse(t.scale.Status.Selector)
 	if err != nil || t.scale.Status.Selector == "" {
 		t.setCondition(autoscalingv2.ScalingActive, corev1.ConditionFalse, "InvalidSelector", "the HPA target's scale is missing a selector")

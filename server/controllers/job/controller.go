@@ -101,6 +101,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	return p
 }
 
+// planJob adds the Job's next changes to p. It writes nothing itself.
 func planJob(v fsm.View, p *controllers.Plan, j *batchv1.Job, now time.Time) {
 	sel, err := metav1.LabelSelectorAsSelector(j.Spec.Selector)
 	if err != nil {

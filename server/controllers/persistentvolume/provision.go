@@ -71,7 +71,8 @@ func (p provisioner) askProvisioner(c *corev1.PersistentVolumeClaim, driver stri
 	return true
 }
 
-// provisionDirectory creates a local volume. The selected node creates the directory itself.
+// provisionDirectory creates a local volume. The selected node creates the directory itself. It only plans the writes, and
+// reports a failure in an Event on the claim.
 func (p provisioner) provisionDirectory(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) {
 	if err := unsupported(c, class); err != nil {
 		p.reportFailure(c, err)

@@ -126,7 +126,8 @@ func (s *set) owner(sel labels.Selector) history.Owner {
 		}}
 }
 
-// revisions finds the current and the update revision. It reports false if the current revision cannot be read.
+// revisions finds the current and the update revision. It reports false if the current revision cannot be read. The
+// decoding error is dropped, and the StatefulSet is then left as it is.
 func (s *set) revisions() bool {
 	current := s.history.Named(s.sts.Status.CurrentRevision)
 	if current == nil {

@@ -89,7 +89,8 @@ func problemOf(record *copies.VolumeCopies) error {
 	return nil
 }
 
-// createRecord asks the agent of the volume's node for a copy.
+// createRecord asks the agent of the volume's node for a copy. It only plans the write, and reserves no room if it returns
+// an error.
 func (p *planner) createRecord(c *content, name string) error {
 	if c.Spec.VolumeSnapshotRef.UID == "" {
 		return errors.New("spec.source.volumeHandle needs spec.volumeSnapshotRef.uid; use spec.source.snapshotHandle, or create a VolumeSnapshot and let Holt create its VolumeSnapshotContent")

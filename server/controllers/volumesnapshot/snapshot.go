@@ -26,7 +26,7 @@ func claimOf(s *snapshot) string { return ptr.Deref(s.Spec.Source.PersistentVolu
 // snapshot plans the next step of a volume snapshot.
 func (p *planner) snapshot(s *snapshot) {
 	key := p.watch(volumeutil.ContentKey(s))
-	c := volumeutil.Decode[content](p.view, key)
+	c := volumeutil.Decode[content](p.view, key) // nil if the content is missing or cannot be decoded
 	marked := slices.Contains(s.Finalizers, ownFinalizer)
 	if c != nil && c.Spec.Driver != copies.Driver {
 		p.removeFinalizers(p.key, ownFinalizer)

@@ -84,7 +84,7 @@ func (w *Writer) writeConcurrently(ctx context.Context, changes []controllers.Ch
 }
 
 // admitChange shows a change of a stored object to webhooks and policies, and reports whether they changed next.
-// next is the updated object, a binding, or nil for a deletion.
+// next is the updated object, a binding, or nil for a deletion. An error rejects the change, whatever the other result is.
 func (w *Writer) admitChange(ctx context.Context, k *kinds.Kind, verb controllers.Verb, old fsm.Value, next runtime.Object) (bool, error) {
 	if w.dynamic == nil || w.dynamic.Empty() || admission.ExemptForControllers(k) {
 		return false, nil

@@ -19,7 +19,8 @@ func (w *Writer) WithLimits(limits admission.Step) *Writer {
 }
 
 // limitGrowth checks an update against the namespace's limits. Only endpoints need that, because they grow with the product
-// of Services and pods. The attempt is nil for other objects.
+// of Services and pods. The attempt is nil for other objects. If the check fails, nothing is reserved, so the caller need
+// not decide the attempt.
 func (w *Writer) limitGrowth(ctx context.Context, k *kinds.Kind, old, obj fsm.Value) (*admission.Attributes, error) {
 	_, slice := obj.(*discoveryv1.EndpointSlice)
 	//lint:ignore SA1019 Holt still writes them

@@ -105,7 +105,7 @@ func (w *Writer) commit(ctx context.Context, indexes []int, steps []step, errs [
 	}
 }
 
-// step validates and admits one change, and converts it to an op for the log.
+// step validates and admits one change, and converts it to an op for the log. Do not use the step on error.
 func (w *Writer) step(ctx context.Context, ch controllers.Change, now metav1.Time) (step, error) {
 	k := w.kinds.ByStore(ch.Resource)
 	if k == nil {
@@ -140,6 +140,8 @@ func (w *Writer) step(ctx context.Context, ch controllers.Change, now metav1.Tim
 	return step{op: op}, nil
 }
 
+// create admits a new object and returns its step. admit returns an attempt even when it fails, and create abandons that
+// attempt on any error, which releases what admission has reserved.
 func (w *Writer) create(ctx context.Context, k *kinds.Kind, obj fsm.Value, now metav1.Time) (step, error) {
 	writepath.BeforeCreate(k, obj, types.UID(uuid.NewString()), now.Time, nil)
 	attempt, err := w.admit(ctx, k, obj, func() error { return writepath.ValidateDependent(w.kinds, w.view(), k, obj) })
@@ -189,7 +191,8 @@ func (w *Writer) update(ctx context.Context, k *kinds.Kind, stored *fsm.Object, 
 	return step{op: op, attempt: attempt}, nil
 }
 
-// applyChange returns the object that results from an update, a subresource update or a binding.
+// applyChange returns the object that results from an update, a subresource update or a binding. Do not use the object on
+// error.
 func (w *Writer) applyChange(ctx context.Context, k *kinds.Kind, old fsm.Value, ch controllers.Change, now metav1.Time) (fsm.Value, error) {
 	switch ch.Verb {
 	case controllers.UpdateStatus:

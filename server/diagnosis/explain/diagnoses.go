@@ -54,6 +54,7 @@ func (h *Diagnoses) Serve(w http.ResponseWriter, r *http.Request, user auth.User
 	admin.WriteJSON(w, code, answer)
 }
 
+// answer returns the HTTP status and the body of the response. The body of a failure is a Status.
 func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()

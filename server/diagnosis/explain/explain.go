@@ -61,6 +61,7 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	admin.WriteJSON(w, code, answer)
 }
 
+// answer returns the HTTP status and the body of the response. The body of a failure is a Status.
 func (h handler) answer(r *http.Request) (int, any) {
 	namespace, name, ok := strings.Cut(strings.TrimPrefix(r.URL.Path, h.prefix), "/")
 	if !ok || r.Method != http.MethodGet {

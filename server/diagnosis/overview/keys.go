@@ -13,6 +13,7 @@ import (
 // authorityWarning is a certificate's lifetime: once the CA has less time left, renewed certificates expire early.
 const authorityWarning = 365 * 24 * time.Hour
 
+// checkKeys warns about an unfinished key rotation or an expiring CA. It reports nothing if the keys cannot be loaded.
 func checkKeys(r *Result, in Input) {
 	cluster, err := clusterkeys.Load(in.View)
 	if err != nil { // the server logs it

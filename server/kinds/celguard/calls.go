@@ -90,6 +90,8 @@ func guardOptions(env *cel.Env) []cel.ProgramOption {
 	return options
 }
 
+// guard wraps a call of an expensive function with checks of its arguments. Other calls are returned unchanged. A failed
+// check is a CEL error at evaluation time.
 func guard(call interpreter.InterpretableCall, f *decls.FunctionDecl) (interpreter.InterpretableV2, error) {
 	name := call.Function()
 	fits := argumentChecks[name]
@@ -127,6 +129,7 @@ type regex struct {
 }
 
 // guardRegex wraps one call site of a regular expression function with size checks. It caches the last compiled pattern.
+// An invalid or oversized pattern yields a CEL error value.
 func guardRegex(name string, run functions.FunctionOp) functions.FunctionOp {
 	var last atomic.Pointer[regex]
 	return func(args ...ref.Val) ref.Val {

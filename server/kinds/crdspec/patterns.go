@@ -21,6 +21,7 @@ const (
 // patternSizes caches the estimated number of instructions that each pattern compiles to.
 type patternSizes map[string]int
 
+// of returns the number of instructions of a pattern, or 0 if the pattern is invalid.
 func (known patternSizes) of(pattern string) int {
 	size, ok := known[pattern]
 	if ok || pattern == "" {

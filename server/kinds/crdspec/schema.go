@@ -56,7 +56,7 @@ func (p position) at(path *field.Path) position {
 }
 
 // root returns the structural form of a schema, or nil. The costly checks run only if the cheap ones pass. Errors are
-// collected in c.errs.
+// collected in c.errs. If only the rules or the defaults are invalid, it still returns the schema.
 func (c *schemaChecker) root(sent *apiextensionsv1.JSONSchemaProps, path *field.Path) *structural.Structural {
 	before := len(c.errs)
 	props, err := Convert(sent)

@@ -110,6 +110,7 @@ func ParseDNS(data map[string][]byte) (DNS, error) {
 	return d, nil
 }
 
+// complete validates the settings and fills in their defaults. On error, the caller must discard d.
 func (d *DNS) complete() (err error) {
 	if len(d.Zones) == 0 {
 		return errors.New("zones must list a DNS zone in which Holt may write records")
@@ -183,6 +184,8 @@ func (z Zone) complete() error {
 	return completeServers("nameservers", z.Nameservers)
 }
 
+// complete validates the settings and fills in their defaults. On error, the caller must discard r. The base64 error is
+// dropped, because errors must say nothing about the secret's content.
 func (r *RFC2136) complete() (err error) {
 	if r.Server, err = withPort(r.Server); err != nil {
 		return fmt.Errorf("server: %w", err)

@@ -79,6 +79,7 @@ func ParseSettings(data map[string][]byte) (Settings, error) {
 	return s, nil
 }
 
+// validate returns the first invalid setting. It replaces the parsers' errors, because they may quote a value.
 func (s Settings) validate() error {
 	if a, err := mail.ParseAddress(s.Email); err != nil || a.Address != s.Email {
 		return errors.New("email must be one address, such as ops@example.com")

@@ -16,7 +16,8 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// Install creates the missing CRDs and the class through the API, and prints a line for each object.
+// Install creates the missing CRDs and the class through the API, and prints a line for each object. It stops at the first
+// failure, and the objects created so far stay.
 func (b Bundle) Install(ctx context.Context, c *client.Client, out io.Writer) error {
 	all, err := b.Definitions()
 	if err != nil {
@@ -38,6 +39,7 @@ func (b Bundle) Install(ctx context.Context, c *client.Client, out io.Writer) er
 	return report(out, all[0].Spec.Names.Singular+"/"+class.Name, err)
 }
 
+// createDefinition creates a CRD, and then sets its managed fields. If only the second step fails, the CRD stays.
 func createDefinition(ctx context.Context, c *client.Client, stored *apiextensionsv1.CustomResourceDefinition) error {
 	d, err := kinds.WholeDefinition(stored)
 	if err != nil {

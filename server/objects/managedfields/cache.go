@@ -40,7 +40,8 @@ type cachedEntry struct {
 	timeOf int // the entry of the live object that has the time; -1 stands for the time of the update
 }
 
-// update sets obj's managedFields as track does. It calls track only if no update of this shape is cached.
+// update sets obj's managedFields as track does. It calls track only if no update of this shape is cached. If track fails,
+// its error is returned and nothing is cached.
 func (c *updateCache) update(p part, live, obj fsm.Value, manager string, track func() error) error {
 	now := time.Now().UTC()
 	key, ok := keyOf(p, live, obj, manager, now.Unix())

@@ -12,7 +12,8 @@ import (
 )
 
 // Merge returns the content of live with the apply configuration of a mutating policy merged in. live is an object of k,
-// or the body of a subresource. No manager gets the fields. Atomic values are rejected, because merging would drop their content.
+// or the body of a subresource. No manager gets the fields. Atomic values are rejected, because merging would drop their
+// content. A panic in the library is returned as an error.
 func (t *Tracker) Merge(k *kinds.Kind, live runtime.Object, configuration map[string]any) (content any, err error) {
 	converter, err := t.TypeConverter(k)
 	if err != nil {

@@ -26,7 +26,8 @@ type Reader struct {
 	failure           error
 }
 
-// Read opens a blob, or fails with fs.ErrNotExist.
+// Read opens a blob, or fails with fs.ErrNotExist. A file that cannot be examined counts as missing. The caller must close
+// the Reader.
 func (s *Store) Read(k Key) (r *Reader, err error) {
 	r = &Reader{store: s, key: k}
 	err = fs.ErrNotExist

@@ -93,7 +93,8 @@ func (s *Store) Hold(k Key) (size int64, ok bool) {
 }
 
 // find calls found with the blob's entry while it holds mu, and returns the size.
-// It also notices a file that was deleted or truncated by hand.
+// It also notices a file that was deleted or truncated by hand. If the file cannot be examined, ok is false, as it is for
+// a missing blob.
 func (s *Store) find(k Key, found func(*entry)) (size int64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -47,6 +47,8 @@ func (s *Store) Create(reclaim func(bytes int64)) (*Writer, error) {
 	return w, nil
 }
 
+// createFile reserves room for the temporary file, and creates it. If it fails, the caller must call Close to release the
+// room.
 func (w *Writer) createFile() (err error) {
 	dir := filepath.Join(w.store.cfg.Dir, uploads)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -109,6 +111,8 @@ func (w *Writer) Append(r io.Reader, announced int64) error {
 	return err
 }
 
+// write adds p to the file and the hash. If it fails, they may disagree, so the caller must discard the Writer with Close,
+// which also releases the room.
 func (w *Writer) write(p []byte) error {
 	if err := w.take(int64(len(p))); err != nil {
 		return err
@@ -137,7 +141,8 @@ func (w *Writer) Digest() string { return w.sum.Digest().String() }
 // Content returns the bytes so far.
 func (w *Writer) Content() io.Reader { return io.NewSectionReader(w.file, 0, w.size) }
 
-// Commit makes the content the blob k, or fails with ErrDigest. Only Close may follow.
+// Commit makes the content the blob k, or fails with ErrDigest. Only Close may follow, and after a failure it discards
+// the temporary file.
 func (w *Writer) Commit(k Key) (err error) {
 	got := w.sum.Digest()
 	if algorithm := digest.Digest(k.Digest).Algorithm(); algorithm != digest.SHA256 {
@@ -162,7 +167,8 @@ func (w *Writer) Commit(k Key) (err error) {
 	return nil
 }
 
-// persist syncs the file, renames it to the blob's path, and syncs the directories that lead to it.
+// persist syncs the file, renames it to the blob's path, and syncs the directories that lead to it. If syncing a directory
+// fails, the file stays at the blob's path.
 func (w *Writer) persist(k Key) error {
 	s := w.store
 	if err := <-w.synced; err != nil { // the result of the last background sync
@@ -183,7 +189,8 @@ func (w *Writer) persist(k Key) error {
 }
 
 // rename moves file to the blob's path. If the blob already has an entry, it replaces that with a freshly leased copy.
-// Otherwise a Sweep, or a Reader that finds the old file corrupt, could remove the new file.
+// Otherwise a Sweep, or a Reader that finds the old file corrupt, could remove the new file. If the move fails, the old
+// file stays, with the new lease.
 func (s *Store) rename(file string, k Key) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -52,7 +52,7 @@ func Manifests(ctx context.Context, api *client.Client) ([]images.Manifest, erro
 	return list.Items, err
 }
 
-// Save copies the blobs that the directory lacks.
+// Save copies the blobs that the directory lacks. On error, the Result still counts the blobs that were copied.
 func (c *Client) Save(ctx context.Context) (Result, error) {
 	return c.forEach(ctx, func(path string, b images.Blob) (bool, error) {
 		name := images.FileName(b.Digest)
@@ -70,7 +70,7 @@ func (c *Client) Save(ctx context.Context) (Result, error) {
 	})
 }
 
-// Restore uploads the blobs that the cluster lacks.
+// Restore uploads the blobs that the cluster lacks. On error, the Result still counts the blobs that were copied.
 func (c *Client) Restore(ctx context.Context) (Result, error) {
 	return c.forEach(ctx, func(path string, b images.Blob) (bool, error) {
 		// Only a 404 leads to an upload. Success means that the cluster has the blob, and any other error fails the image.
@@ -97,6 +97,8 @@ func (c *Client) Restore(ctx context.Context) (Result, error) {
 }
 
 // forEach calls transfer for each blob, with the path of its repository's blobs. A failed image does not stop the others.
+// The failures are returned together at the end, along with a Result that counts what was copied. An invalid digest or the
+// end of ctx stops it at once.
 func (c *Client) forEach(ctx context.Context, transfer func(path string, b images.Blob) (copied bool, err error)) (Result, error) {
 	manifests, err := Manifests(ctx, c.api)
 	if err != nil {

@@ -82,6 +82,8 @@ func (u *Uploader) round(ctx context.Context) {
 	_ = u.replica.Store.WaitChange(waiting, v.Revision(), images.ManifestStore) // reaching the deadline is not a failure
 }
 
+// sync writes the interval's list of blobs, uploads the missing blobs, and prunes. It stops at the first step that fails,
+// so nothing is pruned after a failed upload.
 func (u *Uploader) sync(ctx context.Context, v fsm.View, list string) error {
 	files, err := u.bucket.sizes(ctx)
 	if err != nil {
@@ -160,7 +162,8 @@ func (u *Uploader) upload(ctx context.Context, v fsm.View, files map[string]int6
 	return lost
 }
 
-// prune keeps the newest earlier lists and their blobs. It counts lists instead of hours, so an outage deletes nothing.
+// prune keeps the newest earlier lists and their blobs. It counts lists instead of hours, so an outage deletes nothing. It
+// stops at the first failure, so an unreadable list never causes its blobs to be deleted.
 func (u *Uploader) prune(ctx context.Context, files map[string]int64, used sets.Set[string]) (err error) {
 	lists := 0
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(files))) { // the lists come before the blobs

@@ -145,6 +145,7 @@ func (r *Replica) fetch(k blobs.Key) (failure error) {
 	}
 }
 
+// download copies a blob from another server. If it fails, the deferred Close discards the partial file.
 func (r *Replica) download(from holder, k blobs.Key) error {
 	w, err := r.Create()
 	if err != nil {

@@ -15,7 +15,8 @@ import (
 )
 
 // Spread returns once a majority of the voters holds the blobs. The other servers go on fetching.
-// The error wraps blobs.ErrNoRoom if one of the servers lacks room.
+// The error wraps blobs.ErrNoRoom if one of the servers lacks room. It fails as soon as a majority is out of reach, and
+// the copies made so far stay.
 func (r *Replica) Spread(ctx context.Context, space string, list ...images.Blob) error {
 	voters := slices.DeleteFunc(r.Servers(), func(s Server) bool { return !s.Voter })
 	results := make(chan error, len(voters))
@@ -83,7 +84,8 @@ func (r *Replica) CheckRemoval(ctx context.Context, name string) error {
 		if _, err := r.locate(ctx, k, name); err == nil {
 			continue
 		}
-		// No other server has the blob. The removal only loses nothing if the named server lacks it too.
+		// No other server is known to have the blob, so the removal is safe only if the named server lacks it too.
+		// If that server does not answer, assume that it has the blob.
 		if r.ask(ctx, servers[i], k).err != ErrUnknown {
 			return fmt.Errorf("only %s has some of the pushed images", name)
 		}

@@ -64,6 +64,7 @@ type tail struct {
 	state atomic.Int32
 }
 
+// Read implements io.Reader. It fails with io.ErrClosedPipe once rewind has given the body to another attempt.
 func (t *tail) Read(p []byte) (int, error) {
 	if !t.state.CompareAndSwap(tailUnread, tailBegun) && t.state.Load() == tailRevoked {
 		return 0, io.ErrClosedPipe

@@ -109,7 +109,8 @@ func (f Forwarder) attempt(w http.ResponseWriter, r *http.Request, b *body, do A
 	return f.forward(w, r, b, address)
 }
 
-// forward sends the request to the server at address and passes its response on.
+// forward sends the request to the server at address and passes its response on. If it returns an error, it has written
+// nothing. The error is ErrUnknownOutcome if the leader may have carried out the request.
 func (f Forwarder) forward(w http.ResponseWriter, r *http.Request, b *body, address string) error {
 	var connected atomic.Bool
 	ctx := httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{

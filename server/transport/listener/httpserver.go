@@ -67,7 +67,9 @@ func (w *HTTPServer) Shutdown() {
 	w.writes.wait(ctx)
 	w.CancelRequests()
 	if err := <-stopped; err != nil {
-		_ = w.HTTP.Close() // streams that did not end in time are cut
+		// Cut the streams that did not end in time. Close reports only errors from closing the listeners, which do not
+		// matter during shutdown.
+		_ = w.HTTP.Close()
 	}
 }
 

@@ -79,7 +79,8 @@ func Open(address string, server *tls.Config, client func() *tls.Config, trusted
 	return l, nil
 }
 
-// AlsoOn accepts connections at a virtual IP too, which the machine need not have yet. Call it at most once, and before Refuse.
+// AlsoOn accepts connections at a virtual IP too, which the machine need not have yet. Call it at most once, and before
+// Refuse. If it fails, l stays open at its own address, and the caller must still close it.
 func (l *Listener) AlsoOn(address netip.AddrPort) error {
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		var optionErr error
@@ -149,7 +150,8 @@ func (l *Listener) handshakes() int {
 	return l.total
 }
 
-// Close closes the port, and the listeners of both the API and consensus.
+// Close closes the port, and the listeners of both the API and consensus. It closes all three even if one fails, and
+// returns their errors.
 func (l *Listener) Close() error {
 	l.cancelLifetime()
 	err := errors.Join(l.closePort(), l.api.Close(), l.consensus.Close())
@@ -212,6 +214,8 @@ func (l *Listener) finishHandshake(from netip.Addr) {
 	}
 }
 
+// handshake completes TLS, and queues the connection for the API or for Raft. A failure is logged and closes the
+// connection. An error from that Close is ignored, because the connection is being discarded.
 func (l *Listener) handshake(raw net.Conn) {
 	conn := tls.Server(raw, l.server)
 	ctx, cancel := context.WithTimeout(l.lifetime, handshakeTimeout)

@@ -33,7 +33,7 @@ func (s *Streams) Dial(address string, timeout time.Duration) (net.Conn, error) 
 	}
 	state := conn.(*tls.Conn).ConnectionState()
 	if state.NegotiatedProtocol != Protocol || !s.l.trusted(state) {
-		_ = conn.Close() // not ours to talk to
+		_ = conn.Close() // the error below matters more than one from Close
 		return nil, errors.New("the peer at " + address + " is not a server of this cluster")
 	}
 	return conn, nil

@@ -44,7 +44,7 @@ func Through(agent Target, namespace, pod string) *http.Transport {
 }
 
 // DialPod connects to a port of a pod through the agent of its node. An error response from the agent is returned as an
-// APIStatus.
+// APIStatus. After any failure, the connection to the agent is closed.
 func DialPod(ctx context.Context, agent Target, namespace, pod, port string) (_ net.Conn, err error) {
 	to := Target{URL: agent.URL.JoinPath("dial", namespace, pod, port), Transport: agent.Transport}
 	conn, err := proxy.DialURL(ctx, to.URL, to.Transport)
@@ -85,7 +85,8 @@ func DialPod(ctx context.Context, agent Target, namespace, pod, port string) (_ 
 	return &tunnel{Conn: conn, in: in}, nil
 }
 
-// agentError converts an agent's error response to an error.
+// agentError converts an agent's error response to an error. If the body is not a Status, the decoding error says nothing
+// useful, so it reports the HTTP status instead.
 func agentError(response *http.Response) error {
 	data, err := io.ReadAll(io.LimitReader(response.Body, maxErrorBody))
 	if err != nil {

@@ -73,6 +73,8 @@ func newTransport(config *tls.Config, protocols ...string) *http.Transport {
 	}
 }
 
+// connect dials the endpoint and completes TLS. A failure leaves no connection open, and is a connectError, which tells
+// RoundTrip that no request was sent.
 func (a attempt) connect(ctx context.Context, config *tls.Config) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()

@@ -38,7 +38,7 @@ func (p *Pool) Check(ctx context.Context, t Target) error {
 		go func() {
 			conn, err := attempt{e, connectTimeout}.connect(ctx, config)
 			if err == nil {
-				conn.Close()
+				conn.Close() // the handshake is the result, so an error here does not matter
 			}
 			results <- err
 		}()
@@ -58,7 +58,7 @@ func (p *Pool) Listens(ctx context.Context, pod *corev1.Pod, port uint16) (bool,
 	conn, err := p.resolver.dialPod(ctx, pod, number)
 	switch {
 	case err == nil:
-		conn.Close()
+		conn.Close() // the pod has accepted, so an error here does not matter
 		return true, nil
 	case strings.Contains(err.Error(), net.JoinHostPort(pod.Status.PodIP, number)+": connect: connection refused"): // in the agent's words
 		return false, nil

@@ -57,7 +57,8 @@ func (f *Feed) Serve(w http.ResponseWriter, r *http.Request, node string) {
 	}
 }
 
-// catchUp returns once the feed has all committed writes. A node that changes servers thus never goes back in time.
+// catchUp returns once the feed has all committed writes. A node that changes servers thus never goes back in time. It
+// fails if that takes longer than startTimeout.
 func (f *Feed) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -77,6 +78,8 @@ func (f *Feed) catchUp(ctx context.Context) error {
 	}
 }
 
+// send writes one batch, and ends it with the commit. If it fails, the batch may be incomplete, so the caller must end the
+// stream.
 func send(w http.ResponseWriter, lines [][]byte, commit feed.Commit) error {
 	control := http.NewResponseController(w)
 	if err := control.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {

@@ -14,6 +14,8 @@ import (
 
 const maxResponse = 1 << 20
 
+// callCloudflare adds or removes a record. Adding one that already exists is not an error. Other errors are not wrapped,
+// because their text may contain the token.
 func (c *Client) callCloudflare(ctx context.Context, s *acmestate.Cloudflare, r Record, add bool) (err error) {
 	web := &watchedClient{next: c.web}
 	provider := &cloudflare.Provider{APIToken: s.Token, HTTPClient: web}

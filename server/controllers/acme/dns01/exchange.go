@@ -29,7 +29,8 @@ func exchange(ctx context.Context, client *dns.Client, m *dns.Msg, server string
 	return reply, err
 }
 
-// query sends a query over UDP, and retries over TCP if that fails or the answer is truncated.
+// query sends a query over UDP, and retries over TCP if that fails or the answer is truncated. Only the error of the last
+// attempt is returned. An error code in the reply is an error too, except for NXDOMAIN. Do not use the reply on error.
 func (c *Client) query(ctx context.Context, server, name string, kind uint16, recursive bool) (*dns.Msg, error) {
 	m := new(dns.Msg).SetQuestion(dns.Fqdn(name), kind).SetEdns0(udpSize, false)
 	m.RecursionDesired = recursive

@@ -109,6 +109,7 @@ func (c *Client) nameservers(ctx context.Context, zone string) (map[string][]str
 	return servers, nil
 }
 
+// addresses returns the IPv4 and IPv6 addresses of a name server. A failed lookup only leaves its addresses out.
 func (c *Client) addresses(ctx context.Context, host string) (all []string) {
 	for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
 		answers, _ := c.resolve(ctx, host, kind) // a server without an address is reported as silent

@@ -121,7 +121,7 @@ func (a *archive) resume() {
 }
 
 // loadFile indexes a file, and returns the first error. If the file is damaged, it keeps the readable part and records a gap
-// for the rest.
+// for the rest. Any read error counts as damage, so a file that cannot be read at all is removed.
 func (a *archive) loadFile(ring encryption.Ring, number uint64) error {
 	// Decode the first frame even if reading failed, because the damage may be further on.
 	c, err := a.read(ring, number, time.Time{})
@@ -159,7 +159,8 @@ func (a *archive) loadFile(ring encryption.Ring, number uint64) error {
 	return err
 }
 
-// flush appends the pending lines, and then saves the progress. It leaves the disk alone if nothing is new.
+// flush appends the pending lines, and then saves the progress. It leaves the disk alone if nothing is new. Lines that
+// cannot be written are dropped and recorded as a gap, and the first error is returned.
 func (a *archive) flush() error {
 	ring := a.keys.Ring()
 	p := a.position()
@@ -203,7 +204,7 @@ func (a *archive) flush() error {
 	return saveErr
 }
 
-// save replaces progressFile.
+// save replaces progressFile. If it fails, progressKey stays empty, so the next flush saves again.
 func (a *archive) save(ring encryption.Ring, p progress) error {
 	a.progressKey = ""
 	data, err := a.firstFrame(ring, progressFile, p)

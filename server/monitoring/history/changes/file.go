@@ -76,6 +76,7 @@ func (d directory) extend(s *segment, lines string) (data []byte, err error) {
 	return data, err
 }
 
+// append adds data to a file, which it creates if necessary. If it fails, part of the data may have been written.
 func (d directory) append(number uint64, data []byte) error {
 	file, err := os.OpenFile(d.path(number), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
@@ -118,6 +119,7 @@ func (d directory) read(ring encryption.Ring, number uint64, since time.Time) (c
 	return c, err
 }
 
+// bytes returns the first maxFileBytes of a file. Do not use the data on error.
 func (d directory) bytes(number uint64) ([]byte, error) {
 	file, err := os.Open(d.path(number))
 	if err != nil {

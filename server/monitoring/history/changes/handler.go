@@ -38,6 +38,8 @@ func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	}
 }
 
+// answer runs the search and writes the response. The search fails only when ctx ends, so its error is reported as a slow
+// disk. An unreadable file shows up as a gap instead.
 func (h *History) answer(w http.ResponseWriter, r *http.Request, user auth.User, s *search) {
 	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many history queries are in progress: try again in a moment")
 	if !ok {

@@ -59,7 +59,8 @@ func New(c Config) *History {
 	}
 }
 
-// Run records until ctx is canceled, and then saves the newest changes.
+// Run records until ctx is canceled, and then saves the newest changes. The archive and the recorder handle their own
+// failures, which leave gaps in the history.
 func (h *History) Run(ctx context.Context) {
 	if h.cfg.Off {
 		if err := os.RemoveAll(h.cfg.Dir); err != nil {

@@ -31,6 +31,7 @@ type query struct {
 	fields        bool
 }
 
+// parseQuery reads the parameters of a request. On error, the query is incomplete.
 func parseQuery(raw string, reg *kinds.Registry) (q query, err error) {
 	values, err := url.ParseQuery(raw)
 	if err != nil {

@@ -119,7 +119,8 @@ func (a *archive) rewrite(s *segment, expiry time.Time) error {
 	return replaceErr
 }
 
-// replace overwrites a file with the lines, encrypted with the primary key. Without any lines it removes the file.
+// replace overwrites a file with the lines, encrypted with the primary key. Without any lines it removes the file. If
+// writing fails, the old file and its segment stay.
 func (a *archive) replace(s *segment, lines string) error {
 	if lines == "" {
 		return a.remove(s)

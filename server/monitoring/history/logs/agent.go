@@ -55,7 +55,8 @@ func (a agent) do(ctx context.Context, method string, to *url.URL, body io.Reade
 	return a.transport.RoundTrip(request) // follows no redirect
 }
 
-// post calls visit with each line of the answer, and returns their number. A line has at most maxLine bytes.
+// post calls visit with each line of the answer, and returns their number. A line has at most maxLine bytes. The first
+// error from visit stops it. On error, the number includes every line that visit has seen.
 func (a agent) post(ctx context.Context, path string, request any, maxLine int, visit func(i int, value []byte) error) (n int, err error) {
 	body, err := json.Marshal(request)
 	if err != nil {
@@ -101,6 +102,8 @@ func (a agent) find(ctx context.Context, find podlogs.Find, wanted func(podlogs.
 	return found, err
 }
 
+// read asks the agent for log lines. A malformed or incomplete answer is an error, and the answer must not be used on
+// error.
 func (a agent) read(ctx context.Context, read podlogs.Read) (podlogs.Answer, error) {
 	sources := len(read.Sources)
 	room := read.Limit

@@ -28,6 +28,8 @@ type oldReader struct {
 	answer  podlogs.Answer
 }
 
+// readOld reads the logs from an agent that lacks the route of read. It stops at the first failure, and the answer must
+// not be used on error.
 func (a agent) readOld(ctx context.Context, request podlogs.Read, asked []source) (podlogs.Answer, error) {
 	r := oldReader{agent: a, request: request}
 	for i, src := range asked {

@@ -64,6 +64,7 @@ func (o *output) keepLast(n int) bool {
 	return drop > 0
 }
 
+// flush sends the pending lines and notes, or a heartbeat if one is due. If a write fails, the unsent lines are dropped.
 func (o *output) flush(ctx context.Context) error {
 	o.sort()
 	lines := o.lines

@@ -51,6 +51,8 @@ func parseQuery(values url.Values) (query, error) {
 	return q, nil
 }
 
+// set parses one parameter. If the name or the value is invalid, ok is false, want describes what is expected, and the
+// caller must discard q.
 func (q *query) set(name, value string) (ok bool, want string) {
 	const aTime = "an RFC 3339 time"
 	switch name {

@@ -22,6 +22,7 @@ func (h *History) load() {
 	h.removeFile()
 }
 
+// readFile merges the saved history into the table. If the file is damaged, the records before the damage stay merged.
 func (h *History) readFile() error {
 	file, err := os.Open(h.cfg.File)
 	if err != nil {

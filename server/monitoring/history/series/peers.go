@@ -41,6 +41,7 @@ func (h *History) copyFromPeers(ctx context.Context) {
 	}
 }
 
+// copyFrom merges a peer's history into the table. If the transfer breaks off, the records received so far stay merged.
 func (h *History) copyFrom(ctx context.Context, peer string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

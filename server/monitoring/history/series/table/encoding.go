@@ -22,7 +22,8 @@ type header struct {
 // The options are valid, so there is no error.
 var decoding, _ = cbor.DecOptions{MaxArrayElements: 16, MaxMapPairs: 16}.DecMode()
 
-// Encode writes the table for Merge. Rounds go on meanwhile.
+// Encode writes the table for Merge. Rounds go on meanwhile. If it fails, the output lacks its end marker, so Merge
+// reports an error too.
 func (t *Table) Encode(w io.Writer) error {
 	t.mu.Lock()
 	h := t.header
