@@ -33,8 +33,11 @@ func (v *volume) thawIfLeftFrozen() error {
 	if _, err := os.Stat(v.file(frozenFile)); err != nil {
 		return nil
 	}
-	// At returns false if it cannot tell. The marker is then removed without a thaw, which is left to diskimage.Unmount.
-	if mounts.At(v.mountDir) {
+	mounted, err := mounts.Check(v.mountDir)
+	if err != nil {
+		return err
+	}
+	if mounted {
 		if err := diskimage.Thaw(v.mountDir); err != nil {
 			return err
 		}

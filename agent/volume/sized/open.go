@@ -74,8 +74,11 @@ func (v *volume) open(ctx context.Context, record *copies.VolumeCopies) (device 
 	if fsType == "" {
 		return device, nil
 	}
-	// At returns false if it cannot tell. That cannot erase data, because formatMirrored looks for a file system first.
-	if !mounts.At(v.mountDir) {
+	mounted, err := mounts.Check(v.mountDir)
+	if err != nil {
+		return "", err
+	}
+	if !mounted {
 		if err := v.formatMirrored(record, device); err != nil {
 			return "", err
 		}

@@ -125,8 +125,11 @@ func (c *copier) whileQuiescent(ctx context.Context, read func(path string) erro
 			return err
 		}
 	}
-	// At returns false if it cannot tell, and the source is then read without being frozen.
-	if !mounts.At(s.mountDir) {
+	mounted, err := mounts.Check(s.mountDir)
+	if err != nil {
+		return err
+	}
+	if !mounted {
 		if err := read(path); err != nil {
 			return err
 		}

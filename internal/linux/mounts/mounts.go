@@ -10,20 +10,37 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// At reports whether something is mounted at path. It does not follow a link there.
+// At is like Check, but returns false if it cannot tell. Use it only where a wrong "no" is harmless.
 func At(path string) bool {
-	// Only EXDEV from Openat2 proves a mount. Any other error, here or below, makes the answer false.
+	mounted, _ := Check(path)
+	return mounted
+}
+
+// Check reports whether something is mounted at path. It does not follow a link there. A missing path is not an error.
+func Check(path string) (bool, error) {
+	err := openWithinMount(path)
+	switch {
+	case errors.Is(err, unix.EXDEV):
+		return true, nil
+	case err == nil, errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENOTDIR):
+		return false, nil
+	}
+	return false, fmt.Errorf("check for a mount at %s: %w", path, err)
+}
+
+// openWithinMount opens and closes path. It fails with EXDEV if path is on another mount than its parent.
+func openWithinMount(path string) error {
 	parent, err := unix.Open(filepath.Dir(path), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return false
+		return err
 	}
 	defer unix.Close(parent)
 	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_XDEV}
 	fd, err := unix.Openat2(parent, filepath.Base(path), &how)
-	if err == nil {
-		unix.Close(fd)
+	if err != nil {
+		return err
 	}
-	return errors.Is(err, unix.EXDEV)
+	return unix.Close(fd)
 }
 
 // Await returns the result of f, or the context's error as soon as ctx is done. In that case f keeps running, so it must be
@@ -64,9 +81,11 @@ func Detach(ctx context.Context, path string) error {
 	if err == nil || notMounted {
 		return nil
 	}
-	// At is also false if it cannot check the path, so a timeout then counts as success.
-	if ctx.Err() != nil && !At(path) {
-		return nil // the call still hangs, but the mount is gone
+	if ctx.Err() != nil {
+		mounted, checkErr := Check(path)
+		if checkErr == nil && !mounted {
+			return nil // the call still hangs, but the mount is gone
+		}
 	}
 	return fmt.Errorf("unmount %s: %w", path, err)
 }
