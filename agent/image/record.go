@@ -234,8 +234,8 @@ func (c *catalog) recover() error {
 	return nil
 }
 
-// readRecords returns every record whose layers all exist. damaged reports that at least one file could not be parsed. It
-// deletes empty records and those with a missing layer. Any I/O error stops it.
+// readRecords returns the records, and deletes those that are empty or have a missing layer. damaged reports that at least
+// one file could not be parsed. It fails if a record cannot be read, but not if a layer cannot be checked.
 func (c *catalog) readRecords() (records []*record, damaged bool, err error) {
 	entries, err := os.ReadDir(c.dir.images())
 	if err != nil {
@@ -264,8 +264,8 @@ func (c *catalog) readRecords() (records []*record, damaged bool, err error) {
 			continue
 		}
 		missing, err := c.dir.missingLayer(r.Layers)
-		if err != nil {
-			return nil, false, fmt.Errorf("image store: %w", err)
+		if err != nil { // an imported image may be the only copy, and the other images still work
+			c.log.Warn("keeping an image whose layers cannot be checked", "image", r.ID, "error", err)
 		}
 		if missing != "" {
 			c.log.Warn("removing an image because one of its layers is missing", "image", r.ID, "layer", missing)

@@ -1,12 +1,9 @@
 package image_test
 
 import (
-	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/holt-project/holt/agent/image"
@@ -31,9 +28,7 @@ func TestOpenKeepsAnImageWhoseLayerCannotBeChecked(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, err := image.Open(root, image.Options{}, slog.New(slog.DiscardHandler)); !errors.Is(err, syscall.ELOOP) {
-		t.Errorf("Open returned %v, want ELOOP", err)
-	}
+	openStore(t, root, image.Options{})
 	if records := entriesOf(t, filepath.Join(root, "images")); len(records) != 1 {
 		t.Errorf("the records are %v, want the imported image's", records)
 	}
