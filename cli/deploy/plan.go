@@ -63,7 +63,7 @@ func (r *run) label(u, live object) error {
 		id = cmp.Or(live.GetLabels()[partOfLabel], id)
 	}
 	if id != r.record.id() && !is(u, apply.Namespace, apply.Definition) {
-		return fmt.Errorf("%s belongs to another project, not to %s: choose another namespace with -n, give that project's --name, "+
+		return fmt.Errorf("%s belongs to another project, not to %s: choose another namespace with -n, set --name to the other project's name, "+
 			"or remove the object's label %s", keyOf(u), r.project.name, partOfLabel)
 	}
 	u.SetLabels(labels.Merge(u.GetLabels(), labels.Set{partOfLabel: id}))

@@ -110,7 +110,7 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 func (v visit) deletedImages(spec *copies.Spec) {
 	for _, c := range spec.Copies {
 		if !volumeutil.NodesReady(v.View)(c.Node) {
-			v.warn("is being deleted, and is waiting for node "+c.Node, "start the node, or delete it if it is gone", "")
+			v.warn("is being deleted, and is waiting for node "+c.Node, "start the node, or delete the node if its machine is gone", "")
 		} else if c.Problem != "" {
 			v.warn("is being deleted, and node "+c.Node+" reports: "+c.Problem, nextRetry, "")
 		}

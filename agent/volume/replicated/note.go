@@ -37,7 +37,7 @@ func (v *volume) load() {
 		err = json.Unmarshal(data, &v.note)
 	}
 	if err != nil {
-		v.log.Warn("cannot read the saved state of a DRBD device; rebuilding it from the volume's record", "error", err)
+		v.log.Warn("cannot read the local state file of a DRBD device; recreating the file from the volume's VolumeCopies object", "error", err)
 	}
 }
 

@@ -90,7 +90,7 @@ func (ManifestSpec) SwaggerDoc() map[string]string {
 		"digest":      "The digest of the manifest.",
 		"mediaType":   "The media type of the manifest.",
 		"blobs":       "The manifest itself, and then its layers and its configuration.",
-		"manifests":   "The digests of the manifests that an index names.",
+		"manifests":   "The digests of the manifests that an image index lists.",
 		"subject":     "The digest of the manifest that a signature or an attestation is about.",
 		"unusedSince": "When the last tag, pod or template stopped referring to the image. The image is deleted an hour later.",
 	}
