@@ -26,6 +26,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err := kernel.SaveForwarding(cfg.RunDir); err != nil {
 		cfg.Log.Warn("cannot record the original IP forwarding settings, so holt reset will leave IP forwarding on", "error", err)
 	}
+	// Take cannot fail. The map is empty if no earlier agent has handed over its sockets.
 	inherited := fdstore.Take()
 	self, err := joinCluster(ctx, &cfg)
 	if err != nil {

@@ -31,6 +31,7 @@ func newDrivers(cfg *Config, cluster *cluster, desired *desired, mirrorAddress n
 	if err != nil {
 		return nil, err
 	}
+	// csi.Open cannot fail, because it logs and skips a record that it cannot read.
 	volumes := csi.Open(csi.Config{Name: cfg.Name, Paths: cfg.paths, API: cluster.api, Cached: cluster.ownNode, Event: cluster.events.Record,
 		Log: cfg.Log})
 	images, err := newSizedVolumes(cfg, cluster, mirrorAddress)

@@ -95,8 +95,8 @@ func (tr *traffic) feedHostPorts(t *tasks, desired *desired) (fed <-chan struct{
 	return fed
 }
 
-// feedServiceRanges makes the ranges of ServiceCIDR objects local to the node. fed is closed after the first list, which
-// older servers reject.
+// feedServiceRanges makes the ranges of ServiceCIDR objects local to the node. fed is closed after the first list, even if
+// its ranges could not be applied. Older servers reject that list, and fed then stays open.
 func (tr *traffic) feedServiceRanges(t *tasks, cluster *cluster) (fed <-chan struct{}) {
 	fed, markFed := latch()
 	changes := newSignal()

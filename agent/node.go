@@ -58,6 +58,7 @@ func register(ctx context.Context, cfg *Config, self member, gossipPort string) 
 		if len(addresses) == 0 || addresses[0] == cfg.NodeIP {
 			return nil
 		}
+		// An address that cannot be reached counts as having no agent, and is not an error.
 		return join.CheckOriginal(ctx, self.identity.Identity(), cfg.DataDir, netip.AddrPortFrom(addresses[0], StreamPort))
 	}
 	n, err := node.New(config, node.Via(self.api), cfg.Log).RegisterOrResume(ctx, cfg.data(savedNode), checkOriginal)

@@ -28,6 +28,7 @@ func SitesCgroup(cgroupRoot string) string { return filepath.Clean(cgroupRoot) +
 // sitesMemory returns the memory limit of the site process, in bytes.
 func (c *Config) sitesMemory() (int64, error) {
 	if c.SitesMemoryLimit == "" {
+		// Limit is 0 if the memory size cannot be read, so the lower bound applies.
 		return max(memory.Limit(os.DirFS("/"))/4, 4*minSitesMemory), nil
 	}
 	limit, err := resource.ParseQuantity(c.SitesMemoryLimit)

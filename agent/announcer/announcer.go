@@ -311,6 +311,7 @@ func (a *Announcer) refresh(p placement) {
 	}
 	if err == nil && (ad.election == nil || p.link != ad.link) {
 		a.leave(ad)
+		// leave cannot fail. If enter fails, the node stays out of the election.
 		err = a.enter(ip, ad, p.link)
 	}
 	switch {

@@ -50,6 +50,7 @@ func place(all []candidates, node string, nodes []*corev1.Node) (placements []pl
 		// A failed lookup affects only this address. Its placement carries the error back to the announcer.
 		p.link, p.source, p.err = route(c.address)
 		if p.err == nil && neighbors[p.link.Index] == nil {
+			// If the kernel's neighbor table cannot be read, the map is empty, and other nodes get only the broadcasts.
 			neighbors[p.link.Index] = p.link.Neighbors()
 		}
 		for _, other := range c.front(nodes) {

@@ -106,7 +106,8 @@ func (m *Manager) BeforeStart(ctx context.Context, pod *corev1.Pod, c *corev1.Co
 	return devices, nil
 }
 
-// Release implements pods.Devices. A driver that fails does not hold back the devices of plugins.
+// Release implements pods.Devices. It frees the devices of plugins first, so a DRA driver that fails does not hold them
+// back. If that first step fails, the drivers are not called.
 func (m *Manager) Release(ctx context.Context, uid types.UID) *pods.DeviceError {
 	if err := m.Plugins.Release(uid); err != nil {
 		return &pods.DeviceError{Reason: "FailedReleaseDevices", Message: "Failed to release devices: " + err.Error()}

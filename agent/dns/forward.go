@@ -121,8 +121,8 @@ func (f *forwarder) resolversOf(name string) []netip.AddrPort {
 	return f.upstreams.list(f.settings.Upstreams)
 }
 
-// askInTurn tries the resolvers one by one, and returns the first final answer. Without one it returns REFUSED or
-// SERVFAIL.
+// askInTurn tries the resolvers one by one, and returns the first final answer. Without one it returns REFUSED or SERVFAIL.
+// It returns SERVFAIL without asking if too many questions are already being forwarded.
 func (f *forwarder) askInTurn(ctx context.Context, q question) *dns.Msg {
 	failure := &dns.Msg{MsgHdr: dns.MsgHdr{Rcode: dns.RcodeServerFailure}}
 	select {
@@ -149,7 +149,8 @@ func (f *forwarder) askInTurn(ctx context.Context, q question) *dns.Msg {
 }
 
 // ask puts the question to one resolver. It falls back to a query without EDNS, and to TCP for a long answer. It returns
-// the error of the last exchange, and the reply is valid only without one.
+// the error of the last exchange, or dns.ErrId if the reply answers another question. The reply is valid only without an
+// error.
 func (f *forwarder) ask(ctx context.Context, q question, resolver netip.AddrPort) (*dns.Msg, error) {
 	query := new(dns.Msg).SetQuestion(q.name, q.qtype).SetEdns0(maxUDPSize, q.dnssec)
 	query.CheckingDisabled = q.checkingDisabled

@@ -179,6 +179,7 @@ func (m *Manager) observe() []Threshold {
 
 // reclaim removes the logs of deleted pods if the signal is about a disk, and then unused images and the data of finished
 // pods. It reports whether all thresholds are cleared afterwards. A step that fails is logged, and the next one still runs.
+// cleared measures the node again, and a signal that cannot be measured counts as cleared.
 func (m *Manager) reclaim(ctx context.Context, signal Signal) bool {
 	if kinds[signal].condition != corev1.NodeDiskPressure {
 		return false

@@ -62,7 +62,8 @@ func (p *permit) renew(began time.Duration) {
 }
 
 // askServers asks the servers to confirm the node, and returns when the confirmed request was sent. If the last
-// confirmation is younger than maxAge, it is reused.
+// confirmation is younger than maxAge, it is reused. It fails if the Node cannot be read, or if the cluster has marked it
+// as lost.
 func (p *permit) askServers(ctx context.Context, maxAge time.Duration) (time.Duration, error) {
 	select {
 	case p.asking <- struct{}{}:

@@ -113,6 +113,7 @@ func (c *Config) loadOrJoin(ctx context.Context) (pki.Identity, join.Grant, erro
 		return id, g, fmt.Errorf("load the node's certificate: %w", err)
 	}
 	mine := join.Member{Role: "agent", Prefix: nodePrefix, Name: c.Name}
+	// KnowsCluster below is false if no server can be reached, and the error of Owns is then returned.
 	err = mine.Owns(id, c.DataDir, c.Token)
 	switch {
 	case errors.Is(err, join.ErrOtherCluster) && join.KnowsCluster(ctx, c.Join, id): // the node has missed a rotation of the CA

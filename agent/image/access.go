@@ -67,7 +67,7 @@ func withAccess(known []access, newest ...access) []access {
 
 // LookupFor is like Lookup, but finds only images that auth may use without asking the registry. These are imported images,
 // images that came from the same repository without a Secret or with this Secret, and images that the servers provided for
-// this namespace. For any other image, call Pull so that the registry decides.
+// this namespace. For any other image, call Pull so that the registry decides. An invalid reference finds nothing.
 func (s *Store) LookupFor(ref string, auth Auth) (Image, bool) {
 	parsed, err := parseRef(ref)
 	if err != nil {

@@ -79,7 +79,8 @@ func (c *catalog) remove(ref string) error {
 	return nil
 }
 
-// unlink is the part of remove that needs the lock. It returns the layers that the caller must delete.
+// unlink is the part of remove that needs the lock. It returns the layers that the caller must delete. A layer that cannot
+// be moved away is logged by unlinkUnused and stays, which is not an error.
 func (c *catalog) unlink(ref string) ([]removedLayer, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

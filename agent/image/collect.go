@@ -58,6 +58,7 @@ func (s *Store) free(ctx context.Context, bytesToFree int64) (freed int64, err e
 		if err := ctx.Err(); err != nil {
 			return freed, err
 		}
+		// If dropIdle cannot delete a record, it logs that and finds nothing, so the loop stops without an error.
 		id, unused, found := s.catalog.dropIdle(time.Now().Add(-s.opts.MinAge))
 		if !found {
 			break
@@ -91,7 +92,8 @@ func deleteLayers(unused []removedLayer) (freed int64, err error) {
 }
 
 // dropIdle drops the least recently used image that is not pinned or mounted, and has not been added or requested since
-// before. It returns the layers that the caller must delete. found is false if no image was dropped.
+// before. It returns the layers that the caller must delete. found is false if there is no such image, or if its record
+// cannot be deleted, which is logged. unlinkUnused logs and leaves out a layer that it cannot move.
 func (c *catalog) dropIdle(before time.Time) (id string, unused []removedLayer, found bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

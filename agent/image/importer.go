@@ -37,6 +37,7 @@ func (s *Store) ImportDir(ctx context.Context, dir string) error {
 	}
 	s.importing.Lock()
 	defer s.importing.Unlock()
+	// If the list cannot be read, known is empty, and all archives are imported again.
 	known := s.readImports()
 	changed := false
 	var errs []error

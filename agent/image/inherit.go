@@ -135,7 +135,8 @@ func copyDirMetadata(from, to *os.File) error {
 	return nil
 }
 
-// copyAttributes copies the user.* extended attributes. Overlayfs's own attributes apply only to the layer that has them.
+// copyAttributes copies the user.* extended attributes. Overlayfs's own attributes apply only to the layer that has them. A
+// source whose file system has no extended attributes is not an error.
 func copyAttributes(from, to string) error {
 	list := make([]byte, 64<<10)
 	n, err := unix.Listxattr(from, list)

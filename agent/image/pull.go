@@ -210,6 +210,7 @@ func (f *fetch) plan(ctx context.Context, named name.Reference) (*plan, error) {
 	for i, blob := range m.Layers {
 		p.layers[i].registry = f.ref.Context().RegistryStr()
 		p.layers[i].attempts = attempts
+		// f.open does not connect yet, so a failed download is reported by Read.
 		p.layers[i].open = func(ctx context.Context) (io.ReadCloser, error) { return f.open(ctx, blob), nil }
 	}
 	return p, nil

@@ -22,6 +22,8 @@ type rateLimitRetry struct {
 	retry backoff.Policy // the shortest delays; Retry-After may ask for longer ones
 }
 
+// RoundTrip repeats a request that gets status 429. It gives up with errRateLimited after the last attempt, or if the
+// registry asks for too long a wait. Other responses and errors are returned unchanged.
 func (r rateLimitRetry) RoundTrip(req *http.Request) (*http.Response, error) {
 	for n := 1; ; n++ {
 		resp, err := r.next.RoundTrip(req)

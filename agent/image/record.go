@@ -226,6 +226,7 @@ func (c *catalog) recover() error {
 		c.log.Warn("skipping the cleanup of unused layers because an image record is unreadable; delete that record")
 		return nil
 	}
+	// unlinkUnused logs and skips the layers that it cannot list or move.
 	for _, d := range c.unlinkUnused() {
 		if err := os.RemoveAll(d.dir); err != nil {
 			return fmt.Errorf("image store: remove unused layers: %w", err)

@@ -54,7 +54,7 @@ type account struct {
 }
 
 // findUser looks up a numeric user by UID and any other user by name. Otherwise a root account named "1000" could be
-// mistaken for UID 1000.
+// mistaken for UID 1000. A numeric user need not be listed, and a missing /etc/passwd counts as empty.
 func findUser(rootfs, want string) (account, error) {
 	number, numeric, err := parseNumber(want)
 	if err != nil {

@@ -47,6 +47,7 @@ func (c *catalog) release(dir string) error {
 	}
 	delete(c.mounts, dir)
 	if r := c.records[id]; r != nil {
+		// touch only logs a failure to store the time of use.
 		c.touch(r)
 	}
 	return nil

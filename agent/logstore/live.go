@@ -97,7 +97,7 @@ func (l *podLogs) openContainer(pod *os.File, container string) error {
 	return nil
 }
 
-// attempts returns the numbers in the names of log files, the highest first.
+// attempts returns the numbers in the names of log files, the highest first. Names without a number are skipped.
 func attempts(names []string) (numbers []int) {
 	for _, name := range names {
 		number, _, _ := strings.Cut(name, ".log")

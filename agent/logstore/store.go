@@ -61,8 +61,8 @@ func newEntry(name string, size int64, removed time.Time) entry {
 
 func fileName(id podlogs.ID) string { return id.Namespace + "_" + id.UID }
 
-// Open finds the files that an earlier agent has left in dir. paths has the logs of living pods. Files that cannot be listed
-// are ignored, because old logs must not keep the agent from starting.
+// Open finds the files that an earlier agent has left in dir. paths has the logs of living pods. Files that cannot be
+// listed or checked are ignored, because old logs must not keep the agent from starting.
 func Open(dir string, paths nodepaths.Paths, log *slog.Logger) *Store {
 	s := &Store{dir: dir, paths: paths, log: log, pods: keymutex.NewHashed(64)}
 	// remove only logs a failure, as does expire below.

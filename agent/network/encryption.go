@@ -57,7 +57,8 @@ func (e *encryption) ensure() (netlink.Link, error) {
 }
 
 // routes configures the device's peers for the subnets, and returns the routes through the device. The caller should
-// install these routes even if there is an error, which may concern only some peers.
+// install these routes even if there is an error, which may concern only some peers. If the link cannot be set up, there
+// are no routes. If encryption is off, it only removes any leftover link.
 func (e *encryption) routes(subnets []remoteSubnet, isBehindRouter func(netip.Addr) (bool, error)) (wanted []netlink.Route, _ error) {
 	link, err := e.ensure()
 	if link == nil || err != nil {

@@ -59,7 +59,8 @@ func (f *filter) setLayout(change func(*layout)) error {
 	return f.install()
 }
 
-// install replaces the table in one transaction, so no packet sees half of it. The caller holds f.mu.
+// install replaces the table in one transaction, so no packet sees half of it. The caller holds f.mu. While the previous
+// agent's table is inherited, it writes nothing and returns nil.
 func (f *filter) install() error {
 	err := f.commit(func(c *nftables.Conn) error {
 		c.AddTable(table) // deleting a missing table is an error

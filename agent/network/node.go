@@ -51,7 +51,8 @@ func (n *node) close() {
 	_ = n.ns.Close()
 }
 
-// enter runs f on a thread in the node's namespace.
+// enter runs f on a thread in the node's namespace. It returns the error of f, or fails without calling f if the namespace
+// cannot be entered.
 func (n *node) enter(f func() error) error {
 	result := make(chan error, 1)
 	go func() {

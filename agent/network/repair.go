@@ -224,6 +224,7 @@ func (n *Network) repair(full bool) error {
 	podRangesChanged := n.wakeups.firewalls.Swap(false)
 	if podRangesChanged || full || foreign {
 		for _, f := range n.firewalls {
+			// check logs its own failures, so they are not part of err.
 			f.check(n.PodRanges())
 		}
 	}
@@ -242,8 +243,9 @@ func (n *Network) routesAreDue() bool {
 	return true
 }
 
-// ensureRouting writes any missing sysctls, rules and routes, and returns the names of the steps that changed something.
-// A step that fails does not stop the later ones. It must run in the node's namespace.
+// ensureRouting writes any missing sysctls, rules and routes, and returns the names of the steps that changed something. A
+// step that fails does not stop the later ones, but no step runs if no uplink is found or the routes cannot be read. It
+// must run in the node's namespace.
 func (n *Network) ensureRouting() (written []string, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

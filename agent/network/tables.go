@@ -69,7 +69,8 @@ func (t *tables) conn() (*nftables.Conn, error) {
 }
 
 // transact sends the changes that build queues as one transaction. If any step fails, it returns the error and schedules a
-// comparison of the tables.
+// comparison of the tables. So does checkGeneration if it cannot read the kernel's generation, but the transaction still
+// goes ahead.
 func (t *tables) transact(build func(*nftables.Conn) error) error {
 	c, err := t.conn()
 	if err == nil {
@@ -103,8 +104,9 @@ func (t *tables) checkGeneration(own uint32) {
 	t.generation = now
 }
 
-// ensure restores the registered tables, and returns the names of those that differed. foreign reports that another
-// program may have changed a table. A table that fails does not stop the others, and is tried again by the next call.
+// ensure restores the registered tables, and returns the names of those that differed. foreign reports that another program
+// may have changed a table, which is also assumed if the kernel's generation cannot be read. A table that fails does not
+// stop the others, and is tried again by the next call.
 func (t *tables) ensure() (restored []string, foreign bool, err error) {
 	read, err := t.conn()
 	if err != nil {

@@ -189,6 +189,7 @@ func (e *Enforcer) Run(ctx context.Context) {
 			return
 		case <-sweep:
 			sweep = nil
+			// A failure is logged, and is not retried.
 			e.forgetRemotePods()
 			continue
 		case <-e.wake:
@@ -207,7 +208,8 @@ func (e *Enforcer) Run(ctx context.Context) {
 }
 
 // Sync applies the queued changes now. It returns ErrIncomplete without writing to the kernel. Any other outcome is also
-// stored in e.failure, along with the namespaces that exceed a limit, which do not make Sync fail.
+// stored in e.failure, along with the namespaces that exceed a limit, which do not make Sync fail. A failure of forget to
+// delete tracked connections is only logged.
 func (e *Enforcer) Sync() error {
 	e.tableMu.Lock()
 	defer e.tableMu.Unlock()
@@ -366,7 +368,8 @@ func (e *Enforcer) selects(pod *corev1.Pod) bool {
 	return e.model.Selects(pod)
 }
 
-// Repair writes the table again if another program has changed it.
+// Repair writes the table again if another program has changed it. A table that cannot be read counts as changed. If the
+// write fails, the next call tries again.
 func (e *Enforcer) Repair(read *nftables.Conn) (restored bool, err error) {
 	e.tableMu.Lock()
 	defer e.tableMu.Unlock()

@@ -22,8 +22,8 @@ import (
 
 var policiesGVR = networkingv1.SchemeGroupVersion.WithResource("networkpolicies")
 
-// WatchPolicies passes the policies to the enforcer until ctx is canceled. The known channels must be closed once the
-// nodes and the local pods have been listed.
+// WatchPolicies passes the policies to the enforcer until ctx is canceled. The known channels must be closed once the nodes
+// and the local pods have been listed. AwaitAll has no timeout here, so it returns false only when ctx is canceled.
 func WatchPolicies(ctx context.Context, c *client.Client, e *Enforcer, known ...<-chan struct{}) {
 	const (
 		retryDelay          = 500 * time.Millisecond

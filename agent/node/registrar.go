@@ -92,8 +92,8 @@ func New(cfg Config, api API, log *slog.Logger) *Registrar {
 	return &Registrar{cfg, api, log}
 }
 
-// Register creates the Node or brings its labels up to date, and returns it once it has a subnet for its pods. It
-// waits for servers that do not answer, until ctx ends.
+// Register creates the Node or brings its labels up to date, and returns it once it has a subnet for its pods. It waits for
+// servers that do not answer, until ctx ends, but fails at once if a server rejects the Node.
 func (r *Registrar) Register(ctx context.Context) (*corev1.Node, error) {
 	warnAt := time.Now().Add(subnetWarnAfter)
 	for first := true; ; first = false {
@@ -164,6 +164,7 @@ func (r *Registrar) Keep(ctx context.Context, changed <-chan struct{}, seen func
 	tick := time.NewTicker(measureInterval)
 	defer tick.Stop()
 	for {
+		// If differs cannot measure the node, it logs that and returns false, so the status stays until the next check.
 		if n := seen(); n == nil || r.differs(n, images()) {
 			if err := r.report(ctx, images()); err != nil && ctx.Err() == nil {
 				r.log.Warn("failed to write the node's status; will retry", "error", err)
@@ -228,6 +229,7 @@ func (r *Registrar) fill(n *corev1.Node, images []corev1.ContainerImage) error {
 	}
 	s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeHostName, Address: r.cfg.Name})
 	s.DaemonEndpoints.KubeletEndpoint.Port = r.cfg.StreamPort
+	// systemInfo leaves a field empty if it cannot read it.
 	s.NodeInfo = systemInfo(r.cfg.Version)
 	yes := true
 	s.Features = &corev1.NodeFeatures{SupplementalGroupsPolicy: &yes}

@@ -76,6 +76,7 @@ func Capacity(dir string) (corev1.ResourceList, error) {
 	memory := int64(s.Totalram) * int64(s.Unit)
 	disk := int64(fs.Blocks) * fs.Bsize
 	capacity := list(cpu, memory, disk)
+	// Huge pages that cannot be read are left out, which is not an error.
 	maps.Copy(capacity, hugepages())
 	return capacity, nil
 }

@@ -18,7 +18,8 @@ import (
 const ReleasedLogs = "logs"
 
 // inheritLogs makes PodLogs and ReleasedLogs the same directory. A shim holds its log directory open, so the directory can
-// be renamed but not copied. Logs on another file system therefore stay there, and are bind-mounted at PodLogs.
+// be renamed but not copied. Logs on another file system therefore stay there, and are bind-mounted at PodLogs. A path that
+// sameFile cannot check counts as a different directory.
 func (p Paths) inheritLogs(dataDir string, last Paths, log *slog.Logger) error {
 	old := filepath.Join(dataDir, ReleasedLogs)
 	if sameFile(old, p.PodLogs()) {

@@ -69,6 +69,7 @@ func (w Watcher) follow(ctx, present context.Context, socket string) {
 // register asks a plugin who it is, passes it to the handler of its type, and tells it the outcome. After an error, p must
 // not be used.
 func (w Watcher) register(ctx, present context.Context, socket string) (p Plugin, err error) {
+	// Dial cannot fail, because the client connects only at its first call.
 	client := grpc.Dial(socket)
 	defer client.Close()
 	call := func(method string, request, answer any) error {

@@ -53,6 +53,7 @@ func (w Watcher) Run(ctx context.Context) {
 	}
 	sockets := map[string]*socket{}
 	for {
+		// scan logs a directory that it cannot read. The sockets in there count as removed until a later scan finds them.
 		found := w.scan(watchDir)
 		for path, s := range sockets {
 			if info, ok := found[path]; ok && os.SameFile(info, s.info) && info.ModTime().Equal(s.info.ModTime()) {
@@ -86,7 +87,8 @@ func (w Watcher) Run(ctx context.Context) {
 }
 
 // scan lists the sockets. It calls watch with each directory before it reads the directory, so no new socket is missed. It
-// logs a directory that cannot be read or watched, and continues with the rest.
+// logs a directory that cannot be read or watched, and continues with the rest. An entry that cannot be checked with Stat
+// is left out silently.
 func (w Watcher) scan(watch func(dir string) error) map[string]fs.FileInfo {
 	found := map[string]fs.FileInfo{}
 	_ = filepath.WalkDir(w.Dir, func(path string, entry fs.DirEntry, err error) error {

@@ -57,6 +57,7 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 			return 0, err
 		}
 	}
+	// keep runs only once, so a failure inside up is not lost. The second call below returns the same result.
 	keepVolumes := sync.OnceValue(func() keptVolumes { return s.volumes.keep(ctx, pod) })
 	err = s.box.up(ctx, pod, func() {
 		if !oci.Static(pod) { // the API keeps the addresses of other pods out of their volumes
@@ -188,6 +189,7 @@ func (s *starter) ensure(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	if wait, err := s.imageVolumes(ctx, pod, c, f); wait > 0 || err != nil {
 		return wait, err
 	}
+	// img is nil while the pull is running, and after it has failed. A failure is described in waiting.
 	img, waiting, wait := s.puller.need(ctx, pod, c)
 	if img == nil {
 		if waiting != nil {
@@ -215,6 +217,7 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 
 	callCtx, cancel := context.WithTimeout(ctx, 6*s.m.cfg.Timing.Call)
 	defer cancel()
+	// If callCtx ends during the wait, take returns without a turn, and Create then fails with that error.
 	endTurn := s.m.starts.take(callCtx)
 	// If the shim rejects the request, the failure goes into the container's status. Any other error, such as a timeout, is
 	// returned.

@@ -23,7 +23,7 @@ func (p *podState) declaredDir(id string) string {
 }
 
 // declaredVolumes creates a writable directory for each VOLUME of the image, filled with the image's files. The mounts must
-// come before the pod's own, so that they never hide one.
+// come before the pod's own, so that they never hide one. A VOLUME at a file, or at the image's root, is skipped.
 func (s *starter) declaredVolumes(ctx context.Context, c *corev1.Container, id string, img image.Image, rootfs string) ([]specs.Mount, error) {
 	var out []specs.Mount
 	for i, path := range declaredPaths(c, img) {

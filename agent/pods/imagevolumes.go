@@ -13,7 +13,8 @@ import (
 )
 
 // imageVolumes mounts the container's image volumes. Each is mounted once for the whole pod, and does not change until the
-// pod is recreated. It returns how long the container has to wait for a pull, just as it would for its own image.
+// pod is recreated. It returns how long the container has to wait for a pull, just as it would for its own image. A failed
+// mount becomes the container's waiting state, and only a cancellation is returned as an error.
 func (s *starter) imageVolumes(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container) (time.Duration, error) {
 	for _, m := range c.VolumeMounts {
 		v := findVolume(pod, m.Name)
@@ -30,6 +31,7 @@ func (s *starter) imageVolumes(ctx context.Context, pod *corev1.Pod, c *corev1.C
 			s.volumes.places[v.Name] = place
 			continue
 		}
+		// img is nil while the pull is running, and after it has failed. A failure is described in waiting.
 		img, waiting, wait := s.puller.need(ctx, pod, &corev1.Container{Name: name, Image: v.Image.Reference, ImagePullPolicy: v.Image.PullPolicy})
 		if img == nil {
 			if waiting != nil {

@@ -34,6 +34,7 @@ func lowestOOMScore() int {
 }
 
 // ownCapabilities returns the mask of the capabilities that this process can pass on. If that is unknown, all bits are set.
+// A line that does not parse clears no bits.
 func ownCapabilities() uint64 {
 	text, err := os.ReadFile("/proc/self/status")
 	if err != nil {

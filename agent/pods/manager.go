@@ -92,7 +92,8 @@ func (m *Manager) Sync() {
 }
 
 // Run finds the pods that an earlier agent left, and then keeps the running pods in line with the desired pods until ctx
-// ends. Running pods are left untouched when it returns. It fails only if its directories cannot be used.
+// ends. Running pods are left untouched when it returns. It fails only if its directories cannot be used. Later failures in
+// restore, reconcile and sweep are logged, or left to the worker of the pod.
 func (m *Manager) Run(ctx context.Context) error {
 	var group sync.WaitGroup
 	defer group.Wait()

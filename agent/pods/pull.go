@@ -107,6 +107,7 @@ func (p *puller) need(ctx context.Context, pod *corev1.Pod, c *corev1.Container)
 	if p.current != nil {
 		return nil, nil, forever
 	}
+	// auth skips a pull secret that it cannot read, so the pull is still tried.
 	state.auth = p.auth(ctx, pod, c.Image)
 	if img := p.present(c, state.auth); img != nil {
 		return img, nil, 0

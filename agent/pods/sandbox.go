@@ -124,6 +124,7 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 		}
 	}
 
+	// take cannot fail. If ctx ends during the wait, it returns without a turn, and endTurn does nothing.
 	endTurn := box.m.starts.take(ctx)
 	defer endTurn()
 	p.Until = box.permit.latest()

@@ -213,7 +213,8 @@ type killProgress struct {
 
 // kill takes the next step to stop a container by the deadline until, and returns how long to wait before the following
 // step. c is nil if the pod's spec is unknown. While maySignal is false, the container gets the stop signal only at the
-// deadline.
+// deadline. A preStop hook that fails or runs out of time does not keep the container from being stopped. The only error is
+// a signal that could not be sent, and the next call sends it again.
 func (k *containerKiller) kill(ctx context.Context, c *corev1.Container, f *status.Container, until time.Time, maySignal bool) (time.Duration, error) {
 	p := k.all[f.ID]
 	if p == nil {
@@ -297,7 +298,7 @@ func (t *terminator) overdue() bool {
 // 4. The node cleans up: the pod is terminated.
 
 // release removes the pod's shim, cgroup, link, mounts and files. Logs and the record stay. It stops at the first step that
-// fails, and is safe to call again.
+// fails, except for the shim's shutdown, and is safe to call again.
 func (t *terminator) release(ctx context.Context) error {
 	if t.box.shim != nil {
 		shutdown, cancel := context.WithTimeout(ctx, 6*t.m.cfg.Timing.Call)

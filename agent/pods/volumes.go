@@ -74,7 +74,8 @@ type keptVolumes struct {
 }
 
 // keep sets up the volumes if necessary, and updates them when a refresh is due or the pod has changed. A failure is
-// returned in the err field of the result, except that reaching the attach limit fails the pod for good.
+// returned in the err field of the result, except that reaching the attach limit fails the pod for good. While a mount is
+// pending (errMounting), the result is not ready and has no error.
 func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) keptVolumes {
 	if wanted := k.refresh.Load(); wanted != k.refreshing {
 		k.refreshing = wanted
@@ -103,8 +104,9 @@ func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) keptVolumes {
 // errMounting means that a mount is in progress. The volume set wakes the worker when it has succeeded or failed.
 var errMounting = errors.New("a volume is being mounted")
 
-// setUp creates or updates the volumes. It fails only while a volume has no files yet, because an unreachable API must not
-// keep a container from restarting with the files that it already had. A tmpfs is empty again after a reboot.
+// setUp creates or updates the volumes. After a failed update it keeps the old files and tries again later, because an
+// unreachable API must not keep a container from restarting. It fails only if a volume has no files yet, the record cannot
+// be saved, or ctx has ended, and returns errMounting while a mount is pending. A tmpfs is empty again after a reboot.
 func (k *volumeKeeper) setUp(ctx context.Context, pod *corev1.Pod) error {
 	update := k.set.Make
 	if k.places != nil && sameFields(k.lastPod, pod) && k.refreshed.Load() == k.refreshing {

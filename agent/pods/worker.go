@@ -239,6 +239,7 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 	rec.Facts.SetHostIPs(w.m.cfg.NodeIPs.Strings()) // the machine may have another address now
 	w.state.rec = rec
 	w.state.logs.update(rec.Facts.Containers)
+	// restoreLinks only logs a symlink that it cannot create.
 	w.state.restoreLinks()
 	if !rec.Sandbox {
 		return nil

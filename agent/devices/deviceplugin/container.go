@@ -29,6 +29,7 @@ func (m *Manager) BeforeStart(ctx context.Context, uid types.UID, container stri
 	}
 	for _, mount := range all.Mounts {
 		// containerd creates a missing source, and Kubernetes' sample plugin relies on that.
+		// Any other error of Lstat is ignored here, and is left for the mount to report.
 		if _, err := os.Lstat(mount.Source); errors.Is(err, fs.ErrNotExist) {
 			if err := os.MkdirAll(mount.Source, 0o755); err != nil {
 				return all, err

@@ -93,6 +93,7 @@ func (m *Manager) connect(ctx, lifetime context.Context, name corev1.ResourceNam
 		return fmt.Errorf("the resource name %q is invalid: want a name such as example.com/gpu", name)
 	}
 	lifetime, disconnect := context.WithCancel(lifetime)
+	// Dial cannot fail, because the client connects only at its first call.
 	p := &plugin{resource: name, socket: socket, client: grpc.Dial(socket), disconnect: disconnect}
 	err := p.readOptions(ctx)
 	if err == nil {

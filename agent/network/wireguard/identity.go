@@ -35,7 +35,8 @@ func (i Identity) String() string {
 	return i.PublicKey.String() + " " + i.Endpoint.String()
 }
 
-// ParseIdentity reads the annotation's value.
+// ParseIdentity reads the annotation's value. An empty value gives the zero Identity. After an error, the result must not
+// be used.
 func ParseIdentity(value string) (i Identity, err error) {
 	if value == "" {
 		return i, nil
