@@ -56,8 +56,8 @@ type copier struct {
 	pipes  int
 }
 
-// copy moves bytes until either socket would block. It returns true if it used up its turn first, and must be called
-// again.
+// copy moves bytes until either socket would block. It returns true if it used up its turn first, and must be called again.
+// A failed read or write is recorded in the socket's state, where the caller finds it.
 func (c *copier) copy(from, to *socket, count *atomic.Uint64) (more bool) {
 	for reads := 0; c.flush(from, to) && from.readable && !from.ended; reads++ {
 		if reads == readsPerTurn {

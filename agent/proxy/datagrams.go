@@ -131,7 +131,7 @@ func (s *datagramSocket) receive(handle func(sessionKey, []byte), flush func()) 
 		n, err := mmsg(unix.SYS_RECVMMSG, fd, s.headers[:])
 		s.backlog = 0
 		if n == batchSize {
-			s.backlog = queued(fd)
+			s.backlog = queued(fd) // 0 if it cannot be read
 		}
 		for i := range n {
 			e := &s.inbox[i]

@@ -129,7 +129,7 @@ func (p *Proxy) Admit(pod *corev1.Pod) (reason, message string) {
 }
 
 // nodeListeners returns the TCP listeners and unconnected UDP sockets of the calling thread's namespace. With an error, it
-// also returns those that it has found so far.
+// also returns those that it has found so far. A malformed line gives an address that matches nothing.
 func nodeListeners() ([]destination, error) {
 	var all []destination
 	const (

@@ -53,7 +53,7 @@ func listen(ctx context.Context, p *Proxy, h *Handover) error {
 	p.tasks.Go(func() { p.followListening(ctx) })
 
 	for i, c := range h.Conns {
-		adoptConn(p.loops[i%len(p.loops)], c, p.statsFor(c.Service))
+		adoptConn(p.loops[i%len(p.loops)], c, p.statsFor(c.Service)) // resets a connection that it cannot watch
 	}
 	p.loops[0].waiting = h.Clients
 	h.Clients = nil

@@ -219,7 +219,8 @@ func (l *loop) dial(c *conn, e *exit) bool {
 	return true
 }
 
-// continueDial handles an event on the backend's socket before the connection is relayed.
+// continueDial handles an event on the backend's socket before the connection is relayed. If a broken socket's input cannot
+// be queried, it counts as empty.
 func (l *loop) continueDial(c *conn) {
 	a := c.attempt
 	s := &c.backend

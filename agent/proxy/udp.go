@@ -120,7 +120,8 @@ func (u *udpRelay) isValid(s *session) bool {
 	return s.exit == nil || u.tunnels.isUp(s.exit)
 }
 
-// forward sends a datagram to the backend, and returns false if the session is broken.
+// forward sends a datagram to the backend, and returns false if the session is broken. A datagram that is too large, or
+// finds no buffer space, is dropped without breaking the session.
 func (u *udpRelay) forward(s *session, payload []byte) bool {
 	payload = payload[len(s.clientHeader):]
 	s.used.Store(int64(uptime()))
@@ -255,7 +256,7 @@ func (u *udpRelay) answer(s *session) {
 		if payload, ok := bytes.CutPrefix(buf.data[:prefix+n], s.backendHeader); ok && alive && err == nil {
 			s.used.Store(int64(uptime()))
 			s.stats.toClient.Add(uint64(len(payload) - prefix))
-			u.socket.send(buf.envelope.reply(s.key, payload))
+			u.socket.send(buf.envelope.reply(s.key, payload)) // a failed send only loses this datagram
 		}
 		return true
 	}

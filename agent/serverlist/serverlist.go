@@ -70,7 +70,7 @@ func Follow(ctx context.Context, c Config, log *slog.Logger) {
 		case <-c.EndpointsChanged:
 		case <-membersChanged:
 		case <-returnTicker.C:
-			c.Return(ctx)
+			c.Return(ctx) // keeps the current server if the preferred one is unreachable or not ready
 		case <-ctx.Done():
 			return
 		}

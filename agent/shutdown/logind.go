@@ -56,6 +56,7 @@ func (m *Manager) follow(ctx context.Context, reached func()) error {
 		return err
 	}
 	defer bus.Close()
+	// Subscribe reports no error. If the bus rejects the subscription, shutdowns go unnoticed.
 	signals := bus.Subscribe("PrepareForShutdown")
 	lock, err := hold(bus)
 	if err != nil {

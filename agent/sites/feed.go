@@ -40,6 +40,6 @@ func follow(ctx context.Context, api API, batches chan<- feed.Batch, log *slog.L
 			level = slog.LevelDebug
 		}
 		log.Log(ctx, level, "the stream of Ingress and Gateway updates was interrupted; will reconnect", "error", err)
-		sleep.For(ctx, backoff.Jitter(delay))
+		sleep.For(ctx, backoff.Jitter(delay)) // if ctx ends first, the next round returns
 	}
 }

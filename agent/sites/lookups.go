@@ -120,7 +120,7 @@ func (ls *lookups) keepResolving(ctx context.Context, host string, l *lookup, sh
 		ls.answered()
 
 		interval := max(resolveInterval, time.Duration(share.hosts.Load())*intervalPerHost)
-		sleep.For(ctx, interval)
+		sleep.For(ctx, interval) // if ctx ends first, the next round returns
 	}
 }
 

@@ -133,7 +133,7 @@ func (p *portSockets) ensure(port uint16) error {
 	if err != nil {
 		return err
 	}
-	if err := p.process.Load().Listen(port, l); err != nil {
+	if err := p.process.Load().Listen(port, l); err != nil { // closes l even if it fails
 		return err
 	}
 	p.open[port] = true

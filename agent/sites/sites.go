@@ -195,7 +195,7 @@ func (s *Sites) update(ctx context.Context) bool {
 		s.dataPath.set(in, table)
 	}
 	s.ports.want(table)
-	report := s.ports.sync()
+	report := s.ports.sync() // a port that cannot be opened is reported as blocked
 	// Flush before reporting, so that a port reported as open has its routes, and one reported as closed is free.
 	// If the process is down, flush gives up, and the next process gets the changes when it starts.
 	s.process.flush(ctx)

@@ -51,6 +51,7 @@ func New(dir, node string, api API, changed func(), log *slog.Logger) *Pods {
 }
 
 // Load reads the directory. A directory or file that cannot be read changes nothing; files without a valid pod are ignored.
+// The error reports all of these.
 func (p *Pods) Load() error {
 	// With a list, err only describes the invalid files. Apply the valid pods, and return it at the end.
 	list, err := p.reader.Read()

@@ -131,7 +131,7 @@ func (s samples) link(l *netlink.LinkStatistics) {
 // deviceNames caches the paths of block devices by MAJOR:MINOR.
 type deviceNames map[string]string
 
-// of returns a path such as /dev/sda, or "" for a device that was removed.
+// of returns a path such as /dev/sda, or "" if the link in /sys cannot be read, as for a device that was removed.
 func (n deviceNames) of(number string) string {
 	name, known := n[number]
 	if !known {

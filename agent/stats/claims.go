@@ -137,7 +137,8 @@ type mounted struct {
 }
 
 // inspect gets a PVC's statistics from its driver or its file system. A PVC that hangs is skipped until its last call
-// returns. Errors are logged, and the PVC then has no statistics.
+// returns. After any failure, the PVC has no statistics. A timeout or an error from the driver is logged, but a failed
+// statx or statfs is not.
 func (c *claims) inspect(ctx context.Context, claim Claim) mounted {
 	if _, busy := c.busy.LoadOrStore(claim.Dir, true); busy {
 		return mounted{}

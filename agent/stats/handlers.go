@@ -28,6 +28,7 @@ func (m *Meter) Handler() http.Handler {
 	return mux
 }
 
+// summary sends the statistics of the node and its pods. Whatever cannot be measured is left out.
 func (m *Meter) summary(w http.ResponseWriter, r *http.Request) {
 	s := m.Summary()
 	if r.URL.Query().Get("only_cpu_and_memory") != "true" {

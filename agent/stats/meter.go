@@ -193,7 +193,7 @@ func (r *round) measure(node nodestats.Node) *measurement {
 
 // node adds the start time and the processors to what Meter.Node has measured.
 func (r *round) node(n nodestats.Node) nodestats.Node {
-	n.StartTime = metav1.NewTime(bootTime())
+	n.StartTime = metav1.NewTime(bootTime()) // zero if the boot time cannot be read
 	if busy, err := busyTime(); err == nil {
 		n.CPU = r.cpu("/", busy)
 	} else {

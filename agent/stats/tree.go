@@ -44,8 +44,8 @@ type tree struct {
 	pending int // directories of all levels that are still to be read
 }
 
-// measureTree returns the disk usage of dir, or zero if it does not exist. It may miss files that move during the walk.
-// After an error, the size covers only what was counted so far.
+// measureTree returns the disk usage of dir, or zero if it does not exist. It may miss files that move during the walk, and
+// silently skips entries that cannot be opened or examined. After an error, the size covers only what was counted so far.
 func measureTree(ctx context.Context, dir string) (size, error) {
 	top, err := openDir(unix.AT_FDCWD, dir)
 	if errors.Is(err, unix.ENOENT) {
@@ -78,7 +78,7 @@ func (t *tree) step() error {
 		t.pending--
 		next, err := openDir(t.current, name)
 		if err != nil {
-			return nil // removed or replaced since it was listed
+			return nil // skip it after any error; usually it was removed or replaced since it was listed
 		}
 		var st unix.Stat_t
 		if err := unix.Fstat(next, &st); err != nil || st.Dev != t.device {

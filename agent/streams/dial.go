@@ -54,7 +54,7 @@ func (h *dialHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if _, err := fmt.Fprintf(server, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", DialProtocol); err != nil {
 		return
 	}
-	splice(ctx, pod, server, rw)
+	splice(ctx, pod, server, rw) // a failed copy closes both connections, and is not reported
 }
 
 // splice copies in both directions until both are done or one fails. A server closes its side only when it has no more use

@@ -136,6 +136,7 @@ func (l *logFiles) printMore(ctx context.Context, out *printer) error {
 	}
 	newer := files
 	for i, f := range files {
+		// A file that cannot be compared counts as different, so its lines may be printed twice.
 		if crilog.SameFile(l.current, f) {
 			newer = files[:i]
 			crilog.CloseAll(files[i:])

@@ -52,6 +52,7 @@ func (h *forwardHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	w = &takeover{ResponseWriter: w, ctx: ctx, ended: cancel}
+	// ServePortForward handles its own errors, and returns when the session is over.
 	portforward.ServePortForward(w, r, f, pod, "", opts, idleTimeout, creationTimeout, portforward.SupportedProtocols)
 }
 

@@ -42,8 +42,9 @@ func (h *logDirHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Open implements fs.FS. It opens only directories and regular files, and follows no link. Every failure to open name is
-// reported as fs.ErrNotExist, so the client gets a 404.
+// Open implements fs.FS. It opens only directories and regular files, and follows no link. Every failure to open name below
+// the log directory is reported as fs.ErrNotExist, so the client gets a 404. A failure to open the log directory itself is
+// returned as it is.
 func (h *logDirHandler) Open(name string) (fs.File, error) {
 	top, err := os.Open(h.dir)
 	if err != nil {

@@ -84,6 +84,7 @@ func (h *remoteHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		serveV5(w, r.WithContext(ctx), opts, s)
 		return
 	}
+	// Like serveV5, ServeAttach and ServeExec send any error to the client themselves.
 	w = &takeover{ResponseWriter: w, ctx: ctx, ended: cancel}
 	r = r.WithContext(ctx)
 	if h.attach {
@@ -147,7 +148,8 @@ func (s *session) run(ctx context.Context, p pipes) error {
 	if p.in != nil {
 		s.inputs.Go(func() {
 			buffer := make([]byte, protocol.MaxFrame)
-			// Input that arrives after the process has exited is discarded.
+			// A failed copy means that the client has gone or the process has exited, so the rest of the input is
+			// discarded.
 			if _, err := io.CopyBuffer(onlyWriter{e}, p.in, buffer); err == nil {
 				// A broken connection is reported by Output.
 				_ = e.CloseWrite()

@@ -109,7 +109,7 @@ func (c *channels) read(stdin bool) {
 			return
 		}
 		if err := c.dispatch(kind, message, stdin); err != nil {
-			c.reject(err)
+			c.reject(err) // best effort; reading stops either way
 			return
 		}
 	}

@@ -19,7 +19,7 @@ type opened struct {
 }
 
 // openToBind calls open, and finds out whether the result is a directory. The file system may hang, so it gives up when ctx
-// is canceled.
+// is canceled. A file that is opened after that is closed by the garbage collector.
 func openToBind(ctx context.Context, open func() (*os.File, error)) (opened, error) {
 	return mounts.Await(ctx, func() (opened, error) {
 		f, err := open()

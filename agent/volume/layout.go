@@ -57,8 +57,8 @@ func parsePlace(place string) (kind, plugin, name string) {
 }
 
 // home returns the directory for a volume of files, and links its entry there. After a reboot, the entry may lead to a
-// former kubelet directory. It returns the directory even with an error. An entry that cannot be examined is linked again,
-// which never removes a directory that has files.
+// former kubelet directory. It returns the directory even with an error. An entry that cannot be examined or read as a link
+// is linked again, which never removes a directory that has files.
 func (r request) home() (string, error) {
 	if info, err := os.Lstat(r.entry); err == nil && info.IsDir() {
 		return r.entry, nil

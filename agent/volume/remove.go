@@ -60,7 +60,8 @@ func (s *Set) Unmount(ctx context.Context, podDir string) error {
 }
 
 // removePlaces removes the volumes' paths. It deletes recursively only for ConfigMaps, because every other path is a link
-// or a mount point that may have someone's data behind it.
+// or a mount point that may have someone's data behind it. A directory that cannot be listed counts as empty, so its
+// contents stay.
 func (s *Set) removePlaces() error {
 	for _, kind := range []string{"volumes", "volumeDevices"} {
 		for _, plugin := range children(filepath.Join(s.kubeletDir, kind)) {
@@ -93,7 +94,8 @@ func (s *Set) Unpublish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Rmdir fails on a directory that is not empty. Such leftovers cause one warning below, and do not hold up the pod.
+	// A directory that cannot be listed or is not empty stays. Such leftovers cause one warning below, and do not hold up
+	// the pod.
 	for _, kind := range children(s.kubeletDir) {
 		for _, plugin := range children(kind) {
 			_ = unix.Rmdir(plugin)

@@ -150,6 +150,7 @@ func (s *Set) update(ctx context.Context, r request) (Made, error) {
 			made.Pending = true
 		} else if err != nil {
 			errs = append(errs, fmt.Errorf("volume %q: %w", v.Name, err))
+			// usable returns false if it cannot examine the place.
 			if t.external || (t.usable != nil && !t.usable(place)) {
 				made.Empty = true
 			}

@@ -28,6 +28,7 @@ func write(dir string, files map[string]file, group *int64) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	// Files that cannot be read count as different, and are written again.
 	if err == nil && same(filepath.Join(dir, current), files) {
 		return linkAndSweep(dir, current, files) // an earlier attempt may have been interrupted before these steps
 	}
@@ -154,7 +155,7 @@ func swap(dir, name string) error {
 	return os.Rename(next, filepath.Join(dir, dataLink))
 }
 
-// links creates the symbolic links that containers see.
+// links creates the symbolic links that containers see. A link that cannot be read is replaced.
 func links(dir string, files map[string]file) error {
 	for first := range topLevelNames(files) {
 		path := filepath.Join(dir, first)

@@ -87,7 +87,7 @@ func Spec(c Container) (*specs.Spec, error) {
 	if privileged(sc) {
 		out.Linux.MaskedPaths = nil
 		out.Linux.ReadonlyPaths = nil
-		out.Linux.Devices = hostDevices()
+		out.Linux.Devices = hostDevices() // leaves out devices that cannot be read
 		out.Linux.Resources.Devices = []specs.LinuxDeviceCgroup{{Allow: true, Access: "rwm"}}
 	} else if sc != nil && sc.ProcMount != nil && *sc.ProcMount == corev1.UnmaskedProcMount {
 		out.Linux.MaskedPaths = nil

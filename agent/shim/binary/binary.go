@@ -39,10 +39,11 @@ func WriteOut(dir string) (path string, err error) {
 		return "", err
 	}
 	defer program.Close()
-	defer pageOut(program) // an agent reads these 7 MB only at its start
+	defer pageOut(program) // best effort; an agent reads these 7 MB only at its start
 	return writeOut(dir, program.(io.ReadSeeker))
 }
 
+// writeOut copies the program into dir, unless an intact copy is there. A copy that cannot be read is replaced.
 func writeOut(dir string, program io.ReadSeeker) (string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
@@ -71,7 +72,8 @@ func writeOut(dir string, program io.ReadSeeker) (string, error) {
 	return path, nil
 }
 
-// isIntact reports whether the file exists, is executable and has the expected content.
+// isIntact reports whether the file exists, is executable and has the expected content. A file that cannot be read is not
+// intact.
 func isIntact(path string, sum [sha256.Size]byte) bool {
 	info, err := os.Lstat(path)
 	if err != nil || info.Mode() != mode {

@@ -182,7 +182,8 @@ func (g *Group) walk(do func(m mount, dir string) error) error {
 }
 
 // visit calls do for a directory and its subdirectories. A group has dozens of files, so visit lists them only if the link
-// count shows that there is a subdirectory: each one adds a link to the usual two.
+// count shows that there is a subdirectory: each one adds a link to the usual two. A group that has disappeared is skipped
+// without an error.
 func visit(m mount, dir string, do func(m mount, dir string) error) error {
 	var info unix.Stat_t
 	if err := unix.Lstat(dir, &info); err != nil {
@@ -213,6 +214,7 @@ func ignoreGone(err error) error {
 	return err
 }
 
+// readProcs lists the processes of one group. A group that has disappeared has no processes, and is not an error.
 func readProcs(dir string) ([]int, error) {
 	data, err := kernelfile.Read(filepath.Join(dir, "cgroup.procs"))
 	if errors.Is(err, unix.EOPNOTSUPP) { // a threaded group lists only threads

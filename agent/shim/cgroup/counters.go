@@ -30,6 +30,7 @@ type DiskIO struct{ Reads, Writes, ReadBytes, WrittenBytes uint64 }
 // Usage.
 func (g *Group) Counters() (Counters, error) {
 	c := Counters{Disks: map[string]DiskIO{}}
+	// Without the memory controller, the read below fails with fs.ErrNotExist.
 	dir, v2, _ := g.dirOf("memory")
 	stat, err := kernelfile.Read(filepath.Join(dir, "memory.stat"))
 	if err != nil {
@@ -52,7 +53,8 @@ func (g *Group) Counters() (Counters, error) {
 	return c, errors.Join(ignoreGone(throttlingErr), ignoreGone(disksErr))
 }
 
-// readThrottling fills in the CPU quota counters of c. They stay zero if the controller is missing or the read fails.
+// readThrottling fills in the CPU quota counters of c. They stay zero if the controller is missing or the read fails. A
+// missing or malformed value counts as 0.
 func (g *Group) readThrottling(c *Counters) error {
 	dir, v2, ok := g.dirOf("cpu")
 	if !ok {
@@ -71,7 +73,8 @@ func (g *Group) readThrottling(c *Counters) error {
 	return nil
 }
 
-// readDisks adds the I/O of each block device to disks. It adds nothing if the controller is missing or a read fails.
+// readDisks adds the I/O of each block device to disks. It adds nothing if the controller is missing or a read fails. A
+// missing or malformed value counts as 0.
 func (g *Group) readDisks(disks map[string]DiskIO) error {
 	dir, v2, ok := g.dirOf("blkio")
 	if !ok {

@@ -72,7 +72,8 @@ func (g *Group) killEach(ctx context.Context, pids []int) error {
 }
 
 // killOne kills a process if it is still in the group, and waits up to wait for it to exit. It opens the pidfd before it
-// checks membership again. In the other order, it could kill an unrelated process that has reused the PID.
+// checks membership again. In the other order, it could kill an unrelated process that has reused the PID. It is not an
+// error if the process is still there after the wait.
 func (g *Group) killOne(pid int, wait time.Duration) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {

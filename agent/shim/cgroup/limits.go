@@ -93,6 +93,7 @@ func createWithController(g *Group, v1Name, v2Name string) (dir string, v2 bool,
 		return dir, false, err
 	}
 	for name := range strings.SplitSeq(g.path[1:], "/") {
+		// If this file cannot be read, the controller is enabled again, which is harmless.
 		if !listsController(ancestor, "cgroup.subtree_control", v2Name) {
 			if err := writeControl(filepath.Join(ancestor, "cgroup.subtree_control"), "+"+v2Name); err != nil {
 				return "", false, fmt.Errorf("cgroup: enable %s: %w", v2Name, err)

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OOMKills returns the number of OOM kills in the group. It is 0 for a group without the memory controller.
+// OOMKills returns the number of OOM kills in the group. It is 0 for a group that does not exist or has no memory
+// controller.
 func (g *Group) OOMKills() (uint64, error) {
 	dir, v2, ok := g.dirOf("memory")
 	if !ok {

@@ -18,7 +18,7 @@ func (g *Group) KillSession(ctx context.Context, leader int) error {
 		if err != nil {
 			return err
 		}
-		pids = descendants(pids, found)
+		pids = descendants(pids, found) // a process whose stat file cannot be read counts as exited
 		if len(pids) == 0 {
 			return nil
 		}
@@ -56,7 +56,8 @@ func descendants(pids []int, found map[int]bool) []int {
 // ancestry has the IDs of a process's parent and of its session leader.
 type ancestry struct{ parent, session int }
 
-// ancestryOf reads proc_pid_stat(5). ok is false if the process has exited.
+// ancestryOf reads proc_pid_stat(5). ok is false if the file cannot be read or parsed, which usually means that the process
+// has exited.
 func ancestryOf(pid int) (a ancestry, ok bool) {
 	stat, err := kernelfile.Read(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

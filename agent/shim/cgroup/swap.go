@@ -13,8 +13,8 @@ import (
 const memswLimit = "memory.memsw.limit_in_bytes"
 
 // WithoutSwap calls setLimits, which may create the group and change its memory limit. It then disables swap for the group,
-// even if setLimits failed. It is not an error if the kernel has no swap accounting. The errors of all steps are returned
-// together.
+// even if setLimits failed. It is not an error if the kernel has no swap accounting. On v1 it first lifts the swap limit,
+// and if that fails, it returns without calling setLimits. Otherwise the errors of all steps are returned together.
 func (g *Group) WithoutSwap(setLimits func() error) error {
 	dir, v2, ok := g.dirOf("memory")
 	if !ok {

@@ -21,7 +21,8 @@ type Usage struct {
 	Memory, WorkingSet, RSS uint64
 }
 
-// Usage measures the group. The error is fs.ErrNotExist for a group that is not there, or has lost a controller.
+// Usage measures the group. The error is fs.ErrNotExist for a group that is not there, or has lost a controller. A value
+// that is missing or malformed in a stat file counts as 0.
 func (g *Group) Usage() (Usage, error) {
 	var u Usage
 	var err error
@@ -52,7 +53,8 @@ func (g *Group) Usage() (Usage, error) {
 	return u, nil
 }
 
-// cpu returns the CPU time that the group has used. The time is meaningless if there is an error.
+// cpu returns the CPU time that the group has used. The time is meaningless if there is an error. On v2, a missing or
+// malformed value counts as 0.
 func (g *Group) cpu() (time.Duration, error) {
 	dir, v2, ok := g.dirOf("cpuacct")
 	if !ok {

@@ -61,6 +61,7 @@ func removeGroups(ctx context.Context, dir string, pod protocol.Pod) error {
 	if err := errors.Join(killErr, shimGroupErr, containersErr); err != nil {
 		return err
 	}
+	// If the PID cannot be read, it is 0 and nothing is reaped.
 	if pid := shimPID(dir); pid > 0 {
 		_, _ = unix.Wait4(pid, nil, unix.WNOHANG, nil) // reaps the zombie; fails if an earlier agent started the shim
 	}
@@ -79,7 +80,7 @@ func killShim(ctx context.Context, dir string) error {
 	// Open the pidfd before testing the lock. If the lock is still held afterwards, the PID cannot have been reused.
 	process, err := unix.PidfdOpen(shimPID(dir), 0)
 	if err != nil {
-		return nil // usually the shim has exited or has not written its PID; the caller still kills its cgroup
+		return nil // the shim has exited, or its PID is unreadable and so 0; the caller still kills its cgroup
 	}
 	defer unix.Close(process)
 	// Any other error of Flock leaves the owner of the PID in doubt, so no signal is sent.

@@ -27,8 +27,9 @@ type Launch struct {
 }
 
 // Start returns the shim that serves the pod, and starts one if there is none. It first cleans up after any dead shim in
-// the directory. The shim runs in its own cgroup and session, and outlives the caller. If Start fails, nothing is left
-// running.
+// the directory. The shim runs in its own cgroup and session, and outlives the caller. If the new shim fails to start,
+// Start cleans up after it, and the error includes any failure of that cleanup. A shim that was already running is left
+// alone.
 func Start(ctx context.Context, l Launch, log *slog.Logger) (*Shim, error) {
 	if err := l.Pod.Validate(); err != nil {
 		return nil, err

@@ -111,7 +111,7 @@ func (l *Log) rotate() {
 			return
 		}
 	}
-	l.file.Close()
+	l.file.Close() // writes are not buffered, so the error is ignored
 	l.file = nil
 	if err := l.open(); err != nil {
 		l.fail(err)

@@ -33,8 +33,8 @@ func InitContainer() {
 		os.Exit(255)
 	}
 	// Only one goroutine does any work. The command replaces the main thread, and keeps that thread's timer slack.
-	sysmon.Calm(2 * time.Millisecond)
-	libcontainer.Init()
+	sysmon.Calm(2 * time.Millisecond) // best effort; a failure only costs CPU time
+	libcontainer.Init()               // never returns; if it fails, it reports the error and exits
 }
 
 // Main runs the command of os.Args and exits.

@@ -27,8 +27,8 @@ func serve() error {
 		return err
 	}
 	parent := os.NewFile(protocol.ReadyFD, "ready")
-	sysmon.Calm(500 * time.Microsecond)
-	ahead := supervisor.Prepare()
+	sysmon.Calm(500 * time.Microsecond) // best effort; a failure only costs CPU time
+	ahead := supervisor.Prepare()       // if this fails, Serve creates the pod's namespaces itself
 	dir, err := io.ReadAll(os.Stdin)
 	if err != nil || len(dir) == 0 {
 		return err

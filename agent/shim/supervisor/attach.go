@@ -176,7 +176,8 @@ func (s teeOutput) Read(p []byte) (int, error) {
 var _ io.Reader = teeOutput{}
 
 // feed forwards a peer's input and terminal sizes until it disconnects. It reports whether the peer should be detached,
-// which is the case when it has closed its input but the container's input stays open.
+// which is the case when it has closed its input but the container's input stays open. Any read error counts as a
+// disconnect. Failures to close the input or to resize the terminal are ignored.
 func (s *streams) feed(in *protocol.Reader, hungUp func() bool) (detach bool) {
 	sentInput := false
 	defer func() {

@@ -79,7 +79,7 @@ func (s *Supervisor) forkContainer(c *container, spec protocol.Container) error 
 		return err
 	}
 	first.Init = true
-	c.streams.attach(first)
+	c.streams.attach(first) // if stdin cannot be opened, the container starts without input
 	c.fork = s.splitSeccomp(config)
 	err = onForkThread(s, c, spec.Spec.Root.Path, func() (err error) {
 		if c.engine, err = newEngine(s, spec.ID, config); err != nil {
@@ -189,7 +189,7 @@ func (s *Supervisor) watchExit(c *container) {
 	next.Status = protocol.Exited
 	next.FinishedAt = finished
 	next.OOMKilled = next.OOMKilled || kills > 0
-	next.ExitCode, next.Signal = exitOf(state)
+	next.ExitCode, next.Signal = exitOf(state) // 255 if Wait failed
 	if err != nil {
 		next.Error = err.Error()
 	}

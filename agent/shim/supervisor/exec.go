@@ -46,7 +46,7 @@ func (srv *server) exec(conn *net.UnixConn, in *protocol.Reader, request protoco
 		defer close(peerGone)
 		e.pipes.feed(in, func() bool { return hungUp(conn) })
 	})
-	result := e.wait(peerGone)
+	result := e.wait(peerGone) // the exit code is 255 if the wait fails
 	if err := out.exit(result); err == nil {
 		_ = conn.CloseWrite()
 	}
@@ -72,7 +72,8 @@ func hungUp(conn *net.UnixConn) bool {
 	return err != nil || peerGone
 }
 
-// startExec forks the process. On failure, it leaves nothing behind.
+// startExec forks the process. On failure, it kills the process and closes its pipes. A failure to kill the process's
+// session is only logged.
 func startExec(s *Supervisor, request protocol.Request) (_ *execution, err error) {
 	if request.Exec == nil {
 		return nil, protocol.Errorf(protocol.CodeInvalid, "exec: no command given")

@@ -17,7 +17,8 @@ import (
 const librariesDir = "/lib"
 
 // sharedLibraries returns the files that this program needs to start, keyed by their path in an empty root. A static shim
-// needs none. A holt binary from go install needs the loader, libc and perhaps libseccomp.
+// needs none. A holt binary from go install needs the loader, libc and perhaps libseccomp. A mapped file that cannot be
+// read as a library is left out.
 func sharedLibraries() (map[string]string, error) {
 	self, err := elf.Open("/proc/self/exe")
 	if err != nil {
@@ -48,7 +49,7 @@ func sharedLibraries() (map[string]string, error) {
 	return files, nil
 }
 
-// sonames returns the names under which the loader looks for a library, or nil if path is not a library.
+// sonames returns the names under which the loader looks for a library, or nil if path cannot be read or is not a library.
 func sonames(path string) []string {
 	library, err := elf.Open(path)
 	if err != nil {

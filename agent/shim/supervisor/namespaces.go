@@ -44,8 +44,9 @@ type Ahead struct {
 }
 
 // Prepare creates the namespaces, and does the other setup that is the same for every pod. Serve uses the result for its
-// pod. If Serve is never called, it is released when the process exits. A failure is kept in the result's err field, and
-// createNamespaces then creates fresh namespaces instead.
+// pod. If Serve is never called, it is released when the process exits. A failure to create the namespaces is kept in the
+// result's err field, and createNamespaces then creates fresh ones. The other steps only save time, so their failures are
+// ignored.
 func Prepare() *Ahead {
 	warmUp()
 	a := &Ahead{thread: newThread(), filtered: newFilteredThread()}

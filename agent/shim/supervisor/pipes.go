@@ -122,7 +122,7 @@ func (p *pipes) drain() {
 const inputPollInterval = time.Second
 
 // feed forwards the peer's input and terminal sizes until it disconnects. While a write is blocked, it uses hungUp to
-// detect that.
+// detect that. Any read error counts as a disconnect. Failures to close the input or to resize the terminal are ignored.
 func (p *pipes) feed(in *protocol.Reader, hungUp func() bool) {
 	for {
 		kind, content, err := in.ReadFrame()
@@ -142,8 +142,8 @@ func (p *pipes) feed(in *protocol.Reader, hungUp func() bool) {
 	}
 }
 
-// input writes to the process, and discards the data if the process has closed its input. It returns false if the peer has
-// disconnected.
+// input writes to the process. If the write fails, usually because the process has closed its input, this and all later
+// input is discarded. It returns false if the peer has disconnected.
 func (p *pipes) input(content []byte, hungUp func() bool) bool {
 	p.mu.Lock()
 	stdin := p.stdin

@@ -63,7 +63,7 @@ func Serve(dir string, ahead *Ahead, log *slog.Logger, ready func() error) error
 		return err
 	}
 	s.idleTimer = idleTimer{time.AfterFunc(idleDelay, func() {
-		exitIfCleanedUp(lock)
+		exitIfCleanedUp(lock) // does nothing if the lock file cannot be examined
 		debug.FreeOSMemory()
 	})}
 	if s.deadline, err = newDeadline(pod.Until); err != nil {

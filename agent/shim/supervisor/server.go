@@ -90,7 +90,7 @@ func (srv *server) close() {
 // serve answers one connection. It ignores errors from writing a response or setting a deadline, because the connection is
 // then unusable and the client's own read fails.
 func (srv *server) serve(conn *net.UnixConn) {
-	if !sameUser(conn) {
+	if !sameUser(conn) { // also if the credentials cannot be read
 		return
 	}
 	_ = conn.SetReadDeadline(time.Now().Add(requestTimeout))

@@ -140,6 +140,7 @@ func (s *streams) run() error {
 	}
 	s.closeChild()
 	for _, out := range s.outputs {
+		// Copy stops at any read error. Failed writes to the log are reported by drain.
 		s.copying.Go(func() { s.log.Copy(teeOutput{out, &s.peers}, out.name) })
 	}
 	return nil

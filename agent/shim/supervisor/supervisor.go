@@ -167,7 +167,7 @@ func (s *Supervisor) shutdown(ctx context.Context) error {
 	s.creating.Lock()
 	s.closed = true
 	s.creating.Unlock()
-	state, _ := s.state()
+	state, _ := s.state() // the second result is a channel for changes, not an error
 	for _, status := range state.Containers {
 		c := s.containers.find(status.ID)
 		if c == nil {

@@ -102,6 +102,7 @@ func (p *Proxy) dispatch(c *clientConn) (err error) {
 	}
 	c.secure = true
 	if port.passthrough {
+		// If no ClientHello can be read, hello is nil, and the handshake below reports the error.
 		if hello := peekHello(c); hello != nil && p.challengeCertificate(hello) == nil {
 			c.serverName = strings.ToLower(hello.ServerName)
 			switch l := port.listener(c.serverName); {

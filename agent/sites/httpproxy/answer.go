@@ -100,7 +100,8 @@ func grpcStatus(status int) string {
 	return "14" // UNAVAILABLE
 }
 
-// serveErrorPage sends the rule's error page for a status. It returns false if there is none or it cannot be fetched.
+// serveErrorPage sends the rule's error page for a status. It returns false if there is none or it cannot be fetched. If
+// the page breaks off while it is being sent, the client gets an incomplete response, and the result is still true.
 func (r *request) serveErrorPage(status int) bool {
 	if r.route == nil {
 		return false
@@ -213,7 +214,7 @@ func (r *request) switchProtocols(answer *http.Response) {
 		return
 	}
 	backend := answer.Body.(*http1Body).conn
-	backend.expectAcks(false)
+	backend.expectAcks(false) // best effort
 	if backend.unwatch != nil {
 		backend.unwatch() // the request's timeout does not apply to the tunnel
 	}

@@ -123,7 +123,7 @@ func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.
 	if o.body != nil && !streamed {
 		message = append(message, o.body.kept...)
 	}
-	c.expectAcks(!streamed && len(message) <= smallMessage)
+	c.expectAcks(!streamed && len(message) <= smallMessage) // best effort; it only helps to detect a dead host
 	sendTimeout := cmp.Or(o.timeouts.Send, httpserver.StallTimeout)
 	c.uploadEnd.Store(&noUpload)
 	c.written, err = c.write(message, sendTimeout)
@@ -318,7 +318,7 @@ func (b *http1Body) Read(p []byte) (int, error) {
 	n, err := b.body.Read(p)
 	if err == io.EOF {
 		b.ended = true
-		b.Close()
+		b.Close() // releases the connection, and cannot fail
 	} else if err != nil {
 		b.keep = false
 	}

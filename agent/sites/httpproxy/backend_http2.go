@@ -30,7 +30,7 @@ func (e *endpoint) newTransport(config *tls.Config, timeout time.Duration) *http
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := e.connect(ctx, timeout, config, "h2")
 		if err == nil {
-			setAckTimeout(conn, e.config.ackTimeout) // a backend pauses by flow control, and keeps reading
+			setAckTimeout(conn, e.config.ackTimeout) // best effort; a backend pauses by flow control, and keeps reading
 		}
 		return conn, err
 	}

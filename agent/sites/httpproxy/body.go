@@ -156,7 +156,7 @@ func (b *requestBody) receive(p []byte) (int, error) {
 	n, err := b.source.Read(p)
 	earned := time.Duration(n) * creditPerByte
 	b.readCredit = min(b.readCredit-time.Since(start)+earned, httpserver.StallTimeout)
-	b.setDeadline(time.Time{})
+	b.setDeadline(time.Time{}) // if the request has finished since, the next call notices
 	return n, err
 }
 

@@ -277,7 +277,7 @@ func (e *endpoint) connect(parent context.Context, timeout time.Duration, config
 		return nil, connectError{err}
 	}
 	e.retryAt.Store(0)
-	probeHost(conn)
+	probeHost(conn) // best effort; the connection also works without keepalives
 	if config == nil {
 		return conn, nil
 	}

@@ -56,7 +56,7 @@ func checkExternally(ctx context.Context, r *request, spec *routing.ExternalAuth
 		h["Set-Cookie"] = answer.Header["Set-Cookie"]
 		r.writeText(http.StatusFound, "")
 	case status < 500 && spec.URL == "":
-		r.relay(answer)
+		r.relay(answer) // if this fails, the client gets an incomplete response
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:
 		h["Www-Authenticate"] = answer.Header["Www-Authenticate"]
 		r.reject(status, "")

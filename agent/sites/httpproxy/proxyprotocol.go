@@ -79,7 +79,7 @@ func readProxyBlock(r *bufio.Reader, peer netip.Addr) (netip.Addr, bool) {
 		if err != nil || length < 2*size+4 {
 			return peer, false
 		}
-		peer, _ = netip.AddrFromSlice(source)
+		peer, _ = netip.AddrFromSlice(source) // cannot fail, because source has 4 or 16 bytes
 	}
 	_, err := r.Discard(length)
 	return peer, err == nil && (command == commandLocal || command == commandProxy)

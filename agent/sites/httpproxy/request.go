@@ -296,7 +296,8 @@ func (r *request) needsHTTPS(spec *routing.Rule) bool {
 	return spec.RedirectToHTTPS || spec.RedirectIfCertified && r.proxy.certificates.certifies(r.route.host.spec.SpareCertificates, r.host)
 }
 
-// forward picks a backend, sends it the request and relays its response.
+// forward picks a backend, sends it the request and relays its response. If it gets no response, it sends an error to the
+// client. If relaying fails halfway, the client gets an incomplete response.
 func (r *request) forward(ctx context.Context, rule *rule) {
 	b, pinned := findSession(r, rule)
 	if b == nil {

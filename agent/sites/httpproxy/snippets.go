@@ -119,7 +119,7 @@ func (s *step) holds(r *request) (holds bool, err error) {
 	input := r.path
 	if s.If.Variable != "uri" {
 		input = requestPath{}
-		input.decoded, _ = r.variable(s.If.Variable)
+		input.decoded, _ = r.variable(s.If.Variable) // the second result only says whether the value fits in a URL
 	}
 	if s.regex == nil {
 		return slices.Contains(s.If.OneOf, input.decoded) != s.If.Not, nil

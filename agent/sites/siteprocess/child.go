@@ -128,7 +128,7 @@ func (c *child) apply(u *update) {
 			c.log.Error("cannot apply the site settings", "error", err)
 		}
 		c.challenges.Set(&corev1.Secret{Data: u.Challenges})
-		c.proxy.SetTable(c.tables.decode(u.Table))
+		c.proxy.SetTable(c.tables.decode(u.Table)) // decode trusts the agent's encoding, and has no errors
 	}
 	c.load(u, false)
 }

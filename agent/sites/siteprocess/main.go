@@ -31,7 +31,7 @@ func Main(ctx context.Context, args []string) error {
 	if _, err := x509.SystemCertPool(); err != nil {
 		slog.Warn("cannot read the machine's root certificates, so publicly signed certificates will not be trusted", "error", err)
 	}
-	_ = time.Local.String()
+	_ = time.Local.String() // falls back to UTC if the time zone cannot be read
 	// The name is cosmetic, so a failure to set it is ignored.
 	_ = os.WriteFile("/proc/self/comm", []byte("holt-sites"), 0) // ps would show "exe"
 	if err := closeInherited(); err != nil {

@@ -103,7 +103,7 @@ func (s *Supervisor) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	process := collectors.ProcessCollectorOpts{Namespace: "holt_sites", PidFn: func() (int, error) { return pid, nil }}
-	collectors.NewProcessCollector(process).Collect(out)
+	collectors.NewProcessCollector(process).Collect(out) // silently leaves out what it cannot read
 	if err := s.scrape(out); err != nil {
 		s.cfg.Log.Warn("the site metrics are incomplete", "error", err)
 	}

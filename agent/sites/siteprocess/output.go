@@ -34,7 +34,8 @@ type output struct {
 	unwritten atomic.Uint64 // lines of the access log
 }
 
-// open returns the child's ends of both logs. wait returns when these are closed and copied.
+// open returns the child's ends of both logs. wait returns when these are closed and copied, or gives up silently after
+// outputTimeout.
 func (o *output) open() (files Files, wait func(), err error) {
 	access, accessEnd, err := os.Pipe()
 	if err != nil {

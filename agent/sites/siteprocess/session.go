@@ -53,7 +53,7 @@ func runSession(ctx context.Context, s *Supervisor) error {
 		closeFD(theirs)
 		return err
 	}
-	defer awaitOutput()
+	defer awaitOutput() // gives up after outputTimeout, so the child's last lines may be logged later
 	files.Control = os.NewFile(uintptr(theirs), "control")
 	child, err := s.cfg.Launch(files)
 	if err != nil {
