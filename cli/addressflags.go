@@ -38,6 +38,8 @@ func parsePair[T any](flag, value string, parse func(string) (T, error)) (primar
 //   - the value of the flag;
 //   - the address that dataDir was last used with or, if the machine has lost that address, its successor;
 //   - the address of the default route, in the IP family of familyHint or else of a server to join.
+//
+// A failed route lookup counts as no successor or no default route, and both of those are errors.
 func (n *nodeFlags) addresses(flag, dataDir string, familyHint netip.Addr) (primary, secondary netip.Addr, err error) {
 	if n.address != "" {
 		return parsePair(flag, n.address, netip.ParseAddr)
@@ -84,6 +86,7 @@ func defaultAddress(familyHint netip.Addr) netip.Addr {
 		// error is taken to mean that this IP family has no default route.
 		if conn, err := net.Dial("udp", netip.AddrPortFrom(to, 9).String()); err == nil {
 			defer conn.Close()
+			// If StableAddress cannot list the link's addresses, it returns the kernel's choice unchanged.
 			return node.StableAddress(conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap())
 		}
 	}

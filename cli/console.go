@@ -90,6 +90,7 @@ func printLink(ctx context.Context, cmd *cobra.Command, c *client.Client) error 
 
 // runRelay serves the console on 127.0.0.1 until the command is stopped. It prints nothing but links to stdout,
 // so that scripts can read them.
+// A link or a hint that cannot be printed is ignored, and the relay keeps serving.
 func runRelay(cmd *cobra.Command, c *client.Client, port uint16, openBrowser bool) error {
 	listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {

@@ -42,6 +42,7 @@ To debug a pod, use kubectl debug instead.`,
 			if err != nil {
 				return err
 			}
+			// Parts that could not be collected do not fail the command, and neither does a failed write to stderr.
 			for _, part := range missing {
 				fmt.Fprintln(cmd.ErrOrStderr(), "missing:", part)
 			}

@@ -92,6 +92,7 @@ func (o deployOptions) run(cmd *cobra.Command) error {
 	}
 	o.Out = cmd.OutOrStdout()
 	o.Progress = cmd.ErrOrStderr()
+	// The notes are only hints, so a failed write does not stop the deployment.
 	for _, note := range project.Notes {
 		fmt.Fprintln(o.Progress, "Note:", note)
 	}

@@ -103,7 +103,7 @@ func printKeys(out io.Writer, r keysapi.Report, now time.Time) error {
 		return err
 	}
 	for _, s := range r.Servers {
-		// An unresponsive server is part of the report, and does not make the command fail.
+		// Neither an unresponsive server nor a failure to print this line makes the command fail.
 		if s.Error != "" {
 			fmt.Fprintf(out, "server %s did not respond: %s\n", s.Name, s.Error)
 		}
@@ -186,6 +186,7 @@ func dropKey(cmd *cobra.Command, c *client.Client, id string, output outputFlag)
 	} else {
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "key %s is dropped\n", id)
 	}
+	// The key is gone, so warn even if stdout has failed. A failed write to stderr is ignored.
 	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: a backup that was encrypted with key %s can be restored only with an older export "+
 		"of the key ring. Keep that export for as long as you keep such backups.\n", id)
 	return err
@@ -196,6 +197,7 @@ func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
 	if err != nil {
 		return err
 	}
+	// This is only advice, so a failed write to stderr does not stop the export.
 	fmt.Fprintln(cmd.ErrOrStderr(), "This key ring decrypts the servers' disks and the backups that were encrypted with it.\n"+
 		"Keep it for as long as you keep the backups, but store it somewhere else. "+
 		"If a server has lost its key ring, start it with this file as its --keyring.")

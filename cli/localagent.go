@@ -118,6 +118,7 @@ func (a *localAgent) runWithServer(ctx context.Context) error {
 	agentReady, markReady := context.WithCancel(ctx)
 	defer markReady()
 	wg.Go(func() {
+		// If Run cannot read from its socket, it stops silently, and the wait below lasts until agentStartTimeout.
 		notify.Run(func() {
 			a.ready.Store(true)
 			markReady()

@@ -21,6 +21,8 @@ type logPrinter struct {
 	previous   logsapi.Line
 }
 
+// copy prints the batches in body until the last one. A stream that stops before that is an error. p.print only writes to
+// a buffer, so its write errors are returned by Flush. A note that cannot be printed is ignored.
 func (p *logPrinter) copy(body io.Reader) error {
 	decoder := json.NewDecoder(body)
 	for {

@@ -83,6 +83,7 @@ func successor(lost netip.Addr) netip.Addr {
 	isLongLived := func(a netlink.Addr) bool {
 		return a.LinkIndex == routes[0].LinkIndex && a.IP.IsGlobalUnicast() && uint32(a.PreferedLft) > shortLifetime
 	}
+	// The wait gives up silently after tentativeTimeout. If defaultAddress then fails, next is zero and matches no address.
 	awaitTentative(isLongLived)
 	next := defaultAddress(lost)
 	isLongLivedNext := func(a netlink.Addr) bool { return a.IP.Equal(next.AsSlice()) && isLongLived(a) }

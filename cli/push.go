@@ -64,6 +64,7 @@ namespace can use the image.`,
 	return cmd
 }
 
+// run pushes the image and prints its reference. Progress goes to stderr, where a failed write is ignored.
 func (o pushOptions) run(cmd *cobra.Command, from, name string) error {
 	ctx := cmd.Context()
 	stderr := cmd.ErrOrStderr()

@@ -50,7 +50,7 @@ To revoke a join token, use holt token revoke.`,
 				}
 				key := usernames.RevocationSecret(user)
 				if output.isJSON() {
-					fmt.Fprint(cmd.ErrOrStderr(), note)
+					fmt.Fprint(cmd.ErrOrStderr(), note) // only a hint, so a failed write is ignored
 					kind, name, _ := strings.Cut(args[0], "/")
 					return printJSON(cmd, revocation{Kind: kind, Name: name, Secret: key.Name})
 				}

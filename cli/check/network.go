@@ -16,6 +16,7 @@ import (
 )
 
 // ranges returns the ranges of the cluster that the agent has joined, or else the ranges of the server's settings.
+// Grant is empty if the agent's cluster.json cannot be read, which counts as not having joined.
 func ranges(c *checker) (pods, services dualstack.Prefixes) {
 	if cluster := c.machine.Grant().Cluster; cluster.ClusterCIDR.IsValid() {
 		return cluster.ClusterCIDRs(), cluster.ServiceCIDRs()
@@ -40,6 +41,7 @@ func configuredAddresses(c *checker) []netip.Addr {
 }
 
 func routes(c *checker) {
+	// If the agent's cluster.json cannot be read, ranges falls back on the server's settings.
 	pods, services := ranges(c)
 	hasDefault := false
 	for _, r := range c.network.Routes {
@@ -75,6 +77,7 @@ func routes(c *checker) {
 }
 
 func firewalls(c *checker) {
+	// If the agent's cluster.json cannot be read, ranges falls back on the server's settings.
 	pods, services := ranges(c)
 	for _, sources := range pods {
 		name := "pods"
@@ -104,6 +107,7 @@ func firewalls(c *checker) {
 func resolvers(c *checker) {
 	file := c.machine.Agent.Settings["resolv-conf"]
 	nextStep := "list a working name server there, or give the agent another --resolv-conf"
+	// If the agent's cluster.json cannot be read, ranges falls back on the server's settings.
 	_, services := ranges(c)
 	found := false
 	// A file that cannot be read has no rows, and invalid addresses are skipped. If no server is left, that is a warning
@@ -117,6 +121,7 @@ func resolvers(c *checker) {
 		if services.For(server).Contains(server) {
 			c.add(Warning, fmt.Sprintf("%s lists %s, which is in the Service range, so queries would loop", file, server), nextStep)
 		}
+		// listeners finds nothing in a socket table that it cannot read, so that failure also leads to this warning.
 		if server.IsLoopback() && !slices.ContainsFunc(listeners(c, "udp"), func(l listener) bool { return l.at.Port() == ports.DNS }) {
 			c.add(Warning, fmt.Sprintf("%s lists %s, but nothing listens on port 53", file, server), nextStep)
 		}

@@ -87,6 +87,7 @@ const lossSample = 5 * time.Second
 // latency judges the open connections to the API's port, so it needs a running server or agent.
 func latency(c *checker) {
 	ports := []string{c.machine.Server.Settings["port"]}
+	// Grant is empty if the agent's cluster.json cannot be read, and then only the server's own port is checked.
 	for _, url := range c.machine.Grant().Servers {
 		ports = append(ports, url[strings.LastIndexByte(url, ':')+1:])
 	}

@@ -50,6 +50,7 @@ type Display struct {
 
 // Run prints what fetch returns. With Watch, it prints a failed fetch and tries again, so it stops only when ctx is done or
 // the report cannot be printed.
+// A failure to clear the screen or to write to d.Err is ignored.
 func (d Display) Run(ctx context.Context, fetch func(context.Context) (*statusapi.Report, error)) error {
 	for {
 		r, err := fetch(ctx)

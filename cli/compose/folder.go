@@ -108,6 +108,7 @@ func (f *directory) resolve(name string) (string, error) {
 		return "", fmt.Errorf("the name %q is not in UTF-8", name)
 	}
 	full, err := filepath.EvalSymlinks(filepath.Join(f.root, filepath.FromSlash(name)))
+	// The root may link to anywhere. Below it, a path that cannot be resolved gets the same error as one that leads outside.
 	if name == "." {
 		if err != nil {
 			return "", err

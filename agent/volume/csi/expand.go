@@ -17,6 +17,7 @@ import (
 const noNodeExpansion = "volume.kubernetes.io/node-expansion-not-required"
 
 // expand does the node's part of a claim's expansion, if the resizer has left one.
+// A read-only volume cannot be expanded, which results in a Warning Event but no error.
 func (n *Node) expand(ctx context.Context, v *Volume) error {
 	if v.Persistent == nil || v.Persistent.Spec.ClaimRef == nil {
 		return nil

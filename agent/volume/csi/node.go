@@ -81,7 +81,7 @@ func Open(cfg Config) *Node {
 // eachRecord visits the records in the directories that match pattern. It logs and skips a record that cannot be read, so
 // that one damaged file does not block the other volumes.
 func (n *Node) eachRecord(pattern string, visit func(dir string, r *record)) {
-	dirs, _ := filepath.Glob(pattern) // Glob fails only on a malformed pattern
+	dirs, _ := filepath.Glob(pattern) // Glob silently skips unreadable directories, and fails only on a malformed pattern
 	for _, dir := range dirs {
 		if r, err := readRecord(dir); err != nil {
 			n.cfg.Log.Error("a CSI volume cannot be cleaned up", "error", err)

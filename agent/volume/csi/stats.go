@@ -9,7 +9,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
-// Usage asks the driver how full a published volume is. name is that of Volume.Name. It returns nil if the driver cannot tell.
+// Usage asks the driver how full a published volume is. name is that of Volume.Name. It returns nil without an error
+// if the volume is not published, or if the driver does not support volume statistics.
 func (n *Node) Usage(ctx context.Context, pod types.UID, name string) (*nodestats.FS, error) {
 	r, err := readRecord(n.publishDir(pod, name))
 	if err != nil {

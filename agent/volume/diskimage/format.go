@@ -39,7 +39,8 @@ func Format(path, fsType string) error {
 		return err
 	}
 	if fsType == XFS {
-		usage, _ := Output("mkfs.xfs") // without a device, it fails and prints its usage
+		// Without a device, mkfs.xfs always fails and prints its usage. If it prints none, it runs with its default features.
+		usage, _ := Output("mkfs.xfs")
 		return Run("mkfs.xfs", append(knownFeatures(usage), "-q", "-f", "-K", "-b", "size=4096", "-s", "size=512", path)...)
 	}
 	extended := "nodiscard"

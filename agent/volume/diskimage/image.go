@@ -63,7 +63,7 @@ func finish(f *os.File, size int64) error {
 		return err
 	}
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // the loop device bypasses the cache; a failure only wastes memory
-	// If Fstatfs fails, reserve the blocks as on any other file system.
+	// If Fstatfs fails, or Reserved cannot examine the file and returns 0, reserve the blocks as on any other file system.
 	var host unix.Statfs_t
 	if unix.Fstatfs(int(f.Fd()), &host) == nil && host.Type == unix.XFS_SUPER_MAGIC && Reserved(f.Name()) >= size {
 		return nil // XFS requires free space even to allocate a range that is already allocated

@@ -74,8 +74,8 @@ func setOption(config int, option string) error {
 func Unmount(dir string) error {
 	// At returns false if it cannot tell. If dir is mounted after all, Remove fails with EBUSY below.
 	if mounts.At(dir) {
-		// A frozen file system would keep its device. Thaw ignores errors, because it fails in the usual case that nothing is
-		// frozen. If a real thaw fails, the unmount still goes ahead, and the device stays busy.
+		// A frozen file system would keep its device. Thaw's error is ignored, so if the thaw fails, the unmount still goes
+		// ahead, and the device stays busy.
 		Thaw(dir)
 		if err := unix.Unmount(dir, unix.UMOUNT_NOFOLLOW); err != nil {
 			return fmt.Errorf("unmount %s: %w", dir, err)
@@ -121,6 +121,7 @@ func Grow(device, dir, fsType string) error {
 	if fsType == XFS {
 		return Run("xfs_growfs", "-d", dir)
 	}
+	// For ext4, GrowsMounted is false if the process's capabilities cannot be read.
 	if !GrowsMounted(fsType) {
 		if err := checkExt4(device, "-fp"); err != nil {
 			return err

@@ -20,6 +20,7 @@ const (
 
 // answer replies to a question from DRBD. It does not take the volume's turn, because a Promote command holds the turn while
 // it waits for this reply. If the agent stops first, the question stays open for the next agent.
+// call.Answer ignores a failed write, because a handler that has exited needs no reply.
 func (v *volume) answer(ctx context.Context, call drbd.Call) {
 	defer raise(v.wake)
 	defer v.locked(func() { v.calls-- })

@@ -221,7 +221,7 @@ func (m *Manager) watchKernel(ctx context.Context, group *sync.WaitGroup) error 
 			v.calls++
 			group.Go(func() { v.answer(ctx, call) })
 		} else {
-			call.Answer(false)
+			call.Answer(false) // ignores a failed write, because a handler that has exited needs no reply
 		}
 	}
 	return errors.Join(callErr, err)

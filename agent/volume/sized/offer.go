@@ -55,7 +55,7 @@ func (m *Manager) checkRoom(total, unreserved int64) error {
 // keepOffer updates the Node's offer whenever it is out of date. It starts once a server has listed the records, which a
 // server of an older release never does.
 func (m *Manager) keepOffer(ctx context.Context) {
-	if !client.AwaitAll(ctx, m.cfg.Synced) {
+	if !client.AwaitAll(ctx, m.cfg.Synced) { // false only if ctx is done
 		return
 	}
 	m.mu.Lock()
@@ -123,6 +123,7 @@ func (m *Manager) offer(oldBytes int64) (copies.Offer, error) {
 	if err != nil {
 		return copies.Offer{}, err
 	}
+	// reserved counts an image that it cannot examine as 0 bytes, which only makes the offer smaller.
 	offer.Bytes = coarse(room+m.reserved(), oldBytes, step)
 	return offer, nil
 }

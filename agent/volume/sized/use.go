@@ -124,6 +124,7 @@ func (m *Manager) read(ctx context.Context, name string) (*copies.VolumeCopies, 
 }
 
 // awaitImage gives the worker of a new volume time to create the image, which spares the first pod a Warning and a backoff.
+// After waitTimeout it returns the volume even if the image is still missing, unless the record has not arrived either.
 func (m *Manager) awaitImage(ctx context.Context, name string) (*volume, error) {
 	v, record := m.find(name)
 	if m.own(record) == nil {

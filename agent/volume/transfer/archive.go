@@ -25,6 +25,7 @@ func (s *Service) export(w http.ResponseWriter, r *http.Request, v subject) erro
 		return err
 	}
 	// out is usable even after an error. Each failure from here on is passed to End, and the volume is always released.
+	// c.bytes is only an estimate, and leaves out the files that it cannot examine.
 	out, err := transfer.NewSender(w, transfer.Info{Bytes: c.bytes(r.Context())})
 	if err == nil {
 		err = c.writeArchive(out)

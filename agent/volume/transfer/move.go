@@ -34,6 +34,7 @@ func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error 
 	if v.kind == transfer.Image {
 		err = s.begin(v)
 	} else {
+		// The size is only an estimate, and leaves out the files that cannot be examined.
 		info = transfer.Info{Move: rand.Text(), Bytes: source.bytes(ctx)}
 		err = s.announce(ctx, v, localvolume.Move{ID: info.Move, From: s.Node, To: to, Active: true})
 	}
