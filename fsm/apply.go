@@ -45,7 +45,7 @@ func (s *Store) Apply(index uint64, data []byte) ([]Result, error) {
 	s.publish(next, events, t.recorded, forgotten)
 	for i, r := range results {
 		if r.Earlier != nil {
-			results[i].Object = s.objectAfter(*r.Earlier)
+			results[i].Object = s.objectAfter(*r.Earlier) // nil if that revision is no longer kept
 		}
 	}
 	return results, nil

@@ -80,7 +80,7 @@ func (c Command) Encode() ([]byte, error) {
 		size += len(op.Raw)
 	}
 	out := bytes.NewBuffer(make([]byte, 0, size))
-	out.WriteByte(commandVersion)
+	out.WriteByte(commandVersion) // writing to a bytes.Buffer cannot fail
 	if err := encMode.MarshalToBuffer(c, out); err != nil {
 		return nil, fmt.Errorf("encode command: %w", err)
 	}

@@ -140,7 +140,7 @@ func (s *Store) applyRestore(index uint64, data []byte) ([]Result, error) {
 	return []Result{s.replace(index, *c.(*Replace))}, nil
 }
 
-// stage executes a Stage. The state's index advances even if the command fails.
+// stage executes a Stage. If the command fails, the staging stays as it was, but the state's index still advances.
 func (s *Store) stage(index uint64, c Stage) Result {
 	next := *s.state.Load()
 	var err error
@@ -221,7 +221,7 @@ func (s *Store) stateAfterReplace(current *state, index uint64, c Replace) (*sta
 		t.revision++ // removing the objects is a change too
 	}
 	summary.After = t.revision
-	next, _ := t.commit()
+	next, _ := t.commit() // the second result is the dropped outcomes, not an error
 	return next, summary, nil
 }
 
@@ -259,7 +259,7 @@ func (s *Store) TreatAsBackup() error {
 		}
 		t.put(old, o)
 	}
-	next, _ := t.commit()
+	next, _ := t.commit() // the second result is the dropped outcomes, not an error
 	s.reset(next)
 	return nil
 }

@@ -162,7 +162,7 @@ func (s *Store) readSnapshot(r io.Reader) (*state, error) {
 		}
 		t.revision = h.Revision
 		t.outcomes.forgotten = h.Forgotten
-		next, _ := t.commit()
+		next, _ := t.commit() // the second result is the dropped outcomes, not an error
 		return next, nil
 	})
 }

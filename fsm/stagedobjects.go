@@ -128,7 +128,7 @@ func withObjects(s *Store, current *state, c Stage) (*staging, error) {
 			return current.staged, err
 		}
 	}
-	next.state, _ = t.commit()
+	next.state, _ = t.commit() // the second result is the dropped outcomes, not an error
 	return next.staging(c.ID), nil
 }
 
@@ -165,7 +165,7 @@ func replacedByObjects(s *Store, current *state, index uint64, c Replace) (*stat
 	for _, o := range current.outcomes.recent {
 		t.sum.toggleOutcome(o)
 	}
-	next, _ := t.commit()
+	next, _ := t.commit() // the second result is the dropped outcomes, not an error
 	return next, summary, nil
 }
 
@@ -194,7 +194,7 @@ func loadStagedObjects(s *Store, h *snapshotStaging, items *itemReader) (*stagin
 		return nil, err
 	}
 	t.revision = h.Base + uint64(h.Objects)
-	loaded, _ := t.commit()
+	loaded, _ := t.commit() // the second result is the dropped outcomes, not an error
 	return stagedObjects{loaded, h.Snapshot, h.Base}.staging(h.ID), nil
 }
 

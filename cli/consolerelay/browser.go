@@ -38,6 +38,7 @@ func OpenBrowser(ctx context.Context, link string) error {
 			fail(fmt.Errorf("%s: %w", program[0], err))
 		}
 	}()
+	// sleep.For returns true once the link has expired. Neither that nor a canceled ctx is an error.
 	if sleep.For(waiting, gate.CodeLifetime) || ctx.Err() != nil {
 		return nil
 	}

@@ -23,7 +23,8 @@ func RevokeCertificates(ctx context.Context, c *client.Client, user string) erro
 	return err
 }
 
-// CheckNotRevoked fails if c can see that a new certificate of the user name would be rejected, or if it cannot ask.
+// CheckNotRevoked fails if the user name is revoked, or if the lookup fails. The exception is Forbidden: a caller who may not
+// read Secrets gets nil, even for a revoked name.
 func CheckNotRevoked(ctx context.Context, c *client.Client, user string) error {
 	key := usernames.RevocationSecret(user)
 	err := c.Get(ctx, secrets, key.Namespace, key.Name, &corev1.Secret{})

@@ -83,6 +83,7 @@ func write(ctx context.Context, w io.Writer, o Options) ([]string, error) {
 }
 
 // add writes what collect has written, also after its failure. It reports whether the file is complete.
+// A failure is listed in missing.txt. That includes a write beyond the size limit, so collect need not check its writes.
 func (b *bundle) add(ctx context.Context, name string, collect func(context.Context, io.Writer) error) bool {
 	ctx, cancel := context.WithTimeout(ctx, fileTimeout)
 	defer cancel()

@@ -69,6 +69,7 @@ func addCluster(ctx context.Context, b *bundle, o Options) {
 		addMetrics(ctx, b, c, "pods", "/api/v1/nodes/"+node+"/proxy/metrics/resource")
 	}
 	for _, server := range slices.Compact(slices.Sorted(slices.Values(c.Servers()))) {
+		// A server with a malformed URL is silently skipped.
 		if u, err := url.Parse(server); err == nil {
 			c.SetServers([]string{server})
 			addMetrics(ctx, b, c, "server-"+strings.ReplaceAll(b.filter.value(u.Host), ":", "-"), "/metrics")

@@ -27,7 +27,7 @@ func addLogs(ctx context.Context, b *bundle, o Options) {
 	add := func(name string, read func(context.Context) (string, error)) {
 		found = true
 		b.add(ctx, "logs/"+name+".log", func(ctx context.Context, w io.Writer) error {
-			// Keep whatever was read before a failure. b.add lists the error in missing.txt.
+			// Keep whatever was read before a failure. b.add reports that error, and also notices a failed write to w.
 			log, err := read(ctx)
 			for line := range strings.Lines(log) {
 				fmt.Fprintln(w, logLine(b.filter, strings.TrimSpace(line)))

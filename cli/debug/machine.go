@@ -33,9 +33,10 @@ const systemFiles = `/etc/os-release /proc/sys/kernel/osrelease /proc/uptime /pr
 	/proc/sys/net/netfilter/nf_conntrack_max`
 
 // addMachine adds the files about this machine. b.add lists each failure in missing.txt, and the other files are still
-// added.
+// added. The writes to w are not checked, because b.add notices when one fails.
 func addMachine(ctx context.Context, b *bundle, o Options) {
 	b.add(ctx, "check.txt", func(_ context.Context, w io.Writer) error {
+		// check.Run returns no error. It reports problems as findings.
 		report := check.Run(o.Machine, nil)
 		for i, f := range report.Findings {
 			if f.Topic == check.TopicConfiguration {
@@ -61,6 +62,7 @@ func addMachine(ctx context.Context, b *bundle, o Options) {
 	b.add(ctx, "network.txt", writeNetwork)
 	if o.Machine.Agent.Present {
 		b.add(ctx, "local-pods.txt", func(_ context.Context, w io.Writer) error {
+			// Glob fails only on a malformed pattern. An unreadable directory yields no pods.
 			dirs, err := filepath.Glob(o.Machine.Agent.Path("logs/*_*_*"))
 			for _, dir := range dirs {
 				fmt.Fprintln(w, b.filter.value(filepath.Base(dir)))
@@ -95,7 +97,7 @@ func settings(f *filter, all map[string]string) map[string]string {
 
 // writeNetwork leaves out aliases of links and the rules of firewalls, which can have free text.
 func writeNetwork(_ context.Context, w io.Writer) error {
-	// Print whatever can be read, and return the errors at the end.
+	// Print whatever can be read, and return the errors at the end. bundle.add notices a failed write to w.
 	n, err := machine.ReadNetwork()
 	names := map[int]string{}
 	for _, l := range n.Links {

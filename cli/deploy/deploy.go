@@ -179,6 +179,7 @@ func (r *run) remove(ctx context.Context, old object) error {
 	if err := r.cluster.Delete(ctx, old, metav1.DeletePropagationForeground); err != nil {
 		return err
 	}
+	// sleep.For returns false after the timeout or an interruption, which leads to the error below.
 	for sleep.For(ctx, pollInterval) {
 		live, err := r.cluster.Get(ctx, old)
 		if err != nil {

@@ -60,6 +60,7 @@ func Load(ctx context.Context, s Source) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
+	// compose.Found counts a file that it cannot examine as present, so loadCompose reports the problem.
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:

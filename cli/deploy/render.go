@@ -23,6 +23,7 @@ func (r *run) readKey(ctx context.Context) error {
 	// A first deploy finds no Secret, and keeps the random key.
 	r.project.compose.Key = []byte(rand.Text())
 	if live != nil {
+		// typed ignores conversion errors, so a Secret without a valid key yields an empty one.
 		r.project.compose.Key = typed[corev1.Secret](live.Object).Data[compose.KeyField]
 	}
 	return nil

@@ -33,6 +33,7 @@ func (r *run) printURLs(ctx context.Context) {
 		case is(live, ingressKind):
 			urls = ingressURLs(live)
 		case is(live, routeKind):
+			// If a Gateway cannot be read, this silently falls back to the route's hosts.
 			urls = r.routeURLs(ctx, live)
 		}
 		slices.Sort(urls)

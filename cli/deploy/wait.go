@@ -43,7 +43,8 @@ type waiter struct {
 	reported                map[string]bool  // the causes that were already printed
 }
 
-// await waits until the objects are ready. After a failure or the timeout it returns the objects that are not.
+// await waits until the objects are ready. If one of them is hopeless or the timeout passes, it returns the unready objects
+// without an error. It fails only if observe does, or if ctx is canceled.
 func (r *run) await(ctx context.Context, objects []object, observe func(context.Context, object) (observation, error)) (pending []*waiter, err error) {
 	for _, u := range objects {
 		pending = append(pending, &waiter{object: u, reported: map[string]bool{}})

@@ -47,7 +47,7 @@ func FindImage(ctx context.Context, name, image string) (Engine, error) {
 }
 
 // first returns the first engine in which the command of probe succeeds. If none does, the error is failure followed by each
-// engine's reason.
+// engine's reason. If ctx is canceled, it stops at the current engine and returns that probe's result.
 func first(ctx context.Context, name, failure string, probe func(Engine) []string) (Engine, error) {
 	candidates := names
 	if slices.Contains(names, name) {

@@ -71,7 +71,8 @@ func (m Machine) Connect(ctx context.Context, file, contextName string) (c *clie
 	if err != nil {
 		return nil, false, err
 	}
-	// Malformed addresses are skipped. If no server is known at all, creating the client fails.
+	// Grant is empty if its file cannot be read, and malformed addresses are skipped. If no server is known at all,
+	// creating the client fails.
 	servers := m.Grant().Servers
 	for address := range strings.SplitSeq(m.Agent.Settings["join"], ",") {
 		if url, err := join.URL(address); err == nil && address != "" {

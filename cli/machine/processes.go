@@ -18,7 +18,7 @@ type process struct {
 // processes returns the processes of root that run a role on this machine. A container has another root directory.
 func processes(role string) []process {
 	var found []process
-	dirs, _ := filepath.Glob("/proc/[0-9]*") // the pattern is well-formed
+	dirs, _ := filepath.Glob("/proc/[0-9]*") // the pattern is well-formed, and an unreadable /proc yields no processes
 	for _, dir := range dirs {
 		line, _ := os.ReadFile(dir + "/cmdline") // the process may have exited
 		args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
@@ -52,6 +52,7 @@ func startedByRoot(dir string) bool {
 }
 
 // PIDs returns the processes that run a role on this machine now.
+// It leaves out any process that it cannot read in /proc.
 func PIDs(role string) []int {
 	var pids []int
 	for _, p := range processes(role) {

@@ -36,6 +36,7 @@ type variant struct {
 
 // readVariants finds the archive's only image.
 func (img *Image) readVariants() error {
+	// List fails for an archive without images, so docker is not empty if entries is.
 	entries, docker, err := img.archive.List()
 	switch {
 	case err != nil:
@@ -92,6 +93,7 @@ func (img *Image) withoutAttestations(entries []ociv1.Descriptor) []ociv1.Descri
 }
 
 // readPlatforms skips the platforms whose files are absent. Docker's index also lists the platforms that it has not pulled.
+// It fails if no platform is left, and on any other error.
 func (img *Image) readPlatforms(entries []ociv1.Descriptor) error {
 	if len(entries) > maxEntries {
 		return fmt.Errorf("%w: more than %d entries in an index", imagefile.ErrTooLarge, maxEntries)

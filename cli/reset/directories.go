@@ -47,6 +47,7 @@ func checkDataDir(r machine.Role) error {
 			return fmt.Errorf("%s belongs to %s: correct --%s-data-dir", r.Path(""), cert.Subject.CommonName, r.Name)
 		}
 	}
+	// Any error from tryLock counts as a held lock. PIDs leaves out the processes that it cannot read in /proc.
 	if r.PID == 0 && tryLock(r) != nil && len(machine.PIDs(r.Name)) == 0 {
 		return fmt.Errorf("%s is in use or read-only, and no %s runs in this network namespace: check --%[2]s-data-dir", r.Path(""), r.Name)
 	}
@@ -84,6 +85,7 @@ func planDirectories(p *plan, m machine.Machine, notes map[string]string) error 
 		}
 		err = errors.Join(err, planDirectory(p, "Delete the "+r.Name+"'s data", directory{dir: r.Path(""), content: content, others: taken}, notes))
 	}
+	// These files are only listed as kept. One that cannot be examined is left off the list.
 	for _, key := range []string{"keyring", "snapshot-dir", "audit-log-path"} {
 		if path := m.Server.Settings[key]; machine.Exists(path) && !within(m.Server.Path(""), path) {
 			p.keep("%s: --%s is outside the data directory", path, key)
@@ -99,7 +101,7 @@ func isFile(path string) bool {
 }
 
 // planDirectory adds the step that deletes Holt's content from a directory, and lists everything else in it as kept.
-// notes describes volumes, by name.
+// A directory that does not exist gets no step, and is not an error. notes describes volumes, by name.
 func planDirectory(p *plan, title string, f directory, notes map[string]string) error {
 	if f.dir == "" {
 		return nil

@@ -83,7 +83,8 @@ func (c *cluster) podsToEvict(ctx context.Context, node string) ([]corev1.Pod, e
 	}), nil
 }
 
-// drain cordons the node and evicts its pods. The error lists the pods that are still running.
+// drain cordons the node and evicts its pods. The error lists the pods that could not be evicted or are still terminating.
+// A pod that is already gone is not an error.
 func (c *cluster) drain(ctx context.Context) error {
 	// A Node that has been deleted counts as drained.
 	if err := c.api.Patch(ctx, nodes, "", c.node, "", types.MergePatchType, []byte(`{"spec":{"unschedulable":true}}`), &corev1.Node{}); err != nil {
@@ -95,7 +96,8 @@ func (c *cluster) drain(ctx context.Context) error {
 	}
 	// Collect all errors, so that one pod does not hold up the others. The caller retries.
 	var failures error
-	agentRuns := len(machine.PIDs(machine.Agent)) > 0 // without an agent an evicted pod never terminates, so do not wait for it
+	// Without an agent an evicted pod never terminates, so do not wait for it. An unreadable /proc counts as no agent.
+	agentRuns := len(machine.PIDs(machine.Agent)) > 0
 	for _, pod := range running {
 		var err error
 		if pod.DeletionTimestamp == nil {

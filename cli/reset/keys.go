@@ -21,7 +21,7 @@ const (
 )
 
 // planKeys keeps a copy of the key ring that the reset deletes. Backups that need the keys may exist anywhere, and this
-// machine cannot know about them.
+// machine cannot know about them. A missing ring needs no copy, but an unreadable one is an error.
 func planKeys(p *plan, server machine.Role) error {
 	lock, err := os.Lstat(server.Path("lock"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -39,7 +39,7 @@ func planKeys(p *plan, server machine.Role) error {
 	}
 	sum := sha256.Sum256(ring) // the keys of an earlier cluster keep their own file
 	kept := server.Path(fmt.Sprintf("keyring-%x.json", sum[:4]))
-	if !machine.Exists(kept) { // otherwise the directory's survey lists it
+	if !machine.Exists(kept) { // also if it cannot be examined; an existing copy is listed by the directory's survey
 		p.keep("%s: %s", kept, keptKeysReason)
 	}
 	p.add("Copy the keys, because this server may be the only one that has them", []string{kept}, func(context.Context) error {

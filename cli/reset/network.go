@@ -77,7 +77,7 @@ func lacksNftables(err error) bool {
 }
 
 // networkParts returns what Holt has added to the network. If nftables cannot be read, it returns the other parts along
-// with the error.
+// with the error. A kernel without nftables is not an error.
 func networkParts(n machine.Network, m machine.Machine) ([]networkPart, error) {
 	var parts []networkPart
 	add := func(name string, remove func() error) { parts = append(parts, networkPart{name, remove}) }

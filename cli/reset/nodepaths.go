@@ -49,6 +49,7 @@ func planNodePaths(p *plan, agent machine.Role) (taken []string, err error) {
 func planKubelet(p *plan, paths nodepaths.Paths, dataDir string) error {
 	const title = "Unmount and delete the pods' volumes, but keep the data on external disks and storage servers"
 	f := directory{dir: paths.Kubelet}
+	// HasOwnKubelet returns false if it cannot read the ownership mark, which leads to the smaller removal below.
 	if paths.HasOwnKubelet(dataDir) {
 		f.content = []string{"pods", stagedVolumes, "plugins_registry", "device-plugins", "pod-resources", "cdi", nodepaths.Mark}
 		f.unshare = paths.Unshare

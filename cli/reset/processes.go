@@ -26,6 +26,7 @@ const stopTimeout = 90 * time.Second
 
 func planStop(p *plan, m machine.Machine) {
 	var units []string
+	// hasUnits returns false if the unit files cannot be examined. The processes are then only stopped by signals.
 	if m.Main && hasUnits() {
 		units = []string{"holt@agent.service", "holt@server.service"}
 	}
@@ -65,6 +66,8 @@ func planShutdown(p *plan, r machine.Role) {
 	})
 }
 
+// stop terminates the role's processes, and waits until the lock of its data directory is free. machine.PIDs misses a process
+// that it cannot read in /proc, but the wait fails if that process holds the lock.
 func stop(ctx context.Context, r machine.Role) error {
 	ended := func(context.Context) error {
 		if pids := machine.PIDs(r.Name); len(pids) > 0 {

@@ -68,6 +68,7 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 		return err
 	}
 	defer c.close()
+	// The plan functions without a result cannot fail. They only add steps, which p.execute runs.
 	planShutdown(&p, m.Agent) // comes first, because removing a server also stops its agent
 	p.steps = append(p.steps, c.removal...)
 	planStop(&p, m)
@@ -91,7 +92,7 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 		if err := planUninstall(&p); err != nil {
 			return err
 		}
-	} else if machine.Exists(machine.ConfigDir) {
+	} else if machine.Exists(machine.ConfigDir) { // if it cannot be examined, only this note is lost
 		p.keep("%s and the installed files: they belong to the network namespace of process 1", machine.ConfigDir)
 	}
 	return p.execute(ctx, o, repeatCommand(m, o))

@@ -37,7 +37,8 @@ func systemctl(ctx context.Context, args ...string) error {
 }
 
 // planUninstall adds the steps that remove temporary and installed files. Exists and hasUnits return false for a path that
-// cannot be examined, which never causes more to be deleted.
+// cannot be examined, and Glob finds nothing in a directory that it cannot read. At worst, something is left behind or
+// is not listed as kept.
 func planUninstall(p *plan) error {
 	temporary := []string{cacheDir}
 	self, _ := os.Executable() // the usual directories are searched too
@@ -90,6 +91,7 @@ func planUninstall(p *plan) error {
 
 // readRecord returns the paths in the order of removal. A repeated reset needs the binary and the record, so they are
 // the last files.
+// A missing record yields no paths and no error.
 func readRecord(file string) ([]string, error) {
 	data, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {

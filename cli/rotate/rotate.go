@@ -57,7 +57,8 @@ type run struct {
 	entered time.Time
 }
 
-// Run completes the rotation, unless Options.Confirm declines to drop the old keys.
+// Run completes the rotation. It fails if Options.Confirm declines to drop the old keys. After a failure, another run
+// continues from the current phase.
 func Run(ctx context.Context, o Options) (err error) {
 	r := &run{Options: o}
 	if r.api, err = connect(ctx, o.Kubeconfig, o.Context, o.UserAgent); err != nil {
@@ -115,7 +116,8 @@ func (r *run) resume() string {
 	return command
 }
 
-// prepareDrop returns once nothing in the cluster needs the old keys, and the administrator has agreed.
+// prepareDrop returns once nothing in the cluster needs the old keys, and the administrator has agreed. It also returns nil,
+// without asking, if another command has meanwhile advanced the phase.
 func (r *run) prepareDrop(ctx context.Context, s rotateapi.State) error {
 	if now, err := r.await(ctx, rotateapi.Use, false); err != nil || now.Phase != rotateapi.Use {
 		return err
@@ -131,6 +133,7 @@ func (r *run) prepareDrop(ctx context.Context, s rotateapi.State) error {
 	if s.Has(rotateapi.Token) {
 		fmt.Fprintln(r.Out, "Dropping the old token key invalidates the service account tokens that were copied out of the cluster or into variables.")
 	}
+	// An answer that cannot be read counts as no.
 	if (s.Has(rotateapi.CA) || s.Has(rotateapi.Token)) && !r.Confirm() {
 		return fmt.Errorf("the old keys are still trusted; to drop them, run: %s --yes", r.resume())
 	}

@@ -103,8 +103,7 @@ func (c Cluster) fill(ctx context.Context, o Import, marked *bool) error {
 }
 
 // provision selects the node for a Pending claim, as the scheduler would, and waits for the volume.
-// marked reports whether the claim is marked as incomplete.
-// marked is valid even if there is an error.
+// marked reports whether the claim is known to be marked as incomplete, even if there is an error.
 func (c Cluster) provision(ctx context.Context, claim *corev1.PersistentVolumeClaim, node string) (marked bool, err error) {
 	marked = claim.Annotations[transfer.IncompleteAnnotation] != ""
 	if node == "" {

@@ -50,6 +50,7 @@ func (c Cluster) MoveAll(ctx context.Context, from, to string) error {
 			continue
 		}
 		err := c.move(ctx, v, from, to)
+		// An interruption skips the remaining volumes. The result is that of this move, and is nil if it had finished.
 		if ctx.Err() != nil {
 			return err
 		}

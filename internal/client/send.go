@@ -68,6 +68,7 @@ const (
 )
 
 // send tries all servers in rounds, until one responds or the client's timeout has passed.
+// If the timeout passes or ctx is canceled between rounds, it returns the last round's error.
 func (c *Client) send(ctx context.Context, r Request, consume func(io.Reader) error) (*http.Response, error) {
 	openBody, err := encode(r.Body)
 	if err != nil {

@@ -47,7 +47,8 @@ func (c *Client) Uploaders() []*Uploader {
 	return all
 }
 
-// RoundTrip implements http.RoundTripper.
+// RoundTrip implements http.RoundTripper. It turns a 401 response into an error, and returns all other responses as they are.
+// If the client has a Login, an error about the credentials or the CA wraps ErrLogin.
 func (u *Uploader) RoundTrip(req *http.Request) (*http.Response, error) {
 	out, err := u.prepare(req)
 	if err != nil {

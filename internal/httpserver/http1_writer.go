@@ -87,7 +87,7 @@ func (w *http1Writer) Write(p []byte) (int, error) {
 		w.err = http.ErrContentLength
 		return 0, w.err
 	}
-	w.out.Write(p)
+	w.out.Write(p) // like w.line, this only appends to memory and cannot fail
 	if w.chunked {
 		w.line()
 	}

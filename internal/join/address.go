@@ -37,6 +37,7 @@ func Address(id pki.Identity) netip.Addr {
 
 // CheckOriginal fails if a process at the other address presents a certificate with the same name as id. In that case,
 // either dataDir or the data directory of that process is a copy.
+// An address that cannot be reached, or that fails the TLS handshake, passes the check.
 func CheckOriginal(ctx context.Context, id pki.Identity, dataDir string, other netip.AddrPort) error {
 	own, err := pki.ParseCertificate(id.CertPEM)
 	if err != nil {

@@ -94,7 +94,7 @@ func receiveAll(socket int) (all []int, err error) {
 		} else if err != nil {
 			return all, fmt.Errorf("receive the bundle's descriptors: %w", err)
 		}
-		fds, _ := parseControl(control[:size])
+		fds, _ := parseControl(control[:size]) // the second result says whether the sender is trusted, and is not an error
 		all = append(all, fds...)
 		if flags&unix.MSG_CTRUNC != 0 {
 			return all, fmt.Errorf("receive the bundle's descriptors: %w", unix.EMFILE)

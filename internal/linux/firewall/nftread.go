@@ -70,6 +70,7 @@ func readTable(t *nftables.Table, family nftables.TableFamily) (map[string][]rul
 	}
 	table := map[string][]rule{}
 	for _, m := range messages {
+		// Malformed attributes count as missing, and missing ones read as zero or empty.
 		a := attributesOf(m.Data[min(len(header), len(m.Data)):])
 		p := ruleParser{family: family, rule: rule{handle: a.number(unix.NFTA_RULE_HANDLE)}}
 		// A rule without a comment gets the empty string.

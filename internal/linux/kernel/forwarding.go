@@ -14,6 +14,7 @@ import (
 const ForwardingFile = "forwarding.json"
 
 // forwardingSysctls returns the settings that an agent may change, in the order in which they must be restored.
+// It leaves out the settings of interfaces that it cannot list.
 func forwardingSysctls() []string {
 	files := []string{"/proc/sys/net/ipv4/ip_forward", "/proc/sys/net/ipv6/conf/all/forwarding"}
 	for _, pattern := range []string{"/proc/sys/net/ipv[46]/conf/*/forwarding", "/proc/sys/net/ipv6/conf/*/accept_ra"} {
@@ -35,7 +36,7 @@ func SaveForwarding(runDir string) error {
 	}
 	values := map[string]string{}
 	for _, file := range forwardingSysctls() {
-		// A setting that cannot be read, as on a kernel without IPv6, is not recorded and so is never restored.
+		// A setting that cannot be listed or read, as on a kernel without IPv6, is not recorded and so is never restored.
 		if value, err := os.ReadFile(file); err == nil {
 			values[file] = string(value)
 		}
@@ -63,7 +64,7 @@ func RestoreForwarding(runDir string) error {
 		return nil
 	}
 	for _, file := range forwardingSysctls() {
-		// Skip a setting that cannot be read or that disappears, which happens when its interface is removed.
+		// Skip a setting that cannot be listed or read, or that disappears, which happens when its interface is removed.
 		current, err := os.ReadFile(file)
 		if err != nil || values[file] == "" || values[file] == string(current) {
 			continue

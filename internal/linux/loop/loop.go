@@ -192,8 +192,10 @@ func request(what uintptr, number int) (int, error) {
 // withDevice opens a device and calls f. It creates the device file if that is missing, because the kernel does not
 // populate a container's /dev.
 func withDevice(device string, flags int, f func(fd int) error) error {
+	// After any other error from Stat, OpenFile reports the problem.
 	if _, err := os.Stat(device); errors.Is(err, fs.ErrNotExist) {
 		var major, minor uint32
+		// attribute is empty if sysfs cannot be read, and Sscanf then fails.
 		if _, err := fmt.Sscanf(attribute(device, "dev"), "%d:%d", &major, &minor); err != nil {
 			return fmt.Errorf("%s is not in %s", device, sysBlock)
 		}
