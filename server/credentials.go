@@ -73,6 +73,7 @@ func (c *Config) loadCredentials(ctx context.Context) (credentials, error) {
 
 	gossipKeys := slices.Collect(slices.Chunk(key, gossip.KeySize))
 	creds := credentials{Identity: id, gossipKeys: gossipKeys, ring: ring, initial: initial}
+	// If the certificate has no address, before is the zero value, which counts as a change.
 	if before := join.Address(id); before != c.Bind {
 		return moveCertificate(ctx, c, creds, before)
 	}

@@ -237,6 +237,7 @@ func stepDown(raft *consensus.Server, port *listener.Listener, log *slog.Logger)
 	if err := port.Refuse(); err != nil {
 		log.Warn("cannot stop accepting connections", "error", err)
 	}
+	// If this wait times out, the server stops without finishing the remaining handshakes.
 	port.AwaitHandshakes(lastHandshakeWait)
 }
 

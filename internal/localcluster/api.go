@@ -84,6 +84,7 @@ func (c *restAPI) ReadyNodes(ctx context.Context) (map[string]bool, error) {
 	return nil, failures
 }
 
+// Status reports whether the server is the leader. It fails if the server does not respond or is not a voter yet.
 func (c *restAPI) Status(ctx context.Context, server netip.Addr) (bool, error) {
 	var status struct {
 		Role  string `json:"role"`

@@ -117,6 +117,7 @@ func (s *Cluster) tearDown(ctx context.Context) error {
 	if s.rec == nil {
 		return removeFiles(s.dir)
 	}
+	// If a cluster in another directory has taken this name, the kernel's objects belong to it and must stay.
 	other, err := claimedElsewhere(s.dir)
 	if err != nil {
 		return err

@@ -103,6 +103,7 @@ func (inv *Inventory) addMounts() error {
 }
 
 func (inv *Inventory) addLoops() error {
+	// Glob silently skips a directory that it cannot read.
 	files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
 	if err != nil {
 		return err

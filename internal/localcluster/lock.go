@@ -43,6 +43,7 @@ func lockMachine(ctx context.Context) (unlock func(), err error) {
 
 // lockDir locks the directory itself with unix.LOCK_EX or unix.LOCK_SH. The error wraps os.ErrNotExist if the directory
 // does not exist or is removed during the wait.
+// It wraps ErrBusy if the wait times out.
 func lockDir(ctx context.Context, dir string, how int) (unlock func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()

@@ -37,6 +37,7 @@ func inNetNS(name string, f func(netns.NsHandle, *netlink.Handle) error) error {
 // file may be left, which the next call reuses and removeNetNS removes.
 func makeNetNS(name string) error {
 	file := filepath.Join(netnsDir, name)
+	// A file that cannot be checked counts as missing, so the steps below create the namespace or report the problem.
 	if isNetNS(file) {
 		return nil
 	}

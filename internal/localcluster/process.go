@@ -116,6 +116,7 @@ func (h *host) exitError() error {
 		if c.err != nil {
 			reason = c.err.Error()
 		}
+		// blame attaches the last lines of the host's log, or nothing if the log cannot be read.
 		return h.blame(fmt.Errorf("its process exited: %s", reason))
 	default:
 		return nil

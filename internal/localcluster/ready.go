@@ -64,6 +64,7 @@ func (w *watch) checkServers(ctx context.Context, cluster API) *pending {
 }
 
 // checkNodes returns nil once every agent's Node is Ready.
+// A failure to list the nodes counts as pending, so the caller tries again.
 func (w *watch) checkNodes(ctx context.Context, cluster API) *pending {
 	ready, err := cluster.ReadyNodes(ctx)
 	if err != nil {
@@ -126,6 +127,7 @@ func (w *watch) await(ctx context.Context, check func() (*pending, error)) error
 		return false, nil
 	})
 	if err != nil && ctx.Err() != nil && last != nil {
+		// blame attaches the last lines of the host's log, or nothing if the log cannot be read.
 		return last.host.blame(fmt.Errorf("gave up waiting (%w): %s", err, last.reason))
 	}
 	return err

@@ -68,6 +68,7 @@ func takenPrefixes(root string) ([]netip.Prefix, error) {
 	for _, r := range routes {
 		taken = appendPrefix(taken, r.Dst)
 	}
+	// Glob silently skips a directory that it cannot read, which has the same effect as a damaged record below.
 	records, err := filepath.Glob(filepath.Join(root, "*", recordFile))
 	if err != nil {
 		return nil, err

@@ -120,6 +120,7 @@ func (h *Holder) Follow(ctx context.Context, t Trust, sign Signer, save func(Ide
 	if err != nil {
 		return err
 	}
+	// A CA that cannot be parsed is left out, so its connections are closed too.
 	trusted := t.trusted()
 	h.Disconnect(func(cert *x509.Certificate) bool { return !signedBy(trusted, cert) })
 	if !t.IsCurrent(h.Certificate()) {

@@ -120,6 +120,7 @@ func (p *Process) differs(path string) bool {
 		return false
 	}
 	sum, _ := sumFile(path) // an unreadable file differs
+	// This result is cached, and Handler has already rejected the request if it is an error.
 	running, _ := p.runningSum()
 	return sum != running
 }

@@ -46,6 +46,7 @@ func (p *Process) Handler(accept func(Description) error) http.Handler {
 			err = p.change(w, r, running, keys, accept)
 		}
 		if err != nil {
+			// writeError and writeJSON ignore a failed write, because the client is gone.
 			writeError(w, http.StatusConflict, err)
 			return
 		}

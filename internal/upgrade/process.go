@@ -119,11 +119,13 @@ func (p *Process) Run(ctx context.Context, work func(context.Context) error) err
 	if p.child {
 		return work(ctx)
 	}
+	// This only turns on the keeping of sockets for Exec, and cannot fail.
 	fdstore.KeepForExec()
 	working, stop := context.WithCancel(ctx)
 	defer stop()
 	var wg sync.WaitGroup
 	if _, inTrial := p.state(); inTrial {
+		// If /proc cannot be read, the list is empty, and the old binary's children become zombies when they exit.
 		inherited := children()
 		wg.Go(func() { reap(working, inherited) })
 		wg.Go(func() { p.commitWhenReady(working) })

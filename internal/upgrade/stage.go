@@ -92,6 +92,7 @@ func (p *Process) beginTrial(sum string, timeout time.Duration) error {
 	if err != nil {
 		return err
 	}
+	// differs is false if the installed binary cannot be found or checked, and true if only reading it fails.
 	t := trial{
 		PID:       os.Getpid(),
 		Args:      os.Args,

@@ -39,6 +39,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
+	// There is no reason, and so no rollback, if ctx is canceled or the staged binary is gone or cannot be checked.
 	reason := awaitFailure(ctx, staging, t, staged)
 	if reason == "" {
 		return nil
@@ -57,7 +58,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 	signalParent(ctx, t.PID, syscall.SIGTERM, termGracePeriod)
 	signalParent(ctx, t.PID, syscall.SIGKILL, StopTimeout)
 	for _, pid := range allProcesses() { // a server's hanging agent would keep its data directory locked
-		// A process that cannot be inspected is left alone.
+		// A process that cannot be inspected is left alone, and so are all of them if /proc cannot be listed.
 		if runs(pid, staged) {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // it may just have exited
 		}

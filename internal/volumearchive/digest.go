@@ -49,6 +49,7 @@ func (d digest) content(ctx context.Context, r io.Reader, size int64, store func
 		if _, err := io.ReadFull(r, chunk); err != nil || ctx.Err() != nil {
 			return errors.Join(err, ctx.Err())
 		}
+		// Writes to a hash cannot fail.
 		if !isZero(chunk) {
 			fmt.Fprintln(d.hash, offset)
 			d.hash.Write(chunk)

@@ -46,6 +46,7 @@ func (r *Reader) ExtractDir(ctx context.Context, dir string) error {
 	}
 	stored := newDigest()
 	err = walk(dir, func(h *tar.Header, content *os.File) error {
+		// This only adds the header to a hash, and cannot fail.
 		stored.header(h)
 		return stored.readBack(ctx, content, h.Size)
 	})
@@ -93,6 +94,7 @@ func (x *extractor) open(dirs []string) (*os.File, error) {
 				at, err = openAt(above, name, unix.O_DIRECTORY)
 			}
 		}
+		// Nothing is written to a directory's descriptor, so its Close cannot lose data.
 		above.Close()
 	}
 	if errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
@@ -139,6 +141,7 @@ func (x *extractor) entry(ctx context.Context, h *tar.Header, content io.Reader)
 	if err := x.enter(dirs); err != nil {
 		return err
 	}
+	// This only adds the header to a hash, and cannot fail.
 	x.sent.header(h)
 	err = x.create(ctx, h, name, content)
 	if errors.Is(err, unix.EEXIST) { // as for tar, the later entry wins
@@ -146,6 +149,7 @@ func (x *extractor) entry(ctx context.Context, h *tar.Header, content io.Reader)
 		if err == nil {
 			err = x.create(ctx, h, name, content)
 		} else if errors.Is(err, unix.EISDIR) && h.Typeflag == tar.TypeDir {
+			// The directory already exists, so keep it and only set its metadata.
 			err = nil
 		}
 	}

@@ -19,6 +19,7 @@ func WriteImage(w io.Writer, image *os.File) error {
 	if err != nil {
 		return err
 	}
+	// newWriter buffers the first header. If writing that fails, entry or close returns the error.
 	out := newWriter(w, imageFormat)
 	if err := out.entry(&tar.Header{Name: "volume.img", Typeflag: tar.TypeReg, Mode: 0o600, Size: size, ModTime: time.Now()}, image); err != nil {
 		return err

@@ -116,6 +116,7 @@ func (w walker) header(parent *os.File, name, path string) (*tar.Header, error) 
 	return h, w.readXattrs(h, pathAt(parent, name))
 }
 
+// readXattrs adds the file's extended attributes to h. A file system that does not support them is not an error.
 func (w walker) readXattrs(h *tar.Header, path string) error {
 	n, err := unix.Llistxattr(path, w.buf)
 	if errors.Is(err, unix.ENOTSUP) {

@@ -53,6 +53,8 @@ func ServiceAccount(store Viewer, lin Linearizer) Step {
 	}
 }
 
+// admit applies the pod's ServiceAccount to it. refuse turns a failed check into a Forbidden error, and returns nil for
+// nil.
 func (f *accountFinder) admit(ctx context.Context, a *Attributes, pod *corev1.Pod) error {
 	if _, mirror := pod.Annotations[corev1.MirrorPodAnnotationKey]; mirror {
 		return refuse(a, mirrorPod(pod))
@@ -85,6 +87,7 @@ func (f *accountFinder) admitEphemeral(ctx context.Context, a *Attributes, pod *
 	if err != nil || !limitsSecrets(sa) {
 		return err
 	}
+	// refuse returns nil if the check passes.
 	return refuse(a, mountableEphemeral(sa, pod))
 }
 
@@ -115,6 +118,7 @@ func (f *accountFinder) find(ctx context.Context, a *Attributes, account string)
 	}
 	o, ok := f.store.View().Get(key)
 	if !ok && account == defaultAccount && a.User.Name != "" && !a.User.In(auth.ServersGroup) {
+		// If the wait times out or ctx is canceled, the account is reported as not found.
 		o, ok = f.await(ctx, key)
 	}
 	if !ok {

@@ -48,6 +48,7 @@ func (m *computed) read(ctx context.Context, r *request) (response, error) {
 		return response{}, err
 	}
 	var items []*fsm.Object
+	// measure leaves out the objects that it cannot compute, so a get for one of them returns NotFound.
 	for _, v := range measure(ctx, m.store.View(), r.info.Namespace, r.info.Name) {
 		v.GetObjectKind().SetGroupVersionKind(r.kind.GVK)
 		if r.info.Verb == "get" || selected(v, o) {

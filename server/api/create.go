@@ -59,6 +59,7 @@ func (wr *writer) createSent(ctx context.Context, r *request, sent fsm.Value, ma
 			base := obj.GetGenerateName()
 			obj.SetName(base[:min(len(base), maxGeneratedBase)] + suffix(uid, try))
 		}
+		// If fields.Update fails, the object is created without managedFields.
 		writepath.BeforeCreate(r.kind, obj, uid, wr.now(), func() { wr.fields.Update(r.kind, "", nil, obj, manager) })
 		if version != "0" {
 			obj.SetResourceVersion(version) // createOne rejects a resource version

@@ -163,6 +163,8 @@ func (f *frameWriter) sendError(cause error) error {
 }
 
 // frame writes one event whose object is encoded already.
+// Writes to the in-memory buffer cannot fail, so an error comes from encoding the protobuf frame or from added, which may
+// flush to the client.
 func (f *frameWriter) frame(t fsm.EventType, object []byte) error {
 	switch {
 	case f.gzip:
@@ -208,6 +210,7 @@ func protobufFrame(to *bytes.Buffer, t fsm.EventType, object []byte) error {
 	if err != nil {
 		return fmt.Errorf("encode watch event: %w", err)
 	}
+	// Writes to a bytes.Buffer cannot fail.
 	to.Write(binary.BigEndian.AppendUint32(to.AvailableBuffer(), uint32(len(data))))
 	to.Write(data)
 	return nil

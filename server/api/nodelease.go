@@ -27,6 +27,7 @@ func withRenewedLease(v fsm.View, o *fsm.Object, now time.Time) *fsm.Object {
 	if !ok || o.Namespace != corev1.NamespaceNodeLease || lease.Spec.RenewTime != nil || lease.Spec.LeaseDurationSeconds != nil {
 		return o
 	}
+	// The lookup fails if the Node does not exist, and the Lease is then returned unchanged.
 	node, err := stored[*corev1.Node](v, fsm.Key{Resource: "nodes", Name: o.Name})
 	if err != nil || len(lease.OwnerReferences) == 0 || lease.OwnerReferences[0].UID != node.UID {
 		return o

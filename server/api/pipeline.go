@@ -77,6 +77,7 @@ func (s *Server) serveProtected(x *responseWriter, r *http.Request) {
 	}
 
 	s.log.Debug("request", "id", x.id, "user", user.Name, "verb", info.Verb, "path", info.Path)
+	// Each handler below sends its own error responses.
 	if open := s.open.handler(r.URL.Path); open != nil {
 		open(x, r)
 		return
@@ -111,6 +112,7 @@ func (s *Server) authorize(x *responseWriter, r *http.Request, a auth.Attributes
 			return a.User, err
 		}
 	}
+	// The authorizer only allows or denies, and has no errors of its own.
 	ok, reason := s.cfg.Authz.Authorize(r.Context(), a)
 	x.audit.authorized(ok, reason)
 	if !ok {
@@ -182,6 +184,7 @@ func under(path, root string) bool { return path == root || strings.HasPrefix(pa
 
 // serveResource finds the kind and subresource of a request and serves it.
 func (s *Server) serveResource(w *responseWriter, r *request, forwarded bool) {
+	// If serveAgents returns true, it has responded, possibly with an error.
 	if s.serveAgents(w, r) {
 		return
 	}
@@ -204,7 +207,8 @@ func (s *Server) serveResource(w *responseWriter, r *request, forwarded bool) {
 	if !streams(r) {
 		r.http.Body = http.MaxBytesReader(w.ResponseWriter, r.http.Body, maxBody)
 	}
-	// validTimeout and the handlers below send their own error responses.
+	// validTimeout and the handlers below send their own error responses. reports.wait only delays a write, which goes
+	// ahead even if the wait times out.
 	if !endless(r) && !s.validTimeout(w, r.http, r.query) {
 		return
 	}

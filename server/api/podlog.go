@@ -70,6 +70,7 @@ func (l *podLogs) pass(w http.ResponseWriter, r *request) error {
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {
+		// The error quotes as much of the agent's response as can be read.
 		return agentError(res, node.Name)
 	}
 	// These calls report their own failures: a failed handshake gets an error response, and a failed copy aborts the stream.

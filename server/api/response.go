@@ -90,6 +90,7 @@ func (o *responder) send(w http.ResponseWriter, r *request, res response) {
 	case stream:
 		o.streamList(w, r, res.list)
 	case indent:
+		// JSON that cannot be indented is sent as it is.
 		write(w, r.http, res.code, [][]byte{indented(join(segments))})
 	default:
 		write(w, r.http, res.code, segments)
@@ -206,6 +207,7 @@ func writeAll(out io.Writer, segments [][]byte) error {
 			}
 			continue
 		}
+		// Unlike the writes to out, a write to this bytes.Buffer cannot fail.
 		b.Write(s)
 	}
 	_, err := b.WriteTo(out)
@@ -236,6 +238,7 @@ func (o *responder) fail(w http.ResponseWriter, r *http.Request, err error) {
 		data = indented(data)
 	}
 	w.Header().Set("Content-Type", a.contentType(false))
+	// A failed write is ignored, because the client is gone.
 	write(w, r, int(status.Code), [][]byte{data})
 }
 

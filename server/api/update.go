@@ -38,6 +38,7 @@ func (wr *writer) update(ctx context.Context, r *request) (response, error) {
 		}
 		return planReplacement(r, old, body.DeepCopyObject(), wr.updates(r, manager))
 	})
+	// Some kinds create a missing object instead of returning NotFound, unless the client sent a resource version.
 	if r.kind.CreateOnUpdate && r.sub == nil && apierrors.IsNotFound(err) {
 		if sent, ok := body.(fsm.Value); ok && sent.GetResourceVersion() == "" {
 			return createOnUpdate(ctx, wr, r, sent, manager, dry)

@@ -143,6 +143,7 @@ func (ws *watches) watchView(w http.ResponseWriter, r *request, v *view) {
 	frames.respond(w)
 	defer frames.close()
 	// The response has begun, so only the errors that clients expect as events are sent. Any other just closes the watch.
+	// If end cannot send the event, it only logs that.
 	if err := ws.stream(ctx, watcher, frames, v.writer(frames)); inStream(err) {
 		frames.end(err)
 	}
@@ -165,6 +166,7 @@ func (v *view) writer(frames *frameWriter) func(storage.Event) error {
 		case item.err != nil:
 			return item.err
 		case frames.gzip:
+			// A write to this in-memory buffer cannot fail. added flushes it when it is full, and returns that error.
 			frames.buffer().Write(item.gzipFrame(kind))
 			return frames.added(item.data)
 		}

@@ -55,7 +55,8 @@ func (ws *watches) serve(w http.ResponseWriter, r *request) {
 	if err == nil {
 		err = ws.stream(ctx, watcher, frames, frames.event)
 	}
-	// Any other error, such as a timeout or a client that has left, just closes the watch.
+	// Any other error, such as a timeout or a client that has left, just closes the watch. If end cannot send the error, it
+	// only logs that.
 	if inStream(err) {
 		frames.end(err)
 	}

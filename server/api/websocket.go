@@ -65,6 +65,8 @@ func (s *webSocket) Write(p []byte) (int, error) {
 }
 
 // sendLog sends a whole log and closes the WebSocket. The first message is empty, as in Kubernetes.
+// A failed read or write is reported only through the close code. The connection is closed even if that code cannot be
+// sent.
 func (s *webSocket) sendLog(log io.Reader) {
 	_, err := s.Write(nil)
 	if err == nil {

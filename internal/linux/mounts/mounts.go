@@ -81,6 +81,8 @@ func Detach(ctx context.Context, path string) error {
 	if err == nil || notMounted {
 		return nil
 	}
+	// After a timeout or cancellation, see whether the mount is gone anyway. If that check fails, the first error is
+	// returned.
 	if ctx.Err() != nil {
 		mounted, checkErr := Check(path)
 		if checkErr == nil && !mounted {

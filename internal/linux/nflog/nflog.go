@@ -80,7 +80,8 @@ func (s *Socket) configure(attributes ...netlink.Attribute) error {
 	if err == nil {
 		_, err = unix.Write(s.FD, request)
 	}
-	// An error that the kernel has queued takes precedence over err.
+	// An error that the kernel has queued takes precedence over err. A failed read yields no messages, so it looks like
+	// an empty queue.
 	for _, m := range s.read() {
 		if m.Header.Type == unix.NLMSG_ERROR && len(m.Data) >= 4 {
 			return unix.Errno(-int32(binary.NativeEndian.Uint32(m.Data)))

@@ -120,6 +120,7 @@ func certificatesOf(m *corev1.ConfigMap) string {
 		return ""
 	}
 	text := strings.TrimPrefix(m.Data[feed.AuthorityKey], "\ufeff")
+	// A block that cannot be parsed is skipped, because one valid certificate is enough.
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
 		if _, err := x509.ParseCertificate(block.Bytes); err == nil && block.Type == "CERTIFICATE" && len(block.Headers) == 0 {
 			return text

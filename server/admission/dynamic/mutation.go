@@ -85,7 +85,8 @@ func (t *attempt) trackChange(f func() error) error {
 	return err
 }
 
-// replace makes data, the mutated JSON of v's object, the request's object. After an error the object is unchanged.
+// replace makes data, the mutated JSON of v's object, the request's object. After an error the object is unchanged, unless
+// trackChange has failed to encode the new one.
 func (t *attempt) replace(ctx context.Context, v *version, data []byte, strict bool) error {
 	a := t.a
 	body, err := decodeBody(v, a.Subresource, data, strict)

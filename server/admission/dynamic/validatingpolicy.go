@@ -47,6 +47,7 @@ func (t *attempt) validateByPolicies(ctx context.Context) error {
 		}
 	}
 	if len(f.audited) > 0 {
+		// The annotation is left out if it cannot be encoded.
 		annotateJSON(t.a, "validation.policy.admission.k8s.io/validation_failure", f.audited)
 	}
 	for key, values := range f.annotations {
@@ -62,6 +63,7 @@ func (f *findings) evaluate(ctx context.Context, in invocation, inputs expressio
 	p := in.policy.programs()
 	e, end := p.compiler.Begin(ctx, inputs)
 	defer end()
+	// holds is also false after an error. addError does nothing if err is nil, so a policy that does not match is skipped.
 	if holds, err := e.All(p.conditions); !holds {
 		f.addError(in, 0, err)
 		return

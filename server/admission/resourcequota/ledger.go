@@ -105,6 +105,7 @@ func (l *Ledger) refresh(ac *account, q *corev1.ResourceQuota) error {
 	quotaUsage := ac.usages[q.Name]
 	if quotaUsage != nil {
 		sameQuota := quotaUsage.uid == q.UID && equality.Semantic.DeepEqual(quotaUsage.spec, q.Spec)
+		// reclassified is also true if its watch has failed, so the usage is rebuilt in that case too.
 		if sameQuota && !quotaUsage.reclassified() {
 			// An error means that events were lost. It needs no report, because the usage is rebuilt below.
 			if err := quotaUsage.catchUp(l.now()); err == nil {
