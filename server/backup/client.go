@@ -87,7 +87,7 @@ func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring)
 	return done, nil
 }
 
-// checkSize fails if the file is too large for the cluster as it is now.
+// checkSize fails if the file is too large for the cluster as it is now, or if it cannot find that out.
 func (c *Client) checkSize(ctx context.Context, path string) error {
 	const framing = fsm.MaxStaged / 2048 // an upper bound on the overhead of frames, encryption and the header
 	if info, err := os.Stat(path); err != nil || info.Size() <= fsm.MaxStaged+framing {

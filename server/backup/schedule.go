@@ -83,6 +83,7 @@ func (s *Schedule) Run(ctx context.Context) {
 		defer wg.Wait()
 		wg.Go(func() { s.Uploader.run(ctx, s) })
 	}
+	// If the directory is empty or unreadable, newest returns the zero time, so the first snapshot is due at once.
 	wait := min(time.Until(s.newest().Add(s.Interval)), s.Interval) // the clock may have been set back
 	for {
 		if !sleep.For(ctx, wait) {

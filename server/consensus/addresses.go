@@ -119,6 +119,7 @@ func (m *membership) setAddress(ctx context.Context, id raft.ServerID, address s
 		lock := &m.trans.follower(id).address
 		defer lock.endChange(to)
 		if _, isMember := withID(m.configured(), id); isMember {
+			// beginChange waits for the lock, and returns false only if ctx ends first.
 			if !lock.beginChange(ctx, to) {
 				return noQuorum(ctx, nil)
 			}

@@ -83,6 +83,7 @@ func (a *auditor) round() {
 		verdict.fromLeader = verdict.fromLeader || nameOf(v.ID) == leader
 		a.cfg.Log.Error("this server's state differs from another server's", "peer", string(v.ID), "difference", difference)
 		if verdict.selfHasDiverged() {
+			// quarantine exits the process, even if it cannot write its marker file.
 			a.quarantine(fmt.Errorf("%w: %s", ErrDiverged, difference))
 			return
 		}
@@ -90,7 +91,8 @@ func (a *auditor) round() {
 }
 
 // compare describes how the state of v differs from this server's at the same entry. The result is empty if the states are
-// equal, or if this server does not remember its digest for that entry.
+// equal. It is also empty, without an error, if another server answers at v's address, if the answer has no digest, or if
+// this server does not remember its own digest for that entry.
 func (a *auditor) compare(v raft.Server) (difference string, err error) {
 	ctx, cancel := a.life.bounded(context.Background())
 	defer cancel()

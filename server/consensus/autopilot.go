@@ -95,6 +95,7 @@ func (a *autopilot) run(ctx context.Context) {
 	for {
 		changed := a.members.changed.wait()
 		servers := a.members.servers()
+		// states asks the non-voters for their progress. One that does not answer counts as not caught up.
 		states := a.states(ctx, servers)
 		d := decide(a.policy, string(a.members.leadership.self.id), states, time.Now())
 		err := a.act(ctx, d)

@@ -136,7 +136,8 @@ func (c *compactor) snapshotIndex() uint64 {
 	return index
 }
 
-// cut removes the entries that the newest snapshot holds and that no follower is about to need.
+// cut removes the entries that the newest snapshot holds and that no follower is about to need. If ctx ends, it stops early
+// and returns nil. Whatever is left is removed by a later call.
 func (c *compactor) cut(ctx context.Context) error {
 	keep, err := c.oldestKept()
 	if err != nil {

@@ -81,6 +81,7 @@ func (g *Group) Promote(ctx context.Context, name string) error {
 		if err != nil || server.Suffrage == raft.Voter {
 			return err
 		}
+		// A server that does not answer counts as not caught up, so the wait continues until ctx ends.
 		caughtUp := p.caughtUp(ctx)
 		if caughtUp[server.ID] {
 			return g.members.promote(ctx, server.ID)

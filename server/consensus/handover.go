@@ -82,8 +82,9 @@ func (h *handover) awaitCandidacy(ctx context.Context, target raft.Server, term 
 	}
 }
 
-// tryCandidates calls try for one voter after another, until a call succeeds or this server has stopped leading. It begins
-// with the voter that has the newest log. With no other voters it returns nil.
+// tryCandidates calls try for one voter after another, beginning with the voter that has the newest log. It returns nil as
+// soon as a call succeeds or this server has stopped leading, and also if there are no other voters. Otherwise it returns
+// the errors of all voters, including those that did not answer.
 func (h *handover) tryCandidates(ctx context.Context, try func(context.Context, raft.Server) error) error {
 	candidates, errs := h.candidates(ctx)
 	for _, c := range candidates {

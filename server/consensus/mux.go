@@ -98,6 +98,7 @@ func (m *mux) serve(conn net.Conn) {
 		return
 	}
 	m.wg.Go(func() {
+		// A failed read yields 0, which is handled like an unknown protocol.
 		protocol := m.readProtocol(tracked)
 		switch protocol {
 		case protocolRaft:

@@ -105,7 +105,8 @@ func (s *Server) Leader() (name, address string, self bool) { return s.leadershi
 // Leader, or a change between the two calls would be missed.
 func (s *Server) LeaderChanged() <-chan struct{} { return s.leadership.changed.wait() }
 
-// Snapshot writes the current state to disk and compacts the log. If only the compaction fails, the snapshot stays.
+// Snapshot writes the current state to disk and compacts the log. If there is nothing new to write, it does neither and
+// returns nil. If only the compaction fails, the snapshot stays.
 func (s *Server) Snapshot(ctx context.Context) error {
 	ctx, cancel := s.life.bounded(ctx)
 	defer cancel()
@@ -120,7 +121,7 @@ func (s *Server) Snapshot(ctx context.Context) error {
 }
 
 // TransferLeadership hands leadership to another server, if this one leads and there is another. It returns when this
-// server knows the next leader.
+// server knows the next leader. If that wait times out, it returns an error although this server has stepped down.
 func (s *Server) TransferLeadership(ctx context.Context) error {
 	ctx, cancel := s.life.bounded(ctx)
 	defer cancel()

@@ -22,6 +22,7 @@ func (h *handover) transfer(ctx context.Context, name string) error {
 	}
 	switch {
 	case !h.leadership.leads(): // this server has stepped down, so the transfer worked, whatever err says
+		// This wait may time out, in which case the transfer still counts as successful.
 		h.awaitKnownLeader(ctx)
 		return nil
 	case err != nil:

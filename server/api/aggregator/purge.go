@@ -50,7 +50,8 @@ func NewPurger(a *Aggregator) *Purger {
 	return &Purger{servers: a, queue: make(chan *purge, 256), purges: map[types.UID]*purge{}}
 }
 
-// Purge returns nil if the namespace is empty. Otherwise it starts another attempt and returns the error of the last one.
+// Purge returns nil if the namespace is empty, or if no remote API is reported as available. Otherwise it queues another
+// attempt, and returns the error of the last one, or errPurging until the first one has finished.
 func (p *Purger) Purge(v fsm.View, ns *corev1.Namespace) error {
 	if !slices.ContainsFunc(p.servers.remotes(v), reportedAvailable) {
 		return nil
@@ -133,7 +134,8 @@ func (p *Purger) emptyNamespace(ctx context.Context, namespace string) error {
 	return errors.Join(errs...)
 }
 
-// deletePage deletes one page of a resource, and returns nil if that page was empty.
+// deletePage deletes one page of a resource. It returns nil only if that page was empty. Otherwise it returns an error even
+// if every deletion succeeded, so that the next attempt checks again.
 func (p *Purger) deletePage(ctx context.Context, s *apiregistrationv1.APIService, namespace, resource string) error {
 	path := "/apis/" + groupVersion(s).String() + "/namespaces/" + namespace + "/" + resource
 	body, _, err := p.servers.client.do(ctx, http.MethodGet, s, url.URL{Path: path, RawQuery: "limit=200"}, "")

@@ -54,6 +54,7 @@ func decodeEdit(e planapi.Edit) (original, modified []byte, err error) {
 	if err := errors.Join(errBefore, errAfter); err != nil {
 		return nil, nil, yamlfile.Explain(err)
 	}
+	// identity ignores decoding errors, and leaves the fields that it cannot read empty.
 	if identity(original) != identity(modified) {
 		return nil, nil, errors.New("an edit must keep apiVersion, kind, metadata.name and metadata.namespace; create a new object instead")
 	}

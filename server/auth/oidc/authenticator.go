@@ -69,6 +69,7 @@ func (a *Authenticator) User(ctx context.Context, token string) (user auth.User,
 	if len(issuers) == 0 {
 		return user, false, nil
 	}
+	// A token that cannot be decoded has no claims, so its issuer counts as unknown.
 	c := unverifiedClaims(token)
 	tokenIssuer := issuers[c.issuer()]
 	if tokenIssuer == nil {

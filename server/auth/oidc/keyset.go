@@ -70,8 +70,8 @@ func (k *keySet) verify(ctx context.Context, token *jose.JSONWebSignature) error
 	}
 }
 
-// refetch requests a new fetch, and waits until its result replaces latest. If the latest fetch failed, it returns that
-// error without waiting.
+// refetch requests a new fetch, and waits until its result replaces latest. It returns nil even if the new fetch fails, so
+// the caller must check the new result. If latest has an error, refetch returns that without waiting.
 func (k *keySet) refetch(ctx context.Context, latest *fetchResult) error {
 	select {
 	case k.fetchRequested <- struct{}{}:

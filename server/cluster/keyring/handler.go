@@ -20,6 +20,7 @@ func (m *Manager) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+keysapi.PathKeys, func(w http.ResponseWriter, r *http.Request) {
 		_ = m.Cluster.Linearize(r.Context()) // without a quorum, this server's own view is still useful
+		// A server that cannot report its keys appears in the report with its error.
 		admin.WriteJSON(w, http.StatusOK, m.Report(r.Context()))
 	})
 	mux.HandleFunc("GET "+keysapi.PathRing, func(w http.ResponseWriter, _ *http.Request) {

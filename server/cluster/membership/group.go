@@ -165,7 +165,8 @@ func (g *Group) transfer(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// remove takes a member out. A leader that is to be removed transfers leadership, and the next leader removes it.
+// remove takes a member out. A leader that is to be removed transfers leadership and returns ErrNotLeader, so that the next
+// leader removes it. force overrides ErrQuorumAtRisk and skips the Needed check.
 func (g *Group) remove(ctx context.Context, name string, force bool) error {
 	err := g.change.Removable(ctx, name)
 	if force && errors.Is(err, consensus.ErrQuorumAtRisk) {

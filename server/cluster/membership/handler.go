@@ -234,6 +234,7 @@ func (h *Handler) subject(ctx context.Context, req join.Request) (pki.Subject, e
 	if err != nil {
 		return pki.Subject{}, err
 	}
+	// alive dials a node that gossip lists as running. Only a refused connection frees the name; a timeout does not.
 	if h.alive(ctx, req.Role, req.Name) {
 		return pki.Subject{}, rejection{http.StatusConflict,
 			fmt.Sprintf("a running %s already has the name %s: choose another with --name", req.Role, req.Name)}

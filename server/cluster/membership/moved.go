@@ -25,6 +25,7 @@ func (h *Handler) movedAddress(r *http.Request, name string) (netip.Addr, error)
 	if err := h.state.Linearize(ctx); err != nil {
 		return address, err
 	}
+	// alive dials an agent that gossip lists as running. The agent counts as alive unless the connection is refused.
 	if h.alive(ctx, pki.RoleAgent, name) {
 		return address, fmt.Errorf("an agent named %s is still running at another address: if this data directory is a copy, move it aside and "+
 			"join with another --name", name)

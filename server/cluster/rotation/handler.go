@@ -125,6 +125,7 @@ func (h *Handler) step(ctx context.Context, step *rotateapi.Step) (rotateapi.Sta
 		return rotateapi.Status{State: state}, nil
 	}
 
+	// A server or node that cannot be reached is listed as a wait, with the error as its reason.
 	waits := h.waits(ctx, v, state)
 	if step == nil || blocks(waits, step.Force) {
 		return rotateapi.Status{State: state, Waits: waits[:min(len(waits), maxWaits)], Waiting: len(waits)}, nil

@@ -97,6 +97,7 @@ func (a *Address) compete(ctx context.Context, cluster Cluster) (err error) {
 			lastRenewal = now
 			// An error from follow or speak ends the loop, and is returned after the last heartbeat.
 			err = a.follow(&c, wasHolder)
+			// If the kernel's neighbor table cannot be read, a server with an unknown MAC still gets the broadcasts.
 			others.update(cluster.Members(), a.own, a.link.ethernet)
 		}
 		if err == nil {

@@ -41,7 +41,7 @@ func (c *contender) hear(now time.Time, m neighbor.Message) {
 }
 
 // speak sends the messages that are due. It stops sending at the first error, but still updates its state before it returns
-// the error.
+// the error, so a failed message counts as sent. A multicast that the budget does not allow stays due.
 func (c *contender) speak(now time.Time) (err error) {
 	state := c.state()
 	if state != c.lastState || due(now, c.lastHeartbeat, heartbeatInterval) {

@@ -31,7 +31,8 @@ func newSealedLog(log raft.LogStore, keys *encryption.Holder, cluster string) *s
 	return &sealedLog{LogStore: log, keys: keys, cluster: cluster, used: keyUsage{last: map[string]uint64{}}}
 }
 
-// GetLog implements raft.LogStore. It fails with ErrMissingKey or ErrDamaged.
+// GetLog implements raft.LogStore. It fails with ErrMissingKey or ErrDamaged if it cannot decrypt the entry. The underlying
+// store's errors, such as raft.ErrLogNotFound, are returned unchanged.
 func (s *sealedLog) GetLog(index uint64, l *raft.Log) error {
 	for {
 		ring := s.keys.Ring()

@@ -94,7 +94,8 @@ func plainMeta(m *raft.SnapshotMeta) *raft.SnapshotMeta {
 	return &out
 }
 
-// Open implements raft.SnapshotStore. It fails with ErrMissingKey or ErrDamaged, and so does the reader.
+// Open implements raft.SnapshotStore. It fails with ErrMissingKey or ErrDamaged if it cannot decrypt the snapshot, and so
+// does the reader. The underlying store's errors are returned unchanged.
 func (s *sealedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	for {
 		ring := s.keys.Ring()

@@ -82,7 +82,8 @@ func (s *summedSink) Close() error {
 	return datadir.WriteFile(s.store.sumPath(s.ID()), []byte(hex.EncodeToString(checksum(meta))+"\n"))
 }
 
-// List implements raft.SnapshotStore. It fails with ErrDamaged.
+// List implements raft.SnapshotStore. If any snapshot's metadata does not match its checksum, the whole call fails with
+// ErrDamaged.
 func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	s.reaping.Lock()
 	defer s.reaping.Unlock()

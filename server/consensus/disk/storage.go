@@ -43,7 +43,7 @@ type Storage struct {
 	Close func() error
 }
 
-// OpenFiles opens the storage in dir, which exists. It fails with ErrInUse or ErrDamaged.
+// OpenFiles opens the storage in dir, which exists. It fails with ErrInUse, ErrDamaged or an I/O error.
 func OpenFiles(dir string, log hclog.Logger) (_ Storage, err error) {
 	defer RecoverDamage(&err) // bbolt panics on some damaged files
 	file, err := openLogFile(dir, filepath.Join(dir, "raft.db"))

@@ -96,6 +96,7 @@ func (r *run) buildReport(ctx context.Context) {
 		refused[podPort{pod.UID, port}] = err == nil && !listens && podutil.Available(pod, int32(pollInterval.Seconds()), time.Now())
 		return listens, err
 	}
+	// Build never fails. Whatever its checks find wrong, such as an unreachable webhook, is part of the report.
 	report := overview.Build(ctx, overview.Input{
 		Server:    r.Cluster.Server,
 		Leader:    leaderOf(members),

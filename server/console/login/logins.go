@@ -102,7 +102,8 @@ func (l *Logins) Redeem(ctx context.Context, asked gate.Redemption) (gate.Grant,
 	return gate.Grant{Token: tokenPrefix + token, Expires: r.Expires}, nil
 }
 
-// User returns the user of a login's token, or of a pasted token. Only an error with the status 401 says that the token is bad.
+// User returns the user of a login's token, or of a pasted token. For a login's token, only an error with the status 401
+// means that the token is bad. A pasted token gets 401 for every failure, even if it only cannot be checked right now.
 func (l *Logins) User(ctx context.Context, token string) (auth.User, error) {
 	text, isLogin := strings.CutPrefix(token, tokenPrefix)
 	if !isLogin {
@@ -122,7 +123,8 @@ func (l *Logins) User(ctx context.Context, token string) (auth.User, error) {
 	return r.Credential.user(ctx, l.Tokens)
 }
 
-// Logout ends a login. An ended login is not an error, and a pasted token stays valid.
+// Logout ends a login. An ended login is not an error, and a pasted token stays valid. If only Linearize fails, the login
+// has ended anyway, but this server may accept its token until it catches up.
 func (l *Logins) Logout(ctx context.Context, token string) error {
 	t, _, err := l.read(ctx, asToken, strings.TrimPrefix(token, tokenPrefix))
 	if errors.Is(err, errInvalidTicket) {

@@ -42,7 +42,8 @@ type attempt struct {
 	failed []string
 }
 
-// run makes the attempt and stores its outcome in the record. It only returns an error if it cannot store the outcome.
+// run makes the attempt and stores its outcome in the record. A failed attempt is an outcome too, so run only returns an
+// error if it cannot store the record, or cannot forget an account that the CA does not know.
 func (a *attempt) run(ctx context.Context) error {
 	attemptCtx, cancel := context.WithTimeout(withReply(ctx, &a.reply), attemptTimeout)
 	defer cancel()

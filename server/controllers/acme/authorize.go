@@ -75,8 +75,8 @@ func (a *attempt) answerChallenges(ctx context.Context, order acmez.Order) (open
 	return open, nil
 }
 
-// checkChallenges returns a lostOrder error if the CA reports an error for a challenge but leaves the order pending,
-// which RFC 8555, section 8.2 allows.
+// checkChallenges returns a lostOrder error if the CA reports an error for a challenge but leaves the order pending, which
+// RFC 8555, section 8.2 allows. If a request to the CA fails, it returns that error instead.
 func (a *attempt) checkChallenges(ctx context.Context, open *openChallenges) (failed error) {
 	for _, url := range slices.Sorted(maps.Keys(open.types)) {
 		authz, err := a.issuer.client.GetAuthorization(ctx, a.account, url)

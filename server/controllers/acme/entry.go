@@ -36,6 +36,7 @@ func (e *entry) decide(v fsm.View, key fsm.Key, s acmestate.Settings, now time.T
 		return p, nil
 	}
 
+	// A missing or damaged record counts as empty.
 	old := acmestate.Decode(record)
 	d := plan(e.wanted, secret, old, s, now)
 	e.record = record

@@ -68,7 +68,7 @@ func (i *issuer) accountKey() fsm.Key {
 }
 
 // account returns the stored account. It first registers the account or updates its email address, if necessary. After a
-// failure it returns the same error until retryAt, without contacting the CA.
+// failure it returns the same error until retryAt, without contacting the CA. A failure is not remembered if ctx has ended.
 func (i *issuer) account(ctx context.Context, last *reply) (acmez.Account, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()

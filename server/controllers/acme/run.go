@@ -98,6 +98,7 @@ func Run(ctx context.Context, cfg Config) {
 // pass plans the changed entries, and starts attempts. It returns the revision that it saw, and the time of the next pass.
 func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
 	seen = l.cfg.Store.View().Revision() // read first, so that any change during this pass triggers another one
+	// Invalid settings are logged, and turn ACME off.
 	l.loadSettings()
 	now := time.Now()
 	// If an attempt could not store its outcome, pauseOnError logs that and delays the entry. The pass goes on.

@@ -136,6 +136,7 @@ func (t *txtRecords) clean(ctx context.Context, log *slog.Logger) bool {
 		if failed[e.Zone] {
 			continue
 		}
+		// A missing or damaged owner decodes as an empty record, which has no order that needs the TXT record.
 		owner := acmestate.Decode(t.secrets.get(acmestate.SystemKey(e.Owner)))
 		if roundOf(owner) == e.Round {
 			continue // the order still needs the record
