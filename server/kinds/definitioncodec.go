@@ -103,6 +103,7 @@ func decompress(d *definition) (meta metav1.ObjectMeta, schemas []byte, err erro
 		return d.ObjectMeta, nil, err
 	}
 	meta = d.ObjectMeta
+	// If plain is truncated, both parts are nil, and WholeDefinition reports the missing schemas.
 	applied, schemas := cutSized(plain)
 	if len(applied) > 0 {
 		meta.Annotations = map[string]string{corev1.LastAppliedConfigAnnotation: string(applied)}

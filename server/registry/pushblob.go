@@ -40,7 +40,8 @@ func (g *Registry) beginUpload(c *call) error {
 }
 
 // continueUpload handles a request for a parked upload. After a wrong Content-Range, the upload stays parked so that the
-// client can try again. Any other failure discards it.
+// client can try again. Any other failure discards it. Neither park nor end can fail: a temporary file that end cannot
+// remove stays until the server restarts.
 func (g *Registry) continueUpload(c *call) error {
 	u := g.uploads.take(uploadKey{c.space, c.upload})
 	switch {

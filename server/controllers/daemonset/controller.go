@@ -76,7 +76,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	ds := stored.Value.(*appsv1.DaemonSet)
 	sel, err := metav1.LabelSelectorAsSelector(ds.Spec.Selector)
 	if err != nil || sel.Empty() {
-		return p // Kubernetes also ignores a DaemonSet that selects all pods
+		return p // validation rejects invalid selectors, and Kubernetes also ignores one that selects all pods
 	}
 	s := &planner{plan: &p, view: v, now: now, ds: ds, spec: withTolerations(&ds.Spec.Template.Spec),
 		ref: *metav1.NewControllerRef(ds, appsv1.SchemeGroupVersion.WithKind("DaemonSet"))}

@@ -49,6 +49,7 @@ func templateHash(t *corev1.PodTemplateSpec, collisions int32) string {
 	if err != nil {
 		data = []byte(t.String()) // unreachable, because the template was decoded from JSON
 	}
+	// Writing to a hash cannot fail.
 	h.Write(data)
 	fmt.Fprint(h, collisions)
 	return rand.SafeEncodeString(strconv.FormatUint(uint64(h.Sum32()), 10))

@@ -33,6 +33,7 @@ func Admission(c Config) admission.Step {
 		placer := newPlacer(c, look)
 		before := gateway.Input{Objects: c.Reader.objects(a.View), Lookup: look,
 			Place: func(g *v1.Gateway) gateway.Placement { return gateway.Placement{Shared: placer.shares(g)} }}
+		// An object that cannot be decoded claims no new hosts, so this step lets its update through.
 		after, changed := updated(before, a)
 		if !changed {
 			return nil

@@ -49,7 +49,8 @@ func (c metricsClient) version(api metricsAPI) (schema.GroupVersion, bool) {
 	return schema.GroupVersion{}, false
 }
 
-// get reads a path in the autoscaler's namespace. Validation has made sure that names are single path segments.
+// get reads a path in the autoscaler's namespace. Validation has made sure that names are single path segments. It does not
+// wait for the response, and its error wraps errPending until that has arrived.
 func (c metricsClient) get(api metricsAPI, path string, query url.Values, into any) error {
 	err := fmt.Errorf("no %s metrics API (%s) registered", api.name, api.group)
 	if gv, ok := c.version(api); ok {

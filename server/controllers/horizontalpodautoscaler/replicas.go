@@ -33,7 +33,7 @@ type sample struct {
 
 // sample reads the pods' use of a resource. An APIService for metrics.k8s.io replaces the agents as the source.
 func (t *planner) sample(name corev1.ResourceName, container string) (*sample, error) {
-	metricsOf := t.metrics.Known
+	metricsOf := t.metrics.Known // reads a cache, and returns nil for a pod without metrics
 	if _, ok := t.client.version(resourceAPI); ok {
 		byName, err := t.client.usage(t.scale.Status.Selector)
 		if err != nil {

@@ -39,7 +39,7 @@ func (p provisioner) reserve() {
 	}
 	waiting := p.waiting()
 	for _, c := range waiting {
-		p.createRecord(room, &free, c)
+		p.createRecord(room, &free, c) // a claim that cannot be placed gets an Event and keeps waiting
 	}
 	// This runs later, if one of the planned writes is rejected, and warns each claim that still has no record.
 	p.plan.Refused = func(v fsm.View, err error) (after controllers.Plan) { // such as while a server is too old for the kind

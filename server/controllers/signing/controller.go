@@ -79,7 +79,8 @@ func plan(v fsm.View, key fsm.Key, now time.Time, sign Sign) controllers.Plan {
 	}
 
 	cert, err := sign(v, template(r, request, now), request.PublicKey)
-	if err != nil { // a problem with the CA, so the request is not marked as Failed
+	if err != nil {
+		// The problem is with the CA, so drop the error and try again later instead of marking the request as Failed.
 		p.At(now.Add(retryDelay))
 		return p
 	}

@@ -79,6 +79,8 @@ func plan(v fsm.View, key fsm.Key, now time.Time, signer Signer) controllers.Pla
 		return p
 	}
 
+	// If the cluster's keys are missing, ca is empty. If the signing keys cannot be loaded, Outdated returns false, so an
+	// existing token stays.
 	ca := clusterkeys.Bundle(v, clusterkeys.Key)
 	have := string(secret.Data[corev1.ServiceAccountTokenKey])
 	needsToken := have == "" || signer.Outdated(v, have)

@@ -113,6 +113,7 @@ func (p *planner) createContent(s *snapshot) error {
 	if err != nil {
 		return err
 	}
+	// addFinalizer cannot fail. It returns true if it has planned an update, and the next plan then continues from here.
 	if p.addFinalizer(p.key, ownFinalizer) {
 		return nil
 	}
@@ -175,7 +176,8 @@ func (p *planner) copyContentStatus(s *snapshot, c *content) {
 	}
 }
 
-// fail reports why a volume snapshot has no content, in an Event and in its status.
+// fail reports why a volume snapshot has no content, in an Event and in its status. If the status holds an error from
+// another controller, that error stays.
 func (p *planner) fail(s *snapshot, reason string, err error) {
 	old := ptr.Deref(s.Status, snapshotv1.VolumeSnapshotStatus{})
 	next := old

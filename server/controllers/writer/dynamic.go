@@ -91,6 +91,7 @@ func (w *Writer) admitChange(ctx context.Context, k *kinds.Kind, verb controller
 	}
 	if custom, ok := old.(*kinds.CustomObject); ok { // it is stored in the version that it was written in
 		k = k.Custom.Versions[custom.APIVersion]
+		// A version that the CRD does not have cannot be shown to webhooks, so the change skips them.
 		if k == nil {
 			return false, nil
 		}

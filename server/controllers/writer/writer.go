@@ -211,6 +211,7 @@ func (w *Writer) applyChange(ctx context.Context, k *kinds.Kind, old fsm.Value, 
 
 	obj := ch.Object
 	err := writepath.BeforeUpdate(k, obj, old, func() error {
+		// If tracking fails, obj keeps the old managed fields, and the update goes on.
 		w.trackFields(k, "", old, obj)
 		return nil
 	})

@@ -84,5 +84,6 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 	connecting, stop := context.WithTimeout(ctx, connectTimeout)
 	defer stop()
 	examiner := diagnosis.Examiner{Config: h.cfg, View: v, Now: time.Now(), May: may}
+	// A connection to a pod that times out does not fail the request. The diagnosis lists that port as unchecked.
 	return http.StatusOK, examiner.Examine(connecting, o)
 }

@@ -37,7 +37,8 @@ type Settings struct {
 	DNSHash string
 }
 
-// LoadSettings returns the settings. ACME is off if they are missing or invalid, or if those of DNS-01 are invalid.
+// LoadSettings returns the settings. ACME is off if they are missing or invalid, or if those of DNS-01 are invalid. Only
+// invalid settings are an error.
 func LoadSettings(v fsm.View) (s Settings, on bool, err error) {
 	o, found := v.Get(SystemKey(SettingsName))
 	if !found {

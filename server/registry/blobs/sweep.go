@@ -17,10 +17,10 @@ type unusedBlob struct {
 	since time.Time
 }
 
-// Sweep removes the blobs that were unused for two days. It removes further unused blobs, the oldest first, until there is room for
-// more bytes. If even all of them would not make that room, they stay. needed must know every manifest that was committed
-// before asOf. It goes on after a failed removal, and returns all such errors. A failure to measure the free space
-// does not count as a lack of room.
+// Sweep removes the blobs that were unused for two days. It removes further unused blobs, the oldest first, until there is
+// room for more bytes. If even all of them would not make that room, they stay. needed must know every manifest that was
+// committed before asOf. It goes on after a failed removal, and returns all such errors. If the free space cannot be
+// measured, that error is dropped, and only the blobs that were unused for two days are removed.
 func (s *Store) Sweep(needed map[Key]bool, asOf time.Time, more int64) (err error) {
 	unused, bytes := s.unused(needed, asOf)
 	canMakeRoom := more == 0 || s.Fits(more-bytes) == nil

@@ -36,7 +36,8 @@ type Writer struct {
 	synced                chan error
 }
 
-// Create begins a blob. The Writer calls reclaim before it fails with ErrNoRoom, and then tries once more.
+// Create begins a blob. The Writer calls reclaim before it fails with ErrNoRoom, and then tries once more. If Create fails,
+// Close has released the reserved room.
 func (s *Store) Create(reclaim func(bytes int64)) (*Writer, error) {
 	w := &Writer{store: s, reclaim: reclaim, sum: digest.SHA256.Digester(), synced: make(chan error, 1)}
 	w.synced <- nil

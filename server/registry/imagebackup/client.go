@@ -97,8 +97,8 @@ func (c *Client) Restore(ctx context.Context) (Result, error) {
 }
 
 // forEach calls transfer for each blob, with the path of its repository's blobs. A failed image does not stop the others.
-// The failures are returned together at the end, along with a Result that counts what was copied. An invalid digest or the
-// end of ctx stops it at once.
+// Up to maxListedFailures failures are returned together at the end, along with a Result that counts what was copied. An
+// invalid digest or the end of ctx stops it at once.
 func (c *Client) forEach(ctx context.Context, transfer func(path string, b images.Blob) (copied bool, err error)) (Result, error) {
 	manifests, err := Manifests(ctx, c.api)
 	if err != nil {

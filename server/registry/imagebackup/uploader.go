@@ -129,8 +129,8 @@ func (u *Uploader) readList(ctx context.Context, name string, into sets.Set[stri
 	return nil
 }
 
-// upload copies the blobs that S3 lacks. It skips a blob that the servers have lost or that is too large for S3, and
-// reports that at the end. Any other failure stops it.
+// upload copies the blobs that S3 lacks. It skips a blob that is too large for S3 or that cannot be opened for any reason,
+// and returns one of those errors at the end. A failure to upload or close a blob stops it at once.
 func (u *Uploader) upload(ctx context.Context, v fsm.View, files map[string]int64) (lost error) {
 	for space, m := range replica.Manifests(v) {
 		for _, b := range m.Spec.Blobs {

@@ -45,8 +45,8 @@ type holder struct {
 	err  error
 }
 
-// locate returns the first other server that has the blob. Its error wraps ErrUnknown, and errNoAnswer if a server has
-// not answered.
+// locate returns the first other server that has the blob. If it finds none and ctx has ended, it returns ctx's error. Any
+// other error wraps ErrUnknown, and also errNoAnswer if a server has not answered.
 func (r *Replica) locate(ctx context.Context, k blobs.Key, except ...string) (holder, error) {
 	others := slices.DeleteFunc(r.Servers(), func(s Server) bool { return s.Name == r.Name || slices.Contains(except, s.Name) })
 	answers := make(chan holder, len(others))

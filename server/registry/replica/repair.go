@@ -59,7 +59,7 @@ func (r *Replica) repair(ctx context.Context, v fsm.View) {
 	incomplete := map[*images.Manifest]string{}
 	var pending, failed []Missing
 	for space, m := range Manifests(v) {
-		if !r.complete(space, m) {
+		if !r.complete(space, m) { // a file that cannot be examined counts as missing
 			incomplete[m] = space
 			pending = append(pending, Missing{nameOf(v, m), ErrFetching})
 		}

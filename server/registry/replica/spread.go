@@ -76,6 +76,7 @@ func (r *Replica) CheckRemoval(ctx context.Context, name string) error {
 	servers := r.Servers()
 	i := slices.IndexFunc(servers, func(s Server) bool { return s.Name == name && s.Alive })
 	for k := range Needed(r.Store.View()) {
+		// A file that cannot be examined counts as missing, so the other servers are asked.
 		_, here := r.Blobs.Stat(k)
 		copyStaysHere := here && name != r.Name
 		if i < 0 || copyStaysHere {

@@ -145,6 +145,7 @@ func (r *Request) Search(nodes iter.Seq[*corev1.Node], slow *bool) (ready bool) 
 	case s.running != nil, *slow && !all.hasRoom(r.pod.Namespace):
 		return false
 	case all.spent[r.pod.Namespace] < namespaceBudget:
+		// run gives up waiting after ForegroundWait. An error from the allocator becomes a node's verdict.
 		finished := all.run(s, r.pod.Namespace, r.inv.snapshot(r.query, missing))
 		if !finished {
 			*slow = true

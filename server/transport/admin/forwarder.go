@@ -65,6 +65,8 @@ func (f Forwarder) OnLeader(w http.ResponseWriter, r *http.Request, content io.R
 			WriteStatus(w, http.StatusServiceUnavailable, "the leader was lost during the upload, so nothing has changed and it is safe to try again")
 			return
 		}
+		// Give up if the wait for a leader has taken too long or the client has left, and report the error of the last
+		// attempt.
 		if f.LeaderOverdue(began) != nil || !sleep.For(r.Context(), retryDelay) {
 			WriteStatus(w, http.StatusServiceUnavailable, noLeaderMessage(err))
 			return
@@ -93,7 +95,8 @@ func (e *unreachableLeaderError) Error() string {
 
 func (e *unreachableLeaderError) Unwrap() []error { return []error{consensus.ErrNotLeader, e.cause} }
 
-// attempt writes the response, or returns an error and writes nothing.
+// attempt writes the response, or returns an error and writes nothing. A failure to write the response is ignored, because
+// the client has left.
 func (f Forwarder) attempt(w http.ResponseWriter, r *http.Request, b *body, do Action) error {
 	_, address, self := f.Leader()
 	switch {

@@ -7,8 +7,9 @@ import (
 	"github.com/holt-project/holt/server/transport/fairness"
 )
 
-// SeatOfGet takes a seat in the gate for a user's GET request. If the method is wrong or the gate is full, it writes an
-// error response and returns false. busy is the message for a full gate. It is safe to call leave more than once.
+// SeatOfGet takes a seat in the gate for a user's GET request. If the method is wrong, the gate is full or the request ends
+// while it waits, it writes an error response and returns false. busy is the message for a full gate. It is safe to call
+// leave more than once.
 func SeatOfGet(w http.ResponseWriter, r *http.Request, gate *fairness.Gate, user, busy string) (leave func(), ok bool) {
 	if r.Method != http.MethodGet {
 		WriteStatus(w, http.StatusMethodNotAllowed, "only GET is allowed on this path")

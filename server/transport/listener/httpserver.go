@@ -58,7 +58,8 @@ func (w *HTTPServer) SendClientsAway() {
 	time.Sleep(goAwayPeriod)
 }
 
-// Shutdown stops serving. It waits for the writes under way, then cancels watches and streams.
+// Shutdown stops serving. It waits for the writes under way, then cancels watches and streams. After shutdownTimeout it
+// stops waiting and closes the remaining connections, even if a write has not finished.
 func (w *HTTPServer) Shutdown() {
 	ctx, done := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer done()

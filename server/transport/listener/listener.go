@@ -234,5 +234,5 @@ func (l *Listener) handshake(raw net.Conn) {
 		}
 		to = l.consensus
 	}
-	to.put(conn)
+	to.put(conn) // closes the connection if the queue is closed
 }

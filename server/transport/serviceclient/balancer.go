@@ -97,7 +97,7 @@ func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	endpoints, err := b.resolve()
 	if err != nil {
 		if r.Body != nil {
-			r.Body.Close()
+			r.Body.Close() // a RoundTripper must close the body, and err matters more than an error from Close
 		}
 		return nil, err
 	}

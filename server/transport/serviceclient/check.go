@@ -52,7 +52,8 @@ func (p *Pool) Check(ctx context.Context, t Target) error {
 	return err
 }
 
-// Listens reports whether a pod accepts a TCP connection from its node. It sends no data. An error means that the answer is unknown.
+// Listens reports whether a pod accepts a TCP connection from its node. It sends no data. A refused connection returns
+// false without an error. An error means that the answer is unknown.
 func (p *Pool) Listens(ctx context.Context, pod *corev1.Pod, port uint16) (bool, error) {
 	number := strconv.Itoa(int(port))
 	conn, err := p.resolver.dialPod(ctx, pod, number)

@@ -68,7 +68,7 @@ func (f *Feed) catchUp(ctx context.Context) error {
 	done := make(chan struct{})
 	select {
 	case f.refresh <- done:
-	case <-ctx.Done():
+	case <-ctx.Done(): // the next select returns the error
 	}
 	select {
 	case <-done:

@@ -28,7 +28,7 @@ var pollBackoff = backoff.Policy{First: 250 * time.Millisecond, Max: 4 * time.Se
 var errMissing = errors.New("it answers without the record")
 
 // Await waits until the authoritative servers have the records. On error, it also returns the record that it was waiting
-// for.
+// for. A server that never answers is skipped without an error if another server has confirmed the record.
 func (c *Client) Await(ctx context.Context, records []Record) (late Record, err error) {
 	start := time.Now()
 	servers := map[string]map[string][]string{}

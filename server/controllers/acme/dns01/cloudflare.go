@@ -52,8 +52,8 @@ type watchedClient struct {
 	failure error
 }
 
-// Do sends a request. It remembers a failure or an error status in w.failure, which callCloudflare checks after the
-// library returns.
+// Do sends a request. It remembers a failure or an error status in w.failure, which callCloudflare checks after the library
+// returns. A response with an error status is still returned without an error.
 func (w *watchedClient) Do(req *http.Request) (*http.Response, error) {
 	resp, err := w.next.RoundTrip(req)
 	if err != nil {

@@ -120,8 +120,9 @@ func (a *archive) resume() {
 	}
 }
 
-// loadFile indexes a file, and returns the first error. If the file is damaged, it keeps the readable part and records a gap
-// for the rest. Any read error counts as damage, so a file that cannot be read at all is removed.
+// loadFile indexes a file, and returns the first error. If the file is damaged, it keeps the readable part and records a
+// gap for the rest. Any read error counts as damage, so a file that cannot be read at all is removed. progressFile is the
+// exception: its error is only returned, and the file stays.
 func (a *archive) loadFile(ring encryption.Ring, number uint64) error {
 	// Decode the first frame even if reading failed, because the damage may be further on.
 	c, err := a.read(ring, number, time.Time{})

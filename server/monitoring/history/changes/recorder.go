@@ -131,7 +131,8 @@ func (r *recorder) step() {
 	})
 }
 
-// eventsUpTo returns the new events in their order, and whether the store still had all of them.
+// eventsUpTo returns the new events in their order, and whether the store still had all of them. If the events of
+// namespaces are lost, it returns no events at all.
 func (r *recorder) eventsUpTo(revision uint64) (all []fsm.Event, complete bool) {
 	if revision == r.revision {
 		return nil, true

@@ -14,7 +14,8 @@ import (
 const expirySlack = 24 * time.Hour
 
 // evict removes files until their number and size are within the limits. It always takes the oldest file of the largest
-// class in the largest namespace. It stops at the first file that it cannot remove.
+// class in the largest namespace. It stops at the first file that it cannot remove, which stays on the disk but is dropped
+// from the index.
 func (a *archive) evict() error {
 	for {
 		total := 0

@@ -63,6 +63,7 @@ func (h *History) search(ctx context.Context, s *search) (historyapi.Page, error
 // lines before the damage, and records a gap unless the archive's own work explains the error.
 func (h *History) lines(file *segment, since time.Time) []string {
 	c, err := h.directory.read(file.ring, file.number, since)
+	// The archive may have encrypted the file with a newer key, so read it again. Only the second error counts.
 	if errors.Is(err, encryption.ErrUnknownKey) {
 		c, err = h.directory.read(h.cfg.Keys.Ring(), file.number, since)
 	}

@@ -23,7 +23,8 @@ type deletedPod struct {
 	deleted time.Time
 }
 
-// findDeleted asks the nodes for the app's deleted pods. The answers of late nodes come in later rounds.
+// findDeleted asks the nodes for the app's deleted pods. It waits for at most roundTimeout, and the answers of late nodes
+// come in later rounds.
 func (s *stream) findDeleted(ctx context.Context) {
 	v := s.Store.View()
 	find := s.find(v)

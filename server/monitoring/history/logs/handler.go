@@ -61,7 +61,8 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	}
 	defer backlogSent()
 	ctx, cancel := context.WithTimeout(r.Context(), roundTimeout)
-	_ = h.cfg.Linearize(ctx) // logs are needed without a leader too
+	// Logs are needed without a leader too, so after a failure or a timeout, go on with this server's possibly stale state.
+	_ = h.cfg.Linearize(ctx)
 	cancel()
 	s := newStream(r.Context(), h.cfg, q, user)
 	switch {

@@ -60,6 +60,7 @@ func (r *oldReader) readPod(ctx context.Context, source int, status *corev1.PodS
 	return nil
 }
 
+// readAttempt reads the log of a container's current or previous attempt. It is not an error if there is no such attempt.
 func (r *oldReader) readAttempt(ctx context.Context, template podlogs.Line, previous bool) error {
 	src := r.request.Sources[template.Source]
 	if cursor, ok := r.answer.Progress[template.Source].Cursors[template.Container]; ok {

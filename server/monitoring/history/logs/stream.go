@@ -86,7 +86,7 @@ func (s *stream) run(ctx context.Context, send jsonstream.Send, backlogSent func
 	if err == nil {
 		err = s.nothingFound()
 	}
-	s.out.end(ctx, err)
+	s.out.end(ctx, err) // a failed write is ignored, because the client has left or the server is stopping
 }
 
 func (s *stream) sendBacklog(ctx context.Context) error {
@@ -120,6 +120,7 @@ func (s *stream) sendMore(ctx context.Context) error {
 			return err
 		}
 	}
+	// A node that fails or is slow only causes a note to the client.
 	s.readRound(ctx)
 	return s.out.flush(ctx)
 }

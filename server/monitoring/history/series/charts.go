@@ -42,7 +42,8 @@ type Charts struct {
 	Notes []string `json:"notes,omitempty"`
 }
 
-// Serve serves Path to an authenticated user.
+// Serve serves Path to an authenticated user. If the history is off or too many queries are in progress, admit writes the
+// error response instead of calling the function.
 func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
 	h.admit(w, r, user, func() {
 		over, names, err := parseQuery(r.URL.RawQuery)

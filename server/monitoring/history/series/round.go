@@ -64,6 +64,7 @@ func (r *round) askAll(ctx context.Context, names []string) {
 	}
 }
 
+// ask samples one node. A node that is gone or not Ready is recorded as lost, which is not an error.
 func (r *round) ask(ctx context.Context, name string) error {
 	o, exists := r.cfg.View().Get(fsm.Key{Resource: nodes, Name: name})
 	if !exists || !podrules.NodeReady(o.Value.(*corev1.Node)) {
