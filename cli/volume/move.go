@@ -50,9 +50,11 @@ func (c Cluster) MoveAll(ctx context.Context, from, to string) error {
 			continue
 		}
 		err := c.move(ctx, v, from, to)
-		// An interruption skips the remaining volumes. The result is that of this move, and is nil if it had finished.
-		if ctx.Err() != nil {
+		if ctx.Err() != nil && err != nil {
 			return err
+		}
+		if ctx.Err() != nil { // this move has finished, but the command must not look like a success
+			return fmt.Errorf("interrupted, so node %s may still have volumes; run the command again: %w", from, ctx.Err())
 		}
 		if err != nil {
 			c.notef("The %s stays on node %s: %v", v, from, err)

@@ -164,6 +164,18 @@ func TestASizedVolumeMovesWithItsBytes(t *testing.T) {
 	testkit.Must(t, w.Export(t.Context(), "ns", "data", io.Discard))
 }
 
+func TestAnInterruptionBetweenTwoMovesIsAnError(t *testing.T) {
+	w := newWorld(t, sized())
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	w.Note = func(line string) {
+		if strings.HasPrefix(line, "Moved") {
+			interrupt()
+		}
+	}
+	w.want(t, w.MoveAll(ctx, "a", "b"), "node a may still have volumes", "a is Retired, b is Current")
+}
+
 func TestAFailedMoveIsCancelledByItsSource(t *testing.T) {
 	w := newWorld(t, sized())
 	w.want(t, w.Move(t.Context(), "ns", "data", "", "c"), "too old", "a is Current, c is Retired")
