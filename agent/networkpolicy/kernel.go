@@ -128,7 +128,7 @@ func tableExists(c *nftables.Conn) (bool, error) {
 
 // intact compares the numbers of rules and elements with the kernel's. A table that cannot be read is not intact.
 func (t *table) intact(c *nftables.Conn) bool {
-	if have, err := c.ListTableOfFamily(TableName, tableHeader.Family); err != nil || have.Flags != 0 { // dormant is a flag
+	if have, err := c.ListTableOfFamily(TableName, tableHeader.Family); err != nil || have.Flags != 0 { // a dormant table has a flag, and filters nothing
 		return false
 	}
 	for _, o := range t.objects {

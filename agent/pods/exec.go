@@ -44,8 +44,9 @@ func (m *Manager) Container(ctx context.Context, namespace, pod, container strin
 	if w == nil {
 		return client.Container{}, apierrors.NewNotFound(corev1.Resource("pods"), pod)
 	}
-	number, done, ok := w.state.logs.find(container, false)
-	if desired, _ := w.state.desired(); !ok || findContainer(desired, container) == nil {
+	number, done, started := w.state.logs.find(container, false)
+	desired, _ := w.state.desired() // a pod that is gone still has its last spec
+	if !started || findContainer(desired, container) == nil {
 		return client.Container{}, internalError("container not found (%q)", container)
 	}
 	select {
