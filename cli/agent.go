@@ -58,10 +58,10 @@ exits or is killed, its pods keep running, and it picks them up again when it re
 		"directory for images, the state of pods and the node's certificate")
 	f.StringVar(&c.KubeletDir, "kubelet-dir", nodepaths.DefaultKubelet,
 		"directory for pod volumes and driver sockets; if a kubelet already uses it, the agent uses the "+
-			"subdirectory kubelet of data-dir instead")
+			"kubelet subdirectory of data-dir instead")
 	f.StringVar(&c.LogDir, "log-dir", nodepaths.DefaultLogs,
 		"directory for pod logs, which go into its subdirectories pods and containers; if a kubelet already uses "+
-			"those, the agent uses the subdirectory log of data-dir instead")
+			"those, the agent uses the log subdirectory of data-dir instead")
 	f.StringVar(&c.RunDir, "run-dir", agent.DefaultRunDir,
 		"directory for sockets and mounts, which do not survive a reboot; keep the path short")
 	f.StringVar(&c.ImportDir, "import-dir", "", "directory with image archives to import")
@@ -80,7 +80,7 @@ exits or is killed, its pods keep running, and it picks them up again when it re
 		"address ranges in which this node serves the externalIPs of Services")
 	f.BoolVar(&c.WireGuard, "wireguard", false, "encrypt pod traffic to other nodes that also have this flag")
 	f.StringVar(&c.WireGuardEndpoint, "wireguard-endpoint", "",
-		"IP or IP:PORT at which other nodes reach this node's WireGuard when it is behind a NAT")
+		"WireGuard endpoint (IP or IP:PORT) that other nodes connect to when this node is behind a NAT")
 	f.StringVar(&c.CgroupRoot, "cgroup-root", agent.DefaultCgroupRoot, "parent cgroup of all pods")
 	f.StringVar(&c.ResolvConf, "resolv-conf", agent.DefaultResolvConf,
 		"file that lists the DNS resolvers for names outside the cluster")

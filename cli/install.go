@@ -84,7 +84,7 @@ absolute paths in them.`,
 	cmd.Flags().StringArrayVar(&i.Apply, "apply", nil,
 		"`directory` or file with manifests to apply once, on a server; can be repeated")
 	durationFlag(cmd.Flags(), &i.ApplyTimeout, "apply-timeout", 5*time.Minute,
-		"how long --apply waits for the kinds and webhooks that its objects need")
+		"how long --apply waits for the CRDs and webhooks that the manifests depend on")
 	cmd.Flags().Func("upgrade-key",
 		"`file` with a minisign public key; holt upgrade then requires a binary signed with it; can be repeated",
 		func(file string) error {

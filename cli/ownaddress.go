@@ -142,8 +142,8 @@ func (a ownAddress) missingError() error {
 		return fmt.Errorf("this machine does not have the address %s, or any other address with a default route; "+
 			"check its network", a.Addr)
 	}
-	return fmt.Errorf("this machine does not have the address %s; correct %s, or omit it to use the default route's "+
-		"address, and start again; the node keeps its data and moves to the new address", a.Addr, a.flag)
+	return fmt.Errorf("this machine does not have the address %s; correct %s (or omit it to use the default route's "+
+		"address) and restart; the node keeps its data and moves to the new address", a.Addr, a.flag)
 }
 
 // watch returns an error when the address has a successor, and nil when ctx is done. It logs each loss of the address once.

@@ -58,7 +58,7 @@ To replace the keys that encrypt the servers' disks, use holt keys rotate.`,
 	f.StringVar(&o.Kubeconfig, "kubeconfig", defaultKubeconfig(), adminKubeconfigUsage)
 	contextFlag(cmd, f, &o.Context)
 	f.StringVar(&o.NewKubeconfig, "new-kubeconfig", "",
-		"file to write your kubeconfig for the new CA to (default: the path of --kubeconfig plus .new)")
+		"where to write your new kubeconfig, which uses the new CA (default: the path of --kubeconfig plus .new)")
 	yesFlag(cmd, &yes, "drop the old keys without asking for confirmation")
 	f.BoolVar(&o.Force, "force", false,
 		"wait only 10 seconds for pods and unresponsive nodes; such a node may need a new join token afterwards")

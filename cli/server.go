@@ -78,7 +78,7 @@ With --agent, the machine also runs pods. Three such machines make a highly avai
 	f.StringVar(&agentConfig, "agent-config", "",
 		"YAML file that configures the agent started by --agent; its keys are the flags of holt agent")
 	f.TextVar(&c.VirtualIP, "virtual-ip", netip.Addr{},
-		"unused `address` in the servers' network at which a healthy server always answers")
+		"unused `address` in the servers' network; a healthy server takes it over and serves the API on it")
 	f.StringSliceVar(&c.TLSSANs, "tls-san", nil, "additional DNS names or addresses at which clients reach the API")
 	f.StringVar(&c.DataDir, "data-dir", server.DefaultDataDir, "directory for all of the server's data")
 	f.StringVar(&c.Keyring, "keyring", "", "file with the keys that encrypt data-dir (default: keyring.json in data-dir)")
@@ -97,7 +97,7 @@ With --agent, the machine also runs pods. Three such machines make a highly avai
 	f.IntVar(&c.MinVoters, "min-voters", server.DefaultMinVoters,
 		"number of live voters that must remain for the leader to remove a dead server")
 	f.Int64Var(&c.UnreachableSeconds, "unreachable-seconds", server.DefaultUnreachableSeconds,
-		"default time that a replica stays on an unreachable node if it can run elsewhere; other pods stay for 300 seconds")
+		"default time before a replica that can run elsewhere is evicted from an unreachable node; other pods wait 300 seconds")
 	durationFlag(f, &c.SnapshotInterval, "snapshot-interval", server.DefaultSnapshotInterval,
 		"time between scheduled backups to this server's disk; 0 turns them off")
 	f.IntVar(&c.SnapshotKeep, "snapshot-keep", server.DefaultSnapshotKeep, "number of scheduled backups to keep on disk")
@@ -152,7 +152,7 @@ func addImages(cmd *cobra.Command, c *server.Config) {
 func addConsole(cmd *cobra.Command, o *port.Options) {
 	f := cmd.Flags()
 	f.Uint16Var(&o.Port, "console-port", ports.Console,
-		"port for the console, once it has been opened for the cluster; 0 turns it off")
+		"port on which to serve the console once the console is enabled for the cluster; 0 turns it off")
 	f.StringVar(&o.Host, "console-host", "",
 		"DNS name to use in console links (default: the server's host in the user's kubeconfig)")
 	f.StringVar(&o.TLSSecret, "console-tls-secret", "", "`NAMESPACE/NAME` of the console's TLS Secret (default: a self-signed certificate)")

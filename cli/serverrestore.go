@@ -66,7 +66,7 @@ it loses less data.`,
 	f := cmd.Flags()
 	f.StringVar(&keyringFile, "keyring", "", "key ring file, as printed by holt keys export")
 	f.StringVar(&c.Keyring, "keyring-to", "",
-		"file in which the server will keep its keys, which you then pass as its --keyring (default: keyring.json in data-dir)")
+		"file to store the server's keys in; pass the same file to holt server --keyring (default: keyring.json in data-dir)")
 	f.StringVar(&c.DataDir, "data-dir", server.DefaultDataDir, "directory for all of the server's data")
 	f.StringVar(&n.name, "name", "", "name of the server (default: the machine's hostname)")
 	f.StringVar(&n.address, "bind", "",

@@ -49,7 +49,7 @@ func newTokenCreate() *cobra.Command {
 		Short: "Create a join token and print it",
 		Long: `Create a join token and print it.
 
-Machines can use the token to join in its role until it expires or you revoke it with holt token revoke.`,
+Machines can join with the token, in the role that --role sets, until it expires or you run holt token revoke.`,
 		Example: `  holt token create > agent-token
   holt token create --role server --ttl 7d`,
 		Args: arguments(),
@@ -74,7 +74,7 @@ Machines can use the token to join in its role until it expires or you revoke it
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&role, "role", pki.RoleAgent, "role in which machines can join with the token: server or agent")
+	f.StringVar(&role, "role", pki.RoleAgent, "role of the machines that join with this token: server or agent")
 	completeFlag(cmd, "role", oneOf(pki.RoleServer, pki.RoleAgent))
 	output.add(cmd)
 	durationFlag(f, &ttl, "ttl", 24*time.Hour, "how long the token is valid; 0 means forever")

@@ -36,7 +36,7 @@ interrupt the command, the cluster is removed right away.`,
 				return fmt.Errorf("--timeout must be positive, not %s", o.Timeout)
 			}
 			if contextName != "" && o.Kubeconfig == "" {
-				return usageError(cmd, "--context needs --kubeconfig, the file in which to set it")
+				return usageError(cmd, "--context needs --kubeconfig, because the context is written to that file")
 			}
 			o.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{ReplaceAttr: withoutTime}))
 			o.Progress = cmd.ErrOrStderr()

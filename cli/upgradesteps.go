@@ -22,7 +22,7 @@ func addUpgradeSteps(cmd *cobra.Command) {
 		RunE:   describeBinary,
 	}, &cobra.Command{
 		Use:    "watchdog DIRECTORY",
-		Short:  "Roll the parent process back to this binary if its upgrade fails",
+		Short:  "Watch the parent process's upgrade, and roll back to this binary if the upgrade fails",
 		Hidden: true,
 		Args:   arguments("DIRECTORY"),
 		RunE: func(cmd *cobra.Command, args []string) error {

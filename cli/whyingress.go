@@ -73,7 +73,7 @@ func (p siteProber) probeHost(ctx context.Context, host string, addresses []stri
 		return whyapi.Finding{
 			Severity: whyapi.Warning,
 			Cause:    fmt.Sprintf("%s resolves to %s, but no serving node has that address", host, strings.Join(foreign, ", ")),
-			Next:     "correct the DNS record, unless a load balancer or NAT forwards from there",
+			Next:     "correct the DNS record, unless a load balancer or NAT forwards that address to the nodes",
 		}
 	}
 	return whyapi.Finding{}

@@ -57,28 +57,28 @@ var topics = []struct {
 	run       func(*checker)
 	fine      string
 }{
-	{TopicConfiguration, false, configuration, "no problem in the settings and the name"},
+	{TopicConfiguration, false, configuration, "the settings and the node name are valid"},
 	{"holt", false, processes, "not installed yet"},
 	{"kernel", true, systemCalls, "has all system calls"},
 	{"modules", true, modules, "no module is known to be missing"},
 	{"cgroups", true, cgroups, "all controllers are there"},
-	{"swap", true, swap, "cannot receive containers or their secrets"},
+	{"swap", true, swap, "container memory and secrets cannot be written to swap"},
 	{"limits", true, limits, "enough memory and inotify instances"},
 	{"selinux", true, selinux, "not enforcing"},
 	{"systemd", true, systemd, "no drop-in is missing"},
 	{"clock", false, clock, "synchronized"},
 	{"cpu", false, cpu, "no sign of starvation"},
 	{"disk", false, disks, "has room"},
-	{"folders", true, nodeDirectories, "drivers and log collectors find theirs"},
+	{"folders", true, nodeDirectories, "drivers and log collectors can find the directories that they expect"},
 	{"sized", true, sizedVolumes, "has loop devices and e2fsprogs"},
 	{"xfs", true, optional(checkXFS), "has xfsprogs, for volumes with fsType xfs"},
 	{"replicated", true, optional(drbd.Check), "has DRBD 8.4 and drbd-utils"},
 	{"network", false, routes, "no conflict of addresses or routes"},
-	{"latency", false, latency, "no open connection to a server is slow"},
+	{"latency", false, latency, "none of the open connections to servers are slow"},
 	{"ports", false, freePorts, "no other program has Holt's ports"},
 	{"firewall", false, firewalls, "drops nothing by default"},
 	{"dns", true, resolvers, "a name server is configured"},
-	{"engines", true, engines, "no other container engine runs"},
+	{"engines", true, engines, "no other container engine is running"},
 	{"cloud", false, cloud, "no known cloud"},
 }
 

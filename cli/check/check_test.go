@@ -107,13 +107,13 @@ func TestNetworkIsReadAndNotChanged(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{") has port 6443/tcp", "has port 7947/udp", "10.42.7.0/24 overlaps", "routing table 7200", "no default route",
+	for _, want := range []string{") is using port 6443/tcp", "is using port 7947/udp", "10.42.7.0/24 overlaps", "routing table 7200", "no default route",
 		`opens the chain "inet f through"`, "nft insert rule inet f inbound ip saddr 10.42.0.0/16 accept", "allows 6443/tcp, 6444/tcp, 7946/tcp"} {
 		if !strings.Contains(both.String(), want) {
 			t.Errorf("no %q in\n%s", want, &both)
 		}
 	}
-	if strings.Contains(worker.String(), "has port") {
+	if strings.Contains(worker.String(), "is using port") {
 		t.Errorf("a worker needs neither the server's ports nor the loopback:\n%s", &worker)
 	}
 	if after := ns.Shell(t, state); after != before {
@@ -156,8 +156,8 @@ func TestMissingProgramsOfVolumesAreNoFailure(t *testing.T) {
 	c := &checker{}
 	sizedVolumes(c)
 	optional(checkXFS)(c)
-	const want = "[{ warning the classes sized and replicated do not work here: mkfs.ext4 is missing install the package e2fsprogs} " +
-		"{ ok such volumes are optional, and do not work here: mkfs.xfs is missing install the package xfsprogs}]"
+	const want = "[{ warning the StorageClasses sized and replicated do not work on this machine: mkfs.ext4 is missing install the package e2fsprogs} " +
+		"{ ok this optional volume type does not work on this machine: mkfs.xfs is missing install the package xfsprogs}]"
 	if got := fmt.Sprint(c.findings); got != want {
 		t.Error(got)
 	}

@@ -28,7 +28,7 @@ func disks(c *checker) {
 	for _, r := range c.roles() {
 		dir := r.Path("")
 		if dir == "" {
-			c.add(Warning, "the "+r.Name+"'s data directory is not known in this network namespace", "give --"+r.Name+"-data-dir")
+			c.add(Warning, "the "+r.Name+"'s data directory cannot be determined from this network namespace", "pass --"+r.Name+"-data-dir")
 			continue
 		}
 		// Check the nearest existing parent. A path that cannot be examined counts as missing.
@@ -48,11 +48,11 @@ func disks(c *checker) {
 		took, err := syncLatency(dir)
 		switch {
 		case err != nil:
-			c.add(Warning, fmt.Sprintf("the sync latency in %s is not known: %v", dir, err), nextStep)
+			c.add(Warning, fmt.Sprintf("cannot measure the disk sync latency in %s: %v", dir, err), nextStep)
 		case took > slowSync:
-			c.add(Warning, fmt.Sprintf("a sync in %s takes up to %s, and each write to the API waits for one", dir, took), nextStep)
+			c.add(Warning, fmt.Sprintf("syncing to disk in %s takes up to %s, which delays every write to the API", dir, took), nextStep)
 		default:
-			c.add(OK, fmt.Sprintf("a sync in %s takes up to %s", dir, took), "")
+			c.add(OK, fmt.Sprintf("syncing to disk in %s takes up to %s", dir, took), "")
 		}
 	}
 }
@@ -68,7 +68,7 @@ func nodeDirectories(c *checker) {
 	used, err := nodepaths.Recorded(dataDir)
 	// An unreadable record is a finding of its own. The wanted directories can still be checked.
 	if err != nil {
-		c.add(Failure, err.Error(), "the agent writes the file again")
+		c.add(Failure, err.Error(), "the agent will write this file again")
 	}
 	for _, f := range nodepaths.Directories() {
 		dir := filepath.Clean(f.Of(wanted))
@@ -78,9 +78,9 @@ func nodeDirectories(c *checker) {
 		// An error from Taken says who else uses dir. A directory that cannot be read counts as free.
 		if err := f.Taken(dir, dataDir); err != nil {
 			c.add(Warning, fmt.Sprintf("%v, so %s will not find Holt's files there", err, f.Users),
-				"uninstall the other Kubernetes, delete these files and reboot; or set --"+f.Flag+", and give them that directory")
+				"uninstall the other Kubernetes, delete its files and reboot; or set --"+f.Flag+" to another directory and point "+f.Users+" to it")
 		} else if f.Of(used) != "" {
-			c.add(Warning, fmt.Sprintf("the agent uses %s instead of %s", f.Of(used), dir), "reboot: --"+f.Flag+" applies when no pod runs")
+			c.add(Warning, fmt.Sprintf("the agent uses %s instead of %s", f.Of(used), dir), "reboot, because --"+f.Flag+" only takes effect when no pods are running")
 		}
 	}
 	// If Statfs fails, for example because the directory does not exist yet, this check is skipped.
@@ -99,7 +99,7 @@ func fileSystem(c *checker, role, dir string, stat unix.Statfs_t) {
 	case agent && stat.Flags&unix.ST_NOEXEC != 0:
 		c.add(Failure, dir+" is mounted with noexec, so the shim cannot start", move)
 	case agent && (stat.Type == unix.OVERLAYFS_SUPER_MAGIC || stat.Type == unix.NFS_SUPER_MAGIC):
-		c.add(Failure, dir+" is on overlayfs or NFS, which cannot hold containers' writes", move)
+		c.add(Failure, dir+" is on overlayfs or NFS, which cannot store the writable layers of containers", move)
 	case stat.Type == unix.TMPFS_MAGIC:
 		c.add(Warning, dir+" is in memory, so a reboot loses the "+role+"'s data", move)
 	}
@@ -112,7 +112,7 @@ func fileSystem(c *checker, role, dir string, stat unix.Statfs_t) {
 		c.add(Failure, dir+" has no free blocks or inodes", "free some space, or "+move)
 	case free < 1<<30 || nearEviction:
 		c.add(Warning, fmt.Sprintf("%s has only %d MiB (%d%%) free for the %s", dir, free>>20, 100*stat.Bavail/stat.Blocks, role),
-			"free some space: an agent evicts pods before the disk is full")
+			"free some space, because an agent starts to evict pods when the disk is nearly full")
 	}
 }
 

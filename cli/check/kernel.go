@@ -84,10 +84,10 @@ func swap(c *checker) {
 		return
 	}
 	if slices.Contains(strings.Fields(c.read("/proc/cmdline")), "swapaccount=0") {
-		c.add(Warning, "swap is on and not accounted, so memory limits may not hold", "boot without swapaccount=0, or run swapoff -a")
+		c.add(Warning, "swap is on but swap accounting is off, so containers may exceed their memory limits", "boot without swapaccount=0, or run swapoff -a")
 	}
 	if olderThan(c.read(releaseFile), 6, 4) {
-		c.add(Warning, "swap is on, and before Linux 6.4 volumes with secrets can reach it", "encrypt the swap, or run swapoff -a and remove it from /etc/fstab")
+		c.add(Warning, "swap is on, and kernels older than 6.4 can write volumes that contain secrets to swap", "encrypt the swap, or run swapoff -a and remove it from /etc/fstab")
 	}
 }
 
@@ -98,12 +98,12 @@ func limits(c *checker) {
 		c.add(Warning, fmt.Sprintf("the machine has only %d MiB of memory, so a server leaves little for pods", kib>>10), "add memory, or lower the agent's system-reserved")
 	}
 	if n, err := strconv.Atoi(c.read("/proc/sys/fs/inotify/max_user_instances")); err == nil && n < 128 {
-		c.add(Warning, fmt.Sprintf("all pods of one user share %d inotify instances", n), "sysctl fs.inotify.max_user_instances=1024")
+		c.add(Warning, fmt.Sprintf("pods that run as the same user ID share only %d inotify instances", n), "sysctl fs.inotify.max_user_instances=1024")
 	}
 }
 
 func selinux(c *checker) {
 	if c.read("/sys/fs/selinux/enforce") == "1" {
-		c.add(Warning, "SELinux is enforcing, but Holt sets no labels, so it does not confine pods", "if pods fail, look for denials with ausearch -m avc")
+		c.add(Warning, "SELinux is enforcing, but Holt sets no labels, so SELinux does not confine pods", "if pods fail, look for denials with ausearch -m avc")
 	}
 }

@@ -61,17 +61,17 @@ func routes(c *checker) {
 	}
 	addresses := configuredAddresses(c)
 	if !hasDefault && len(addresses) == 0 {
-		c.add(Warning, "there is no default route to take the machine's address from", "give the address with --bind (server) or --node-ip (agent)")
+		c.add(Warning, "cannot choose an address for this machine, because there is no default route", "set the address with --bind (server) or --node-ip (agent)")
 	}
 	for _, ip := range addresses {
 		if !ip.IsLoopback() && !slices.ContainsFunc(c.network.Addresses, func(a netlink.Addr) bool { return a.IP.Equal(ip.AsSlice()) }) {
-			c.add(Failure, fmt.Sprintf("no link has the configured address %s", ip), "give the machine that address permanently, or correct --bind or --node-ip")
+			c.add(Failure, fmt.Sprintf("no network interface has the configured address %s", ip), "give the machine that address permanently, or correct --bind or --node-ip")
 		}
 	}
 	// read returns "" for a setting that cannot be read, which counts as IPv6 being off.
 	for _, link := range []string{"lo", "default"} {
 		if c.agent && pods.For(netip.IPv6Loopback()).IsValid() && c.read("/proc/sys/net/ipv6/conf/"+link+"/disable_ipv6") != "0" {
-			c.add(Failure, "the cluster uses IPv6, which is off for "+link, "sysctl net.ipv6.conf."+link+".disable_ipv6=0, and boot without ipv6.disable=1")
+			c.add(Failure, "the cluster uses IPv6, but IPv6 is disabled in net.ipv6.conf."+link, "sysctl net.ipv6.conf."+link+".disable_ipv6=0, and boot without ipv6.disable=1")
 		}
 	}
 }
@@ -90,13 +90,13 @@ func firewalls(c *checker) {
 			c.add(Warning, err.Error(), "modprobe nf_tables")
 		}
 		for _, chain := range found.Closed {
-			c.add(Warning, fmt.Sprintf("the chain %q drops what no rule allows", chain), "make sure that it allows "+portList(c)+"; see docs/operate/ports.md")
+			c.add(Warning, fmt.Sprintf("the chain %q drops all traffic that is not explicitly allowed", chain), "make sure that it allows "+portList(c)+"; see docs/operate/ports.md")
 		}
 		if !c.agent {
 			continue
 		}
 		for _, b := range found.Blocked {
-			c.add(Warning, fmt.Sprintf("the chain %q seems to drop the traffic of pods", b.Chain), b.Command)
+			c.add(Warning, fmt.Sprintf("the chain %q seems to drop pod traffic", b.Chain), b.Command)
 		}
 		for _, chain := range found.Opened {
 			c.add(OK, fmt.Sprintf("the agent opens the chain %q for pods", chain), "")
@@ -106,7 +106,7 @@ func firewalls(c *checker) {
 
 func resolvers(c *checker) {
 	file := c.machine.Agent.Settings["resolv-conf"]
-	nextStep := "list a working name server there, or give the agent another --resolv-conf"
+	nextStep := "add a working name server to that file, or point the agent's --resolv-conf to another file"
 	// If the agent's cluster.json cannot be read, ranges falls back on the server's settings.
 	_, services := ranges(c)
 	found := false

@@ -84,9 +84,9 @@ func freePorts(c *checker) {
 			if program, isHolt := holder(c, l.inode); !isHolt {
 				nextStep := "stop that program"
 				if p.instead != "" {
-					nextStep += ", or give Holt " + p.instead
+					nextStep += ", or start Holt with " + p.instead
 				}
-				c.add(p.level, fmt.Sprintf("%s has port %d/%s, which is for %s", program, p.number, p.protocol, p.use), nextStep)
+				c.add(p.level, fmt.Sprintf("%s is using port %d/%s, which Holt needs for %s", program, p.number, p.protocol, p.use), nextStep)
 				break
 			}
 		}

@@ -30,7 +30,7 @@ func configuration(c *checker) {
 	}
 	name := cmp.Or(c.machine.Agent.Settings["name"], c.machine.Server.Settings["name"], strings.ToLower(c.read("/proc/sys/kernel/hostname")))
 	if len(validation.IsDNS1123Subdomain(name)) > 0 || strings.HasPrefix(name, "localhost") {
-		c.add(Warning, fmt.Sprintf("the name %q is not valid or not unique", name), "give --name with lower-case letters, digits and hyphens")
+		c.add(Warning, fmt.Sprintf("the name %q is not valid or not unique", name), "set --name to a unique name that has only lowercase letters, digits and hyphens")
 	}
 }
 
@@ -50,7 +50,7 @@ func registries(c *checker) {
 func wellFormed[T any](c *checker, r machine.Role, parse func(string) (T, error), want string, keys ...string) {
 	for _, key := range keys {
 		if list := r.Settings[key]; list != "" && len(parseList(list, parse)) <= strings.Count(list, ",") {
-			c.add(Failure, fmt.Sprintf("the %s's %s %q is not valid", r.Name, key, list), "give "+want)
+			c.add(Failure, fmt.Sprintf("the %s's %s %q is not valid", r.Name, key, list), "use "+want)
 		}
 	}
 }
@@ -60,14 +60,14 @@ func processes(c *checker) {
 		if r.PID != 0 {
 			c.add(OK, fmt.Sprintf("the %s runs as process %d", r.Name, r.PID), "")
 		} else {
-			c.add(Warning, "the "+r.Name+" is not running", "start its unit; journalctl -u 'holt@*' shows why it stopped")
+			c.add(Warning, "the "+r.Name+" is not running", "start its systemd unit; to see why it stopped, run: journalctl -u 'holt@*'")
 		}
 		_, cert, err := r.Identity()
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // not a problem, because a node has no certificate until it has joined
 		case err != nil:
 			c.add(Failure, "the certificate in "+r.Path("tls")+" cannot be read",
-				"restore that directory from a copy; or move just that directory aside and start with --join and a new token; the node keeps all its data")
+				"restore that directory from a copy, or move only that directory aside and start with --join and a new token; either way, the node keeps all its data")
 		case time.Now().Before(cert.NotBefore) || time.Now().After(cert.NotAfter):
 			// An install with a new token fixes this, so it must not stop the install.
 			c.add(Warning, fmt.Sprintf("the %s's certificate is valid only from %s to %s", r.Name, cert.NotBefore, cert.NotAfter),
@@ -98,8 +98,8 @@ func systemd(c *checker) {
 	}
 	running := programs(c)
 	for _, d := range []struct{ process, name, effect string }{
-		{"systemd-logind", "logind", "logind gives pods only 5 s at a shutdown"},
-		{"systemd-network", "networkd", "a restart of networkd removes Holt's routes until the agent repairs them"},
+		{"systemd-logind", "logind", "systemd-logind gives pods only 5 seconds to stop when the machine shuts down"},
+		{"systemd-network", "networkd", "restarting systemd-networkd removes Holt's routes until the agent adds them again"},
 	} {
 		file := "/systemd/" + d.name + ".conf.d/holt.conf"
 		if slices.Contains(running, d.process) && !c.has("/etc"+file) && !c.has("/usr/lib"+file) {
@@ -112,12 +112,12 @@ func engines(c *checker) {
 	running := programs(c)
 	for _, name := range []string{"kubelet", "kubelite", "k3s", "k3s-server", "k3s-agent", "rke2", "k0s", "kube-proxy"} {
 		if slices.Contains(running, name) {
-			c.add(Warning, name+" runs; another Kubernetes competes for ports, address ranges and memory", "uninstall it, unless it runs in a container")
+			c.add(Warning, name+" is running; another Kubernetes installation competes with Holt for ports, address ranges and memory", "uninstall it, unless it runs in a container")
 		}
 	}
 	for _, name := range []string{"dockerd", "containerd", "crio", "conmon", "lxd", "incusd"} {
 		if slices.Contains(running, name) {
-			c.add(Warning, name+" runs; Holt works beside it, but does not count its containers", "raise the agent's system-reserved by what they use")
+			c.add(Warning, name+" is running; Holt can run alongside it, but does not account for its containers' CPU and memory", "add the CPU and memory that those containers use to the agent's --system-reserved")
 		}
 	}
 }
@@ -135,12 +135,12 @@ func cloud(c *checker) {
 		if !strings.Contains(dmi, known.mark) {
 			continue
 		}
-		c.add(Warning, known.name+" may filter traffic outside this machine", "allow "+portList(c)+" between the machines; see docs/operate/ports.md")
+		c.add(Warning, known.name+" may block traffic before it reaches this machine", "allow "+portList(c)+" between the machines; see docs/operate/ports.md")
 		if c.machine.Agent.Settings["overlay"] == "never" {
-			c.add(Warning, known.name+" may drop packets with pod addresses", "set overlay: auto, or turn off the cloud's source address check")
+			c.add(Warning, known.name+" may drop packets that are sent from or to a pod's IP address", "set overlay: auto, or turn off the cloud's source address check")
 		}
 		if s := c.machine.Server.Settings; s["virtual-ip"] != "" || s["load-balancer-range"] != "" {
-			c.add(Warning, known.name+" may ignore the ARP announcements that move a virtual IP or a load balancer's address", "use the cloud's load balancer, and --tls-san")
+			c.add(Warning, known.name+" may ignore the ARP announcements that move a virtual IP or a load balancer's address", "use the cloud's load balancer instead; if it serves the API, pass its address to --tls-san")
 		}
 		return
 	}

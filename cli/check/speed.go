@@ -37,7 +37,7 @@ func cpu(c *checker) {
 		if row[0] == "cpu" {
 			stolen := number(row[8])
 			if p := 100 * stolen / max(1, stolen+number(row[1])+number(row[2])+number(row[3])); p >= stolenPercent {
-				slow("the hypervisor has stolen %.0f%% of the CPU time since the boot", p)
+				slow("the hypervisor has stolen %.0f%% of the CPU time since boot", p)
 			}
 		} else if strings.HasPrefix(row[0], "cpu") {
 			cpus++
@@ -48,7 +48,7 @@ func cpu(c *checker) {
 			slow("processes have waited for a CPU during %.0f%% of the last minute", p)
 		}
 	} else if rows := c.rows("/proc/loadavg", 1); len(rows) > 0 && number(rows[0][0]) > busyLoad*max(1, cpus) {
-		slow("the load is %s on %.0f CPUs", rows[0][0], cpus)
+		slow("the load average is %s on %.0f CPUs", rows[0][0], cpus)
 	}
 	for _, r := range c.roles() {
 		if p := throttled(c, r.PID); p >= throttledPercent {

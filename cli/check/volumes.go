@@ -18,7 +18,7 @@ func sizedVolumes(c *checker) {
 	}
 	if err != nil {
 		cause, nextStep := splitNextStep(err)
-		c.add(Warning, "the classes sized and replicated do not work here: "+cause, nextStep)
+		c.add(Warning, "the StorageClasses sized and replicated do not work on this machine: "+cause, nextStep)
 	}
 }
 
@@ -29,7 +29,7 @@ func optional(check func() error) func(*checker) {
 	return func(c *checker) {
 		if err := check(); err != nil {
 			cause, nextStep := splitNextStep(err)
-			c.add(OK, "such volumes are optional, and do not work here: "+cause, nextStep)
+			c.add(OK, "this optional volume type does not work on this machine: "+cause, nextStep)
 		}
 	}
 }

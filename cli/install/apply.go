@@ -45,7 +45,7 @@ func (i *Installer) planApply(s Service) (func(context.Context) error, error) {
 			err = m.apply(ctx, api, i.ApplyTimeout, i.Out)
 		}
 		if err != nil {
-			return fmt.Errorf("%w\nHolt runs, but not all objects are applied; correct that and repeat the command", err)
+			return fmt.Errorf("%w\nHolt is running, but some objects were not applied; fix the error and repeat the command", err)
 		}
 		return nil
 	}, nil

@@ -101,8 +101,8 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 		for _, role := range []string{pki.RoleServer, pki.RoleAgent} {
 			// trust is empty for an identity that cannot be loaded, so that counts as never having run.
 			if (Service{Role: role}).trust(i.Root).ClusterID() != "" {
-				return nil, nil, fmt.Errorf("holt %s has run here without a unit; to keep its data, stop it "+
-					"and write its flags into %s; %s", role, configFile(role), resetAdvice)
+				return nil, nil, fmt.Errorf("holt %s has run on this machine without a systemd unit; to keep its data, stop it "+
+					"and add its flags to %s; %s", role, configFile(role), resetAdvice)
 			}
 		}
 		services = []Service{{Role: token.Role}}

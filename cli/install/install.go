@@ -54,7 +54,7 @@ type Installer struct {
 func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 	lock, err := os.Open(i.Root + "/run/systemd/system") // any error is taken to mean that the directory is missing
 	if err != nil {
-		return nil, errors.New("systemd does not run on this machine; have your init system start: holt server --agent")
+		return nil, errors.New("systemd is not running on this machine; configure your init system to run: holt server --agent")
 	}
 	defer lock.Close()
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
@@ -90,7 +90,7 @@ func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 	first := i.systemctl(ctx, "is-enabled", services[0].unit()) != nil
 	if first && slices.ContainsFunc(services, Service.RunsPods) && i.systemctl(ctx, "is-active", "systemd-networkd") == nil {
 		// A restart could cut the connection over which this command runs.
-		_, _ = fmt.Fprintln(i.Out, "systemd-networkd may remove Holt's routes for a moment, until you reboot or run: systemctl restart systemd-networkd")
+		_, _ = fmt.Fprintln(i.Out, "systemd-networkd may briefly remove Holt's routes. To prevent that, reboot or run: systemctl restart systemd-networkd")
 	}
 	// runs returns false if it cannot tell, which only causes a restart.
 	for _, s := range services {
@@ -106,11 +106,11 @@ func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 func (i *Installer) programFiles() (string, []file, error) {
 	if exists(i.Root+packagedUnit) && exists(i.Root+packagedProgram) {
 		if exists(i.Root+localProgram) || exists(i.Root+localUnit) {
-			return "", nil, fmt.Errorf("an earlier installation hides the package's files; run: rm -f %s %s && %s install",
+			return "", nil, fmt.Errorf("the files of an earlier installation take precedence over the package's files; run: rm -f %s %s && %s install",
 				localProgram, localUnit, packagedProgram)
 		}
 		if !sameFile(i.Program, i.Root+packagedProgram) {
-			return "", nil, fmt.Errorf("this machine has Holt from a package; install the new .deb or .rpm, then run: %s install", packagedProgram)
+			return "", nil, fmt.Errorf("Holt was installed on this machine from a package; install the new .deb or .rpm, then run: %s install", packagedProgram)
 		}
 		return packagedProgram, nil, nil
 	}
@@ -175,7 +175,7 @@ func (i *Installer) start(ctx context.Context, unit string, restart bool) error 
 	if err := i.systemctl(ctx, verb, unit); err != nil {
 		// The log only adds detail to the error, so a failure to read it is ignored.
 		log, _ := i.Command(ctx, "journalctl", "--unit", unit, "--lines=15", "--output=cat", "--no-pager")
-		return fmt.Errorf("%w\n%s\nsystemd keeps trying; repeat the command with corrected flags, which keeps all data; %s", err, log, resetAdvice)
+		return fmt.Errorf("%w\n%s\nsystemd keeps restarting the service; you can repeat the command with corrected flags without losing data; %s", err, log, resetAdvice)
 	}
 	return nil
 }

@@ -221,11 +221,11 @@ func TestAMachineThatHasJoinedGetsAnotherServerWithoutAToken(t *testing.T) {
 
 func TestARefusalChangesNothing(t *testing.T) {
 	for want, prepare := range map[string]func(*machine){
-		"systemd does not run": func(m *machine) { m.must(os.RemoveAll(m.Root + "/run")) },
-		"old kernel":           func(m *machine) { m.Check = func([]Service) error { return errors.New("old kernel") } },
-		"not a join token":     func(m *machine) { m.join("x") },
-		"needs --token-file":   func(m *machine) { m.join("") },
-		"needs --join":         func(m *machine) { m.Token = agentToken },
+		"systemd is not running": func(m *machine) { m.must(os.RemoveAll(m.Root + "/run")) },
+		"old kernel":             func(m *machine) { m.Check = func([]Service) error { return errors.New("old kernel") } },
+		"not a join token":       func(m *machine) { m.join("x") },
+		"needs --token-file":     func(m *machine) { m.join("") },
+		"needs --join":           func(m *machine) { m.Token = agentToken },
 		"not a server's address": func(m *machine) {
 			m.join(agentToken)
 			m.Settings["join"] = "a,http://b"
@@ -239,13 +239,13 @@ func TestARefusalChangesNothing(t *testing.T) {
 			m.enrol("agent")
 			m.join(agentToken)
 		},
-		"without a unit": func(m *machine) { m.enrol("agent") },
-		"server.yaml":    func(m *machine) { m.put(configFile("server"), "{") },
+		"without a systemd unit": func(m *machine) { m.enrol("agent") },
+		"server.yaml":            func(m *machine) { m.put(configFile("server"), "{") },
 		"from a package": func(m *machine) {
 			m.put(packagedUnit, "")
 			m.put(packagedProgram, "")
 		},
-		"hides the package": func(m *machine) {
+		"take precedence over the package": func(m *machine) {
 			m.put(packagedUnit, "")
 			m.put(packagedProgram, "")
 			m.put(localUnit, "")

@@ -65,7 +65,7 @@ func readDocuments(paths []string) ([]manifests.Document, error) {
 	}
 	documents, err := manifests.Documents(paths, maxManifests)
 	if err == nil && len(documents) == 0 {
-		err = fmt.Errorf("%s has no objects: the names of manifests end with .yaml, .yml or .json", strings.Join(paths, ", "))
+		err = fmt.Errorf("%s has no objects: manifest file names must end with .yaml, .yml or .json", strings.Join(paths, ", "))
 	}
 	return documents, err
 }

@@ -49,7 +49,7 @@ func checkDataDir(r machine.Role) error {
 	}
 	// Any error from tryLock counts as a held lock. PIDs leaves out the processes that it cannot read in /proc.
 	if r.PID == 0 && tryLock(r) != nil && len(machine.PIDs(r.Name)) == 0 {
-		return fmt.Errorf("%s is in use or read-only, and no %s runs in this network namespace: check --%[2]s-data-dir", r.Path(""), r.Name)
+		return fmt.Errorf("%s is in use or read-only, but no %s is running in this network namespace: check --%[2]s-data-dir", r.Path(""), r.Name)
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func planDirectory(p *plan, title string, f directory, notes map[string]string) 
 		p.keep("%s: %s", filepath.Join(dir, name), reason)
 	}
 	for _, mount := range found.mounts {
-		p.keep("%s: another program has mounted it", mount)
+		p.keep("%s: it was mounted by another program", mount)
 	}
 	if len(found.own) == 0 && (len(found.foreign) > 0 || f.linked) {
 		return nil

@@ -36,7 +36,7 @@ func (c *cluster) planDrain(ctx context.Context, p *plan, cert *x509.Certificate
 		return a.Type == corev1.NodeInternalIP && cert.VerifyHostname(a.Address) == nil
 	})
 	if !isThisMachine {
-		p.keep("node %s: it has the address of another machine", name)
+		p.keep("node %s: its address belongs to another machine", name)
 		return nil
 	}
 	running, err := c.podsToEvict(ctx, name)
@@ -61,7 +61,7 @@ func (c *cluster) planDrain(ctx context.Context, p *plan, cert *x509.Certificate
 	}
 	p.steps = append(p.steps, step{title: "Drain", items: items, forcible: true, run: func(ctx context.Context) error {
 		if err := retry(ctx, limit, c.drain); err != nil {
-			return fmt.Errorf("%s is cordoned but not drained after %s (--force ignores that): %w", name, limit, err)
+			return fmt.Errorf("%s is cordoned but not drained after %s (pass --force to continue anyway): %w", name, limit, err)
 		}
 		return nil
 	}})

@@ -146,7 +146,7 @@ func (c *cluster) planRemoval(ctx context.Context, p *plan, server machine.Role,
 	}
 	voters, alive := otherVoters(l, name)
 	if voters == 0 {
-		p.addObjection("%s has the last copy of the cluster's state: keep a copy with holt snapshot save and holt keys export", name)
+		p.addObjection("%s has the last copy of the cluster's state: back it up with holt snapshot save and holt keys export", name)
 		return nil, true, nil
 	}
 	if alive <= voters/2 {

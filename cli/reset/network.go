@@ -65,7 +65,7 @@ func planNetwork(p *plan, m machine.Machine) error {
 			return nil
 		}
 	}
-	p.add("Restore", []string{"IP forwarding, as the agent found it"}, func(context.Context) error { return kernel.RestoreForwarding(run) })
+	p.add("Restore", []string{"the IP forwarding settings from before the agent started"}, func(context.Context) error { return kernel.RestoreForwarding(run) })
 	return nil
 }
 

@@ -35,7 +35,7 @@ func planStop(p *plan, m machine.Machine) {
 		if r.PID != 0 {
 			items = append(items, fmt.Sprintf("holt %s, process %d", r.Name, r.PID))
 		} else {
-			items = append(items, fmt.Sprintf("holt %s, if it starts meanwhile", r.Name))
+			items = append(items, fmt.Sprintf("holt %s, if it starts during the reset", r.Name))
 		}
 	}
 	p.add("Stop", items, func(ctx context.Context) error {
@@ -133,7 +133,7 @@ func planPods(p *plan, r machine.Role) error {
 			err = errors.Join(err, killAndRemove(ctx, g))
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
-			err = fmt.Errorf("%w; if they wait for an NFS server or a disk, repair that or reboot", err)
+			err = fmt.Errorf("%w; if the processes are stuck waiting for an NFS server or a disk, repair that storage or reboot", err)
 		}
 		if root == agent.DefaultCgroupRoot {
 			parents = append(parents, filepath.Dir(root))

@@ -60,7 +60,7 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 		return fmt.Errorf("nothing was removed, because Holt's directories could not be determined: %w", err)
 	}
 	if m.Agent.Present && (m.Agent.Settings["run-dir"] == "" || m.Agent.Settings["cgroup-root"] == "") {
-		return errors.New("the default paths belong to another network namespace: pass --run-dir and --cgroup-root too")
+		return errors.New("the default paths belong to another network namespace, so you must also pass --run-dir and --cgroup-root")
 	}
 	var p plan
 	c, err := planLeaving(ctx, &p, m, o)
@@ -93,7 +93,7 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 			return err
 		}
 	} else if machine.Exists(machine.ConfigDir) { // if it cannot be examined, only this note is lost
-		p.keep("%s and the installed files: they belong to the network namespace of process 1", machine.ConfigDir)
+		p.keep("%s and the installed files: they belong to the host, and this command is running in another network namespace", machine.ConfigDir)
 	}
 	return p.execute(ctx, o, repeatCommand(m, o))
 }
@@ -132,7 +132,7 @@ func (p *plan) execute(ctx context.Context, o Options, repeat string) error {
 			return fmt.Errorf("%w; to continue, run: %s", err, repeat)
 		}
 	}
-	fmt.Fprintln(o.Out, "Holt is removed from this machine.")
+	fmt.Fprintln(o.Out, "Holt has been removed from this machine.")
 	return nil
 }
 

@@ -60,7 +60,7 @@ func planUninstall(p *plan) error {
 		return err
 	}
 	if machine.Exists(packageUnit) {
-		p.keep("the package: afterwards run apt-get purge holt, or dnf remove holt")
+		p.keep("the holt package: to remove it after the reset, run apt-get purge holt or dnf remove holt")
 	} else if len(paths) == 0 {
 		p.keep("the binary and its units: there is no record of an install in %s", recordFile)
 	}
