@@ -84,12 +84,12 @@ func (s *service) bindClaim(at key, v types.ServiceVolumeConfig, relative string
 	for _, other := range s.t.services {
 		for _, outer := range other.Volumes {
 			if outer.Type == types.VolumeTypeBind && isBelow(filepath.ToSlash(v.Source), filepath.ToSlash(outer.Source)) {
-				at.note("%s does not see these files below %s: if it needs them, share a named volume with subpath", other.Name, outer.Target)
+				at.note("the service %s does not see these files in its mount %s: to share them, mount a named volume in both services, using subpath", other.Name, outer.Target)
 			}
 		}
 	}
 	name := label(relative)
-	at.note("%s has no files, so it becomes the claim %s: declare a volume with that name, or else files that you add to the directory later will replace the claim", relative, name)
+	at.note("%s has no files, so it becomes the claim %s: declare a volume with that name to keep using the claim; otherwise, adding files to the directory later replaces the claim with a read-only copy of them", relative, name)
 	s.t.addClaim(at, "the directory "+relative, name, nil)
 	s.mountClaim(at, name, v)
 }
@@ -121,7 +121,7 @@ func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *directory) {
 		at.note("%s is a read-only copy: use a named volume if the program writes there, or add :ro to accept this", v.Target)
 	}
 	if f.skipped != nil {
-		at.note("the copy lacks .git and empty directories: %s", strings.Join(f.skipped, ", "))
+		at.note(".git and empty directories are not copied: %s", strings.Join(f.skipped, ", "))
 	}
 }
 

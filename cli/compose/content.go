@@ -66,7 +66,7 @@ func (s *service) mountFile(use fileUse) {
 		if *item.Mode&0o100 != 0 {
 			*item.Mode |= 0o111
 		}
-		at.note("root owns the file %s, so all users of the container may read it", use.Target)
+		at.note("the file %s is always owned by root, so Holt makes it readable by all users of the container", use.Target)
 	}
 	s.mount(at, dataVolume(name, []corev1.KeyToPath{item}, secret), corev1.VolumeMount{MountPath: use.Target, SubPath: item.Path, ReadOnly: true})
 }

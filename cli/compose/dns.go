@@ -72,7 +72,7 @@ func (s *service) aliases() {
 			s.addName(at.at("aliases").item(alias), alias)
 		}
 		if use := network.UseServiceNameAlias; use != nil && !*use {
-			at.at("use_service_name_alias").note("ignored: a name resolves in the whole project")
+			at.at("use_service_name_alias").note("ignored: every service in the project can resolve this service's name")
 		}
 	}
 	for _, link := range s.Links {
@@ -102,7 +102,7 @@ func (s *service) addName(at key, name string) {
 	if label(name) == strings.ToLower(name) {
 		return
 	}
-	at.note("the name %s is not a DNS label, so it is %s in the cluster", name, label(name))
+	at.note("the name %s is not a DNS label, so it becomes %s in the cluster", name, label(name))
 	for _, client := range s.t.services {
 		for _, use := range client.mentions(name) {
 			if strings.Contains(name, ".") {
@@ -131,7 +131,7 @@ func (s *service) resolver() {
 		}
 	}
 	if len(s.DNS) > 0 {
-		s.at("dns").note("ignored: only cluster DNS knows the services; the ConfigMap holt-dns sets its upstream servers")
+		s.at("dns").note("ignored: pods need cluster DNS to resolve service names; set upstream DNS servers in the ConfigMap holt-dns")
 	}
 	config := corev1.PodDNSConfig{Searches: s.DNSSearch}
 	for _, option := range s.DNSOpts {

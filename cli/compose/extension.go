@@ -15,7 +15,7 @@ const extension = "x-holt"
 func checkExtension(k key, parent tree.Path, name string) {
 	switch {
 	case name == extension && parent != inService && parent != "volumes.*":
-		k.reject("it has no meaning here: move it into a service or a top-level volume")
+		k.reject("this key has no meaning here: move it into a service or a top-level volume")
 	case name != extension && parent != "" && name != types.SecretConfigXValue:
 		k.note("ignored: Holt's only extension is %s", extension)
 	}

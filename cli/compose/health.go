@@ -35,7 +35,7 @@ func (s *service) health() {
 		}
 	case len(check.Test) == 0:
 		if s.HealthCheck != nil {
-			at.note("ignored: it has no test, and the HEALTHCHECK of an image does not run")
+			at.note("ignored: the healthcheck has no test, and the HEALTHCHECK of an image does not run")
 		}
 		s.probePort()
 	case len(check.Test) > 1 && check.Test[0] == "CMD":
@@ -89,7 +89,7 @@ func (s *service) lifecycle() {
 		l.PreStop = pause(drainSeconds)
 		grace += drainSeconds
 	} else if rolls {
-		s.at("pre_stop").note("the hook replaces the pause that lets clients move off an old pod: start the hook with a %d s sleep", drainSeconds)
+		s.at("pre_stop").note("this hook replaces the pause that Holt adds before a pod stops: start the hook with a %d s sleep, so that clients have time to switch to the new pod", drainSeconds)
 	}
 	if s.container.ReadinessProbe == nil && s.container.StartupProbe == nil && s.w.kind != job {
 		s.w.minReady = max(s.w.minReady, startSeconds)

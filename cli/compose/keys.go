@@ -50,7 +50,7 @@ var rules = []rule{
 		storage_opt ulimits deploy.resources.limits.pids`, "a pod has no such setting, so the node's default applies"},
 	{ignored, inService, "cpu_count cpu_percent isolation build.isolation", "it is for Windows containers"},
 	{ignored, inService, "pull_refresh_after", "a node pulls an image only when a container starts"},
-	{ignored, inService, "userns_mode", "the pod has the node's user IDs"},
+	{ignored, inService, "userns_mode", "the pod uses the same user IDs as its node"},
 	{rejected, inService, "cgroup cpu_rt_period cpu_rt_runtime credential_spec mac_address uts", "a pod has no such setting: remove it"},
 	{rejected, inService, "umask", "a pod has no such setting: call umask in the entrypoint"},
 	{rejected, inService, "devices device_cgroup_rules gpus deploy.resources.reservations.devices deploy.resources.reservations.generic_resources",
@@ -64,7 +64,7 @@ var rules = []rule{
 	{translated, inService + ".build", `additional_contexts args cache_from cache_to context dockerfile dockerfile_inline extra_hosts labels
 		network no_cache platforms pull secrets secrets.[].source secrets.[].target shm_size ssh target`, ""},
 	{ignored, inService + ".build", "provenance sbom tags", "Holt pushes only the image, under the service's name"},
-	{ignored, inService + ".build", "secrets.[].uid secrets.[].gid secrets.[].mode", "RUN --mount in the Dockerfile decides this"},
+	{ignored, inService + ".build", "secrets.[].uid secrets.[].gid secrets.[].mode", "set this with RUN --mount in the Dockerfile instead"},
 	{rejected, inService + ".build", "entitlements no_cache_filter privileged ulimits",
 		"Holt does not pass this to the builder: remove it, or build the image yourself and use holt push"},
 
@@ -75,8 +75,8 @@ var rules = []rule{
 	{translated, inService + ".secrets.[]", "source target uid gid mode", ""},
 	{translated, inService + ".configs.[]", "source target uid gid mode", ""},
 	{translated, inService, "post_start.[].command pre_stop.[].command", ""},
-	{rejected, inService + ".post_start.[]", "environment privileged user working_dir", "a hook has its container's settings: remove it"},
-	{rejected, inService + ".pre_stop.[]", "environment privileged user working_dir", "a hook has its container's settings: remove it"},
+	{rejected, inService + ".post_start.[]", "environment privileged user working_dir", "a hook always runs with its container's settings: remove this key"},
+	{rejected, inService + ".pre_stop.[]", "environment privileged user working_dir", "a hook always runs with its container's settings: remove this key"},
 
 	{translated, inService + ".deploy", `endpoint_mode labels mode replicas placement placement.constraints update_config update_config.delay
 		update_config.order update_config.parallelism restart_policy restart_policy.condition restart_policy.max_attempts`, ""},
@@ -106,7 +106,7 @@ var rules = []rule{
 		"a pod has no fixed address: remove it, and let clients use the service's name"},
 	{translated, "networks.*", "name driver internal", ""},
 	{ignored, "networks.*", "attachable driver_opts enable_ipv4 enable_ipv6 ipam", "all pods use the cluster's network and its addresses"},
-	{rejected, "networks.*", "external", "projects share no networks: remove it, and use x-holt for a site, or a NetworkPolicy for another namespace"},
+	{rejected, "networks.*", "external", "projects cannot share networks: remove this key; use x-holt to publish a website, or a NetworkPolicy to allow traffic from another namespace"},
 }
 
 func rulesByKey() map[tree.Path]rule {

@@ -94,7 +94,7 @@ func (s *service) isPublic(at key, p types.ServicePortConfig) bool {
 	case s.isInternal():
 		at.note("the port is not published, because all networks of the service are internal")
 	case address.IsLoopback():
-		at.note("a port of %s is not published: reach it with kubectl port-forward deployment/%s", p.HostIP, s.w.name)
+		at.note("a port bound to %s is not published: reach it with kubectl port-forward deployment/%s", p.HostIP, s.w.name)
 	case !address.IsUnspecified():
 		at.reject("a load balancer cannot be restricted to the address %s: remove the address to publish the port, "+
 			"or use 127.0.0.1 to leave the port unpublished", p.HostIP)
@@ -117,14 +117,14 @@ func (s *service) publish(at key, p types.ServicePortConfig, port corev1.Service
 	case !ok:
 		at.reject("the published port is not valid: use a number from 1 to 65535")
 	case s.t.published[id] != target:
-		at.reject("the port %s already leads to %s: publish another port", id, s.t.published[id])
+		at.reject("the port %s already forwards to %s: publish another port", id, s.t.published[id])
 	case web && len(s.t.hosts) > 0:
 		at.reject("the Ingress for %s needs the port %d, so a service cannot publish it too: "+
 			"remove it from ports, or bind it to 127.0.0.1", extension, n)
 	case web:
 		at.note("the port %d on the nodes can serve either this service or all sites (Ingresses and Gateways): use %s to share the port and get HTTPS", n, extension)
 	case slices.Contains([]int32{ports.API, ports.Console, ports.Gossip, ports.Gossip + 1, ports.Kubelet, ports.VXLAN, ports.WireGuard}, n):
-		at.note("Holt uses the port %d itself, so the service may not get it: publish another port", n)
+		at.note("Holt uses the port %d itself, so the port might not be available to the service: publish another port", n)
 	}
 	if isRange || p.Mode == "host" {
 		at.note("one load balancer serves all replicas, at the port %d", n)

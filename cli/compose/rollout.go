@@ -30,7 +30,7 @@ func (s *service) mode() {
 		s.w.kind = job
 	case mode == "replicated" && policy == "no" && !serves:
 		s.w.kind = job
-		at.note("the service has no port and does not restart, so it runs once, as a Job: remove this key if it keeps running")
+		at.note("the service has no port and does not restart, so it runs once, as a Job: remove this key if the service should keep running")
 	case mode == "replicated":
 		s.w.kind = deployment
 	case mode == "global" && len(s.claims) == 0 && !s.awaited(types.ServiceConditionCompletedSuccessfully):
@@ -137,7 +137,7 @@ func (s *service) follow(at key, other *service) {
 	}
 	if s.looksLikeProxy() && other.w.kind != job && !other.hasFixedAddress() {
 		at.note("each new pod of %s has a new address, and nginx or HAProxy may keep the old one: "+
-			"give %[1]s expose and deploy.endpoint_mode: vip", other.Name)
+			"to give %[1]s a fixed address, list its ports under expose and set deploy.endpoint_mode: vip", other.Name)
 	}
 }
 

@@ -81,7 +81,7 @@ func (s *service) securityOption(c *corev1.SecurityContext, option string) {
 
 func (s *service) sharesWithNode(name, mode string) bool {
 	if mode != "" && mode != "host" && mode != "private" && mode != "shareable" {
-		s.at(name).reject("each service is a pod of its own, and can share this namespace only with the host: %s", useManifests)
+		s.at(name).reject("each service runs in its own pod, and can share this Linux namespace only with the host: %s", useManifests)
 	}
 	return mode == "host"
 }

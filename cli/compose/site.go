@@ -30,7 +30,7 @@ func (s *service) site() {
 	if len(validation.IsDNS1123Subdomain(strings.TrimPrefix(host, "*."))) > 0 || net.ParseIP(host) != nil {
 		at.at("host").reject("%.80q is not a DNS name: write one such as shop.example.com, without https://, a port or a path", host)
 	} else if other := s.t.hosts[host]; other != "" {
-		at.at("host").reject("the service %s has this host too: give each service its own host", other)
+		at.at("host").reject("the service %s already uses this host: give each service its own host", other)
 	}
 	s.t.hosts[host] = s.Name
 	if given["port"] == "" {

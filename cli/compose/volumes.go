@@ -83,7 +83,7 @@ func (s *service) namedVolume(at key, v types.ServiceVolumeConfig) {
 	given := settings(top.at(extension), config.Extensions, "size", "class", "fill")
 	if config.External {
 		s.mountClaim(at, externalName(name), v)
-		top.note("the namespace must have the claim %s, which is used as it is", externalName(name))
+		top.note("the namespace must have the claim %s already, because Holt does not create or change it", externalName(name))
 		return
 	}
 	if name == s.t.in.Name+"_"+v.Source { // compose-go's default
@@ -116,7 +116,7 @@ func (s *service) anonymousVolume(at key, v types.ServiceVolumeConfig) {
 	s.mountClaim(at, name, v)
 	s.noteEmpty(at, v)
 	if s.GetScale() > 1 {
-		at.reject("replicas cannot have a volume each: name the volume to share it, or use tmpfs")
+		at.reject("replicas cannot each have their own volume: name the volume to share it, or use tmpfs")
 	}
 }
 

@@ -118,7 +118,7 @@ func (b *bundle) put(name string, data []byte) {
 	}
 }
 
-var errFull = errors.New("the rest is beyond the size limit")
+var errFull = errors.New("the output was truncated at the size limit")
 
 type limitedBuffer struct {
 	data  []byte

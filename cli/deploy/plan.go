@@ -138,7 +138,7 @@ func (r *run) checkOutage(pods []planapi.Pod) error {
 			})
 		}
 		if isRecreated(u) && would(planapi.End) && would(planapi.Wait) && !would(planapi.Create) {
-			return fmt.Errorf("%s would stop, and its new pod would get no node: fix the problem above, or scale it to 0 first", apply.Name(u))
+			return fmt.Errorf("%s would stop, and its new pod could not be scheduled: fix the problem above, or scale the workload to 0 first", apply.Name(u))
 		}
 	}
 	return nil

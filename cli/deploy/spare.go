@@ -29,7 +29,7 @@ var neighborKinds = []schema.GroupKind{deploymentKind, statefulSetKind, daemonSe
 func (r *run) protectLeftovers(ctx context.Context) error {
 	neighbors, err := r.neighbors(ctx)
 	if err != nil {
-		return fmt.Errorf("looking for the users of objects to prune: %w", err)
+		return fmt.Errorf("checking whether the objects to prune are still in use: %w", err)
 	}
 	for i, l := range r.leftovers {
 		r.leftovers[i].keepReason = cmp.Or(l.keepReason, holdsData(l.live, neighbors))

@@ -49,7 +49,7 @@ func readBackup(path string, ring encryption.Ring, progress backup.Progress) (h 
 	}
 	objects, err = server.ListBackup(body)
 	if err != nil {
-		return h, nil, fmt.Errorf("%w: drill with holt %s, which wrote the backup", err, file.Holt)
+		return h, nil, fmt.Errorf("%w: run the drill with holt %s, the version that wrote the backup", err, file.Holt)
 	}
 	return file.Header, objects, nil
 }
@@ -66,7 +66,7 @@ func (r *Report) verify(ctx context.Context, c *client.Client, o server.StoredOb
 		if err := c.Get(ctx, o.Resource, o.Key.Namespace, o.Key.Name, &got); err != nil {
 			r.Problems = append(r.Problems, fmt.Sprintf("%s: %v", o.Key, err))
 		} else if got.UID != o.UID {
-			r.Problems = append(r.Problems, fmt.Sprintf("%s: its UID is %s, but %s in the backup", o.Key, got.UID, o.UID))
+			r.Problems = append(r.Problems, fmt.Sprintf("%s: the restored object has the UID %s, but the backup has %s", o.Key, got.UID, o.UID))
 		} else {
 			r.Read[o.Resource.GroupResource().String()]++
 		}
@@ -85,7 +85,7 @@ func (r *Report) Print(out io.Writer) error {
 	fmt.Fprintf(w, "\nThe backup of %s, revision %d, was restored in %.1f s.\n", r.Backup.Created.Format(time.RFC3339), r.Backup.Revision, r.RestoreSeconds)
 	fmt.Fprintf(w, "%d of %d objects were read back. %d are the old cluster's identity, which a restore leaves out.\n", read, r.Backup.Objects, r.Identity)
 	if r.Unserved > 0 {
-		fmt.Fprintf(w, "%d custom objects were only decoded, because their version is not served.\n", r.Unserved)
+		fmt.Fprintf(w, "%d custom objects were decoded but not read back, because their API version is not served.\n", r.Unserved)
 	}
 	for _, problem := range r.Problems {
 		fmt.Fprintln(w, "Problem:", problem)

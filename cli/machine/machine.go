@@ -94,7 +94,7 @@ func (r *Role) adopt(defaults bool, given map[string]string) {
 		}
 		switch {
 		case r.Present && path != "" && path != filepath.Clean(r.Settings[key]):
-			r.Err = fmt.Errorf("the %s of this machine has the %s %s, not %s: leave the flag out", r.Name, key, r.Settings[key], path)
+			r.Err = fmt.Errorf("the %s on this machine has %s set to %s, not %s: leave the flag out", r.Name, key, r.Settings[key], path)
 		case !r.Present && (path != "" || !defaults):
 			r.Settings[key] = path
 		}

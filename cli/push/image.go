@@ -109,5 +109,5 @@ func (img *Image) checkPlatforms(nodes []string) (warning string, err error) {
 	if len(unsupported) == len(nodes) {
 		return "", fmt.Errorf("the image is for %.200q, which no node can run: %s", strings.Join(own, ","), advice)
 	}
-	return fmt.Sprintf("Warning: the image does not run on the nodes with %q: %s", strings.Join(unsupported, ","), advice), nil
+	return fmt.Sprintf("Warning: the image does not run on nodes whose platform is %q: %s", strings.Join(unsupported, ","), advice), nil
 }

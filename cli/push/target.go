@@ -21,7 +21,7 @@ func Target(name, namespace, fallback string) (to images.Reference, err error) {
 			return to, fmt.Errorf("a pushed image has a namespace: write %s/NAMESPACE/NAME, or only NAME", images.Host)
 		}
 		if namespace != "" && namespace != to.Namespace {
-			return to, fmt.Errorf("the name has the namespace %q, but -n says %q: give only one", to.Namespace, namespace)
+			return to, fmt.Errorf("the image name includes the namespace %q, but -n is %q: give only one", to.Namespace, namespace)
 		}
 	}
 	to.Namespace = cmp.Or(to.Namespace, namespace, fallback, "default")

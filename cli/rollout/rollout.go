@@ -153,7 +153,7 @@ func (r *rollout) restartNodes(ctx context.Context, nodes []*member) error {
 			// Refresh a copy, because other goroutines check the canary too.
 			if err := r.retry(ctx, retryTimeout, func() error { return r.refresh(ctx, new(*first)) }); err != nil {
 				failed.Store(true)
-				return fmt.Errorf("%s has failed since its upgrade, see its log: %w", first, err)
+				return fmt.Errorf("%s has failed after being upgraded; see its log: %w", first, err)
 			}
 		}
 		if failed.Load() {

@@ -138,7 +138,7 @@ func (r *run) prepareDrop(ctx context.Context, s rotateapi.State) error {
 		return fmt.Errorf("the old keys are still trusted; to drop them, run: %s --yes", r.resume())
 	}
 	if left := r.TokenGrace - time.Since(renewed); s.Has(rotateapi.Token) && left > 0 {
-		fmt.Fprintf(r.Out, "Programs in pods get %s to read their new tokens.\n", left.Round(time.Second))
+		fmt.Fprintf(r.Out, "Waiting %s for programs in pods to read their new tokens.\n", left.Round(time.Second))
 		// An interruption cuts the wait short, and is returned below.
 		sleep.For(ctx, left)
 	}

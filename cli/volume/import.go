@@ -54,7 +54,7 @@ func (c Cluster) Import(ctx context.Context, o Import) error {
 		})
 	}
 	if err != nil && marked {
-		return fmt.Errorf("%w\nNo pod can use claim %s until an import succeeds. To use it as it is, run: kubectl annotate pvc -n %s %[2]s %[4]s-",
+		return fmt.Errorf("%w\nNo pod can use claim %s until an import succeeds. To use the claim with its current data, run: kubectl annotate pvc -n %s %[2]s %[4]s-",
 			err, o.Claim, o.Namespace, transfer.IncompleteAnnotation)
 	}
 	return err

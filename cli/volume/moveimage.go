@@ -44,9 +44,9 @@ func (c Cluster) moveImage(ctx context.Context, v stored, target *corev1.Node) e
 	for _, other := range all {
 		switch {
 		case other.Spec.Source == v.name && other.Spec.Capacity == 0:
-			return fmt.Errorf("%s is being copied from the volume; wait for it to finish", other.Name)
+			return fmt.Errorf("the clone or snapshot %s is being copied from this volume; wait for the copy to finish, and then move the volume", other.Name)
 		case other.Spec.Source == v.name && other.Spec.Snapshot && other.Spec.On(source) != nil:
-			c.notef("The volume snapshot %s stays on node %s, and claims are restored from it there.", other.Name, source)
+			c.notef("The volume snapshot %s stays on node %s, so any claim that is restored from this snapshot gets its volume on that node.", other.Name, source)
 		}
 	}
 	streamCtx, closeStream := context.WithCancel(ctx)
@@ -102,7 +102,7 @@ func (c Cluster) awaitOneCopy(ctx context.Context, name string) error {
 		}
 		for _, other := range record.Spec.Copies {
 			if other.State != copies.Current {
-				return fmt.Errorf("another move has a %s copy on node %s; wait for it to finish, or start that node", other.State, other.Node)
+				return fmt.Errorf("another move has a %s copy on node %s; wait for that move to finish, or start the node if it is down", other.State, other.Node)
 			}
 		}
 		return nil
@@ -165,7 +165,7 @@ func (c Cluster) moveReplica(ctx context.Context, v stored, from string, target 
 		stillRequested := old != nil && old.MoveTo == to
 		switch {
 		case record.DeletionTimestamp != nil, next == nil && !stillRequested:
-			return finalError{errors.New("the move was withdrawn; see holt volume list")}
+			return finalError{errors.New("the move was canceled; see holt volume list")}
 		case record.Spec.Serves(to):
 			return nil
 		}
@@ -201,7 +201,7 @@ func (c Cluster) askLeader(ctx context.Context, v stored, from string, target *c
 		case peer == nil || !s.Serves(peer.Node):
 			return fmt.Errorf("the other copy must be Current first: %s", describeCopies(s))
 		case s.Mirror.Primary == from && s.Mirror.InUse:
-			c.notef("A pod uses the copy on node %s. The leader evicts that pod first; if it cannot, see the claim's Events.", from)
+			c.notef("A pod uses the copy on node %s. The leader evicts that pod first; if the eviction fails, see the claim's Events.", from)
 		}
 		s.On(from).MoveTo = target.Name
 		return checkRoom(v.record, target, all)

@@ -51,7 +51,7 @@ func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acce
 	c.notef("Promoting the copy on node %s discards the copy on node %s, including all writes that exist only there.", node, peer.Node)
 	switch own.State {
 	case copies.Stale:
-		c.Note("The copy is Stale: it lacks all writes since it was last connected. A copy that was never filled has no data.")
+		c.Note("The copy is Stale: it is missing every write made since it disconnected. If it was never synced, it has no data at all.")
 	case copies.Joining:
 		c.Note("WARNING: the copy is Joining. It mixes old and new blocks, and may be a broken file system. Restore a backup instead if you can.")
 	}

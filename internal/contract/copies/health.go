@@ -35,7 +35,7 @@ type Verdict struct {
 }
 
 const (
-	followProblem = "do what the node reports, or read the log of its agent"
+	followProblem = "fix the problem that the node reports, or read the log of its agent"
 	checkPorts    = "make sure that the nodes can reach each other on TCP ports 17000 to 19999"
 	restoreBackup = "restore a backup into a new claim"
 )

@@ -36,7 +36,7 @@ func (List) SwaggerDoc() map[string]string {
 // SwaggerDoc describes the fields.
 func (Spec) SwaggerDoc() map[string]string {
 	return map[string]string{
-		"request":  "The size of the disk image that the claim needs, in bytes.",
+		"request":  "The disk image size that the claim requests, in bytes.",
 		"capacity": "The size that the file system fills, in bytes. It is zero until the volume is formatted or copied.",
 		"fsType":   "ext4 or xfs. It is empty for volumeMode Block.",
 		"source":   "The record that the volume's initial content is copied from.",
@@ -52,7 +52,7 @@ func (Spec) SwaggerDoc() map[string]string {
 func (Copy) SwaggerDoc() map[string]string {
 	return map[string]string{
 		"node":    "The node that has the disk image.",
-		"id":      "A number that is higher than that of every earlier copy of the volume.",
+		"id":      "The ID of the copy. Each new copy of the volume gets a higher ID.",
 		"state":   "Current has every acknowledged write, Stale may lack writes, Joining is being filled, and Retired was replaced.",
 		"size":    "The reserved bytes. It is zero until the disk image is created.",
 		"problem": "The problem that the node has with this copy, and how to fix it.",
@@ -67,7 +67,7 @@ func (Mirror) SwaggerDoc() map[string]string {
 	return map[string]string{
 		"primary":      "The only node that may open the volume.",
 		"inUse":        "Whether the primary may have the volume open.",
-		"counter":      "How often the primary has declared its peer Stale.",
+		"counter":      "How many times the primary has declared its peer Stale.",
 		"port":         "The TCP port on both nodes.",
 		"secret":       "Authenticates the two copies to each other. The server replaces an empty secret by a random one.",
 		"restored":     "Whether the record comes from a backup, and the copies have not reconnected since.",

@@ -45,7 +45,7 @@ type TagSpec struct {
 func (s TagSpec) clone() TagSpec { return s }
 
 func (TagSpec) describe() (kind, text string) {
-	return "ImageTag", "ImageTag gives a pushed image a name, and keeps it from being collected."
+	return "ImageTag", "ImageTag gives a pushed image a name, and protects the image from garbage collection."
 }
 
 // OpenAPIModelName names the type's schema.
@@ -77,7 +77,7 @@ func (s ManifestSpec) clone() ManifestSpec {
 }
 
 func (ManifestSpec) describe() (kind, text string) {
-	return "ImageManifest", "ImageManifest lists the files of a pushed image, which every server keeps."
+	return "ImageManifest", "ImageManifest lists the files of a pushed image. Every server stores these files."
 }
 
 // OpenAPIModelName names the type's schema.

@@ -48,7 +48,7 @@ var Sites = []*Limit{
 	{Name: "gateway-ports", Default: 100, Resources: []string{gateways}, Count: either(nil, gatewayPorts),
 		Advice: "use ports 80 and 443 for the Gateways"},
 	{Name: "gateway-ca-lists", Default: 256, Resources: []string{gateways, tlsPolicies}, Count: either(nil, authorityLists),
-		Advice: "give one BackendTLSPolicy several targetRefs, or use fewer listeners that ask clients for certificates"},
+		Advice: "give one BackendTLSPolicy several targetRefs, or use fewer listeners that request client certificates"},
 }
 
 // either counts an Ingress, or the spec of a custom object.

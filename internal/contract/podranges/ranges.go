@@ -76,7 +76,7 @@ func parseRange(text string, others dualstack.Prefixes) (netip.Prefix, error) {
 	case slices.ContainsFunc(special, r.Overlaps):
 		return r, fmt.Errorf("%s contains reserved addresses: choose a private range", r)
 	case !others.For(r.Addr()).IsValid():
-		return r, fmt.Errorf("%s is %s, which the cluster does not use", r, dualstack.Family(r.Addr()))
+		return r, fmt.Errorf("%s is an %s range, but the cluster does not use that IP family", r, dualstack.Family(r.Addr()))
 	case r.Bits() > SubnetBits(r.Addr()):
 		return r, fmt.Errorf("%s is smaller than one node's subnet, a /%d", r, SubnetBits(r.Addr()))
 	case overlapping >= 0:

@@ -22,7 +22,7 @@ func TestParseKeepsTheValidRanges(t *testing.T) {
 		"10.49.0.0/16":           "overlaps the pod range 10.48.0.0/12",
 		"126.0.0.0/7":            "reserved addresses",
 		"::ffff:10.44.0.0/112":   "reserved addresses",
-		"fd00:44::/48":           "IPv6, which the cluster does not use",
+		"fd00:44::/48":           "an IPv6 range, but the cluster does not use that IP family",
 		strings.Repeat("x,", 32): "more than 32 ranges",
 	} {
 		added, err := podranges.Parse(map[string]string{"ranges": "10.48.0.0/12\n" + text}, first)
