@@ -17,7 +17,7 @@ var claimAdvice = []advice{
 	{"no-provisioner", "create a PersistentVolume of that class, with the PVC's size and access modes"},
 	{"no storage class is set", "create a matching PersistentVolume, or recreate the PVC with a storageClassName"},
 	{"already bound", "create a new PVC for another volume, or remove the volume's claimRef if its data may be reused"},
-	{"", "change the class or the volume as the message says, or recreate the PVC without that requirement"},
+	{"", "change the StorageClass or the volume as the message says, or recreate the PVC without the requirement that cannot be met"},
 }
 
 func (v visit) claim(c *corev1.PersistentVolumeClaim) {

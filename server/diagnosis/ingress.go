@@ -28,7 +28,7 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 	v.state("no node serves it")
 	if !v.sites.Serves(in) && len(in.Status.LoadBalancer.Ingress) > 0 {
 		v.state("another controller serves it")
-		v.unchecked("what that controller does with it")
+		v.unchecked("how the other controller serves the Ingress")
 		return
 	}
 	if v.NoSites {

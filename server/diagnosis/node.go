@@ -104,7 +104,7 @@ func (v visit) node(n *corev1.Node) {
 	for _, port := range slices.Sorted(maps.Keys(blocked)) {
 		reason := v.hideRival(blocked[port], problem.RivalIn(blocked[port]))
 		v.warn(fmt.Sprintf("Ingresses and Gateways cannot use port %d: %s", port, reason),
-			"free the port, or stop serving them from this node", "ss -ltnp   # on "+n.Name)
+			"free the port, or stop serving Ingresses and Gateways from this node", "ss -ltnp   # on "+n.Name)
 	}
 	for _, taint := range n.Spec.Taints {
 		v.note("it has the taint %s", taint.ToString())

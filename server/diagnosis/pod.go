@@ -27,7 +27,7 @@ const quickStart = 2 * time.Second
 
 var failureAdvice = []advice{
 	{"DeadlineExceeded", "raise activeDeadlineSeconds, and create the pod again"},
-	{"Evicted", "raise the pod's requests or limits for that resource, or free some of it on the node; then delete the pod"},
+	{"Evicted", "raise the pod's requests or limits for that resource, or free up that resource on the node; then delete the pod"},
 	{"OutOf", "remove nodeName so that the scheduler can pick a node with enough room, or lower the pod's requests"},
 	{"", "fix the cause, then delete the pod; if it has no controller, create it again"},
 }
@@ -200,7 +200,7 @@ func (v visit) lostNode(pod *corev1.Pod) bool {
 	next := v.at(nodes, "", pod.Spec.NodeName)
 	switch n, allowed := read[*corev1.Node](next); {
 	case !allowed && v.Live && pod.DeletionTimestamp != nil && apps.PodStatusOf(v.View, pod, v.Now).Faulty: // the pod's state already reveals this
-		v.fail("its node "+pod.Spec.NodeName+" is lost", "ask an administrator to start the node, or to remove it", v.kubectl("describe"))
+		v.fail("its node "+pod.Spec.NodeName+" is lost", "ask an administrator to start the node, or to delete the node if its machine is gone", v.kubectl("describe"))
 	case !allowed, n != nil && podrules.NodeReady(n):
 		return false
 	case n == nil:
@@ -223,9 +223,9 @@ func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
 	}
 	switch {
 	case pod.Status.Reason != "":
-		v.fail(whyapi.Joined(pod.Status.Reason, pod.Status.Message), "change the pod so that it does not need that", describe)
+		v.fail(whyapi.Joined(pod.Status.Reason, pod.Status.Message), "change the pod so that it does not need what the node cannot provide", describe)
 	case ready.Reason == "NodeNotReady":
-		v.fail("its agent has not reported on it since node "+pod.Spec.NodeName+" was lost",
+		v.fail("the agent has not reported the pod's status since node "+pod.Spec.NodeName+" was lost",
 			"start the node; if the node is ready, look for a webhook that rejects the pod's status updates", "holt status")
 	case ready.Reason == "ReadinessGatesNotReady":
 		v.warn(whyapi.Joined(cause, ready.Message), "start the controller that sets the condition, or remove readinessGates", describe)

@@ -27,9 +27,9 @@ var reasonAdvice = map[problem.Reason]string{
 	problem.VolumeAttachedElsewhere: "delete the pod that uses the volume on the other node; if that node is powered off, give it the out-of-service taint",
 	problem.AttacherTimedOut:        nextAttacher,
 
-	problem.AccessModeUnsupported: "recreate the PVC with ReadWriteOnce, which pods on the same node can share, " +
-		"or with the StorageClass of a CSI driver; or provide an NFS volume",
-	problem.NoNodeForVolume: "fix this on one node, or on two for a replicated volume; run holt check there to see what to install",
+	problem.AccessModeUnsupported: "recreate the PVC with ReadWriteOnce, which pods on the same node can share; " +
+		"to share a volume across nodes, use a CSI driver's StorageClass or an NFS volume",
+	problem.NoNodeForVolume: "fix this on one node (a replicated volume needs two nodes); run holt check there to see what to install",
 
 	problem.NotEnoughDevices:         "check the device plugin's logs to see why devices are unhealthy, or delete the pod so that its replacement can go to another node",
 	problem.ResourceClaimNotReserved: "recreate the pod without nodeName, because only the scheduler allocates devices",

@@ -46,12 +46,12 @@ func (v visit) service(s *corev1.Service) {
 		v.loadBalancer(s)
 	}
 	if owner := metav1.GetControllerOfNoCopy(s); owner != nil && owner.Kind == "Gateway" && len(s.Spec.Selector) == 0 {
-		v.unchecked("the Gateway %s, whose address this Service holds", owner.Name)
+		v.unchecked("the Gateway %s, which gets its address from this Service", owner.Name)
 		return
 	}
 	for i, port := range s.Spec.Ports {
 		if i == whyapi.MaxEntries {
-			v.unchecked("more than %d ports of a Service", whyapi.MaxEntries)
+			v.unchecked("a Service's remaining ports (only the first %d are checked)", whyapi.MaxEntries)
 			break
 		}
 		v.endpoints(s, &port, false)
@@ -145,7 +145,7 @@ func (v visit) endpoints(s *corev1.Service, port *corev1.ServicePort, forSite bo
 		v.pods(slices.DeleteFunc(selected, podutil.Ready), anyFinding)
 	}
 	if ready > maxSampled {
-		v.unchecked("the ports and policies of more than %d pods of a Service", maxSampled)
+		v.unchecked("the ports and NetworkPolicies of a Service's remaining pods (at most %d pods are checked)", maxSampled)
 	}
 	for _, e := range sample {
 		if pod, _ := read[*corev1.Pod](v.at(pods, s.Namespace, e.pod)); pod != nil {
@@ -177,7 +177,7 @@ func selects(s *corev1.Service, set labels.Set) bool {
 func (v visit) withoutEndpoints(s *corev1.Service, port *corev1.ServicePort) {
 	if len(s.Spec.Selector) == 0 {
 		v.fail(noEndpoint+", and no selector", "add a selector, or create an EndpointSlice with the label "+discoveryv1.LabelServiceName+
-			" and the names of the Service's ports", "")
+			" and the same port names as the Service", "")
 		return
 	}
 	if !v.may(pods, s.Namespace, "") {

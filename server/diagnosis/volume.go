@@ -131,13 +131,13 @@ func (v visit) attachedElsewhere(a *storagev1.VolumeAttachment) {
 		}
 		v.warn(cause, nextOneNode, podsOn(a.Spec.NodeName))
 	case n == nil:
-		v.wait(cause+", which does not exist", "wait: the volume is detached 6 minutes after its last pod there is gone", "")
+		v.wait(cause+", which does not exist", "wait: the volume is detached 6 minutes after the last pod that used it on that node is gone", "")
 	default:
 		command := next.change("taint")
 		if command != "" {
 			command += " " + corev1.TaintNodeOutOfService + "=nodeshutdown:NoExecute"
 		}
-		v.fail(cause+", which is not ready", "start that node; or power it off, and only then give it the out-of-service taint, "+
+		v.fail(cause+", which is not ready", "start that node, or make sure that it is powered off and then give it the out-of-service taint, "+
 			"which detaches the volume immediately", command)
 	}
 }

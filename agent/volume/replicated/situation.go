@@ -88,7 +88,7 @@ func (s situation) whyNotOpen(stepErr error) error {
 	case s.spec == nil:
 		return errNoRecord
 	case !s.spec.Leads(s.node):
-		return fmt.Errorf("node %s is the volume's primary; this node takes over when that node has closed the volume or is lost",
+		return fmt.Errorf("node %s is the volume's primary; this node takes over once the primary has closed the volume or is lost",
 			s.spec.Mirror.Primary)
 	case stepErr != nil:
 		return stepErr

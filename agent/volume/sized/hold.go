@@ -57,7 +57,7 @@ func (m *Manager) Hold(ctx context.Context, name string, write bool) (path strin
 func (m *Manager) HoldImage(ctx context.Context, name string) (file string, release func() error, err error) {
 	check := func(v *volume, record *copies.VolumeCopies) error {
 		if record.Spec.Mirror != nil || m.obsolete(record) {
-			return errors.New("this node's copy is replicated, replaced or deleted")
+			return errors.New("the volume is replicated, or this node's copy has been replaced or deleted")
 		}
 		return v.checkCreated(record)
 	}

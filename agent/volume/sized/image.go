@@ -266,7 +266,7 @@ func (v *volume) checkNotNewer(record *copies.VolumeCopies) error {
 	if _, err := os.Stat(v.image); os.IsNotExist(err) {
 		return nil
 	}
-	return fmt.Errorf("the disk image is newer than its record, which may come from a backup; remove %s if its data is not needed", v.dir)
+	return fmt.Errorf("the disk image is newer than its record (the VolumeCopies object may have been restored from a backup); remove %s if you do not need the image's data", v.dir)
 }
 
 // erase removes the copy's directory. It removes the state file last, because after a crash the next agent would adopt any

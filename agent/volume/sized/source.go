@@ -32,7 +32,7 @@ func (v *volume) contentOfSource(ctx context.Context, record *copies.VolumeCopie
 	c.source, c.from = v.m.find(record.Spec.Source)
 	switch {
 	case c.from == nil || !c.from.Spec.Serves(v.m.cfg.Node):
-		return content{}, cannotCopy(errors.New("this node has no Current copy of it"))
+		return content{}, cannotCopy(errors.New("this node has no up-to-date copy of it"))
 	case c.from.Spec.Capacity == 0:
 		return content{}, cannotCopy(errors.New("it has no content yet"))
 	case c.from.Spec.FSType != record.Spec.FSType:
@@ -70,7 +70,7 @@ func (c *copier) check() error {
 	case c.from.Spec.FSType == "":
 		return errors.New("a pod uses it, and the writes to a block volume cannot be paused; stop the pod")
 	case !c.mayPause:
-		return errors.New("a pod uses it, and its writes would pause for the whole copy; stop the pod, or use a class with mayPause")
+		return errors.New("a pod uses it, and the pod's writes would be paused until copying finishes; stop the pod, or use a class with mayPause")
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func (m *Manager) use(ctx context.Context, use Use) (path string, err error) {
 	return m.withRecord(ctx, use.Name, func(v *volume, record *copies.VolumeCopies) (string, error) {
 		switch {
 		case record.Spec.Snapshot:
-			return "", errors.New("it is a volume snapshot; create a PersistentVolumeClaim with it as the dataSource")
+			return "", errors.New("it is a volume snapshot; to use its data, create a PersistentVolumeClaim whose dataSource is the snapshot")
 		case moving(record):
 			return "", errors.New("the volume is being moved to another node")
 		case use.Block != (record.Spec.FSType == ""):

@@ -51,7 +51,7 @@ func (l *Logins) OIDC(flow *oidc.CodeFlow) http.Handler {
 func begin(r *http.Request, flow *oidc.CodeFlow, key Key) (string, error) {
 	challenge := r.URL.Query().Get("challenge")
 	if sum, err := base64.RawURLEncoding.DecodeString(challenge); err != nil || len(sum) != sha256.Size {
-		return "", errors.New("the challenge must be a SHA-256 in base64url without padding: start the login from the console's page")
+		return "", errors.New("the challenge must be a SHA-256 hash, encoded as unpadded base64url: start the login from the console's page")
 	}
 	attempt := oidc.Attempt{Redirect: gate.Origin(r) + gate.PathCallback, Verifier: oauth2.GenerateVerifier(), Nonce: rand.Text()}
 	s := state{Attempt: attempt, Challenge: challenge, Expires: time.Now().Add(flowLifetime).Unix()}
@@ -63,7 +63,7 @@ func (l *Logins) finish(r *http.Request, flow *oidc.CodeFlow, key Key) (string, 
 	query := r.URL.Query()
 	switch {
 	case !key.open(query.Get("state"), &s), time.Now().Unix() > s.Expires, s.Attempt.Redirect != gate.Origin(r)+gate.PathCallback:
-		return "", errors.New("the login took too long, or did not begin here: log in again")
+		return "", errors.New("the login took too long, or was not started from this console: log in again")
 	case query.Has("error"):
 		return "", fmt.Errorf("the issuer rejected the login: %s %s", query.Get("error"), query.Get("error_description"))
 	}

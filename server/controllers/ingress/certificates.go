@@ -35,7 +35,7 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 		pending := ordered && condition.Status != metav1.ConditionTrue
 		if pending {
 			cause := fmt.Sprintf("ACME has not issued the Secret %s: %s", entry.SecretName, condition.Message)
-			e.add(notIssued, cause, "remove that obstacle, or wait; Holt tries again by itself")
+			e.add(notIssued, cause, "fix the reported problem, or wait; Holt retries automatically")
 		}
 		switch {
 		case secret != nil:
@@ -49,7 +49,7 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 		case entry.SecretName == "":
 			e.add(Finding{Topic: ofSite.Topic, Partial: true}, "an entry of spec.tls gets a self-signed certificate", "give it a secretName")
 		case optOut != "":
-			cause := fmt.Sprintf("the Secret %s does not exist, and the annotation %s leaves it to another issuer", entry.SecretName, optOut)
+			cause := fmt.Sprintf("the Secret %s does not exist, and the annotation %s says that another issuer creates it", entry.SecretName, optOut)
 			e.add(notIssued, cause, "check that issuer, or remove the annotation to use Holt's ACME")
 		case !pending:
 			e.add(acmeOff, "the Secret "+entry.SecretName+" does not exist",

@@ -187,21 +187,21 @@ func explainNodes(v fsm.View, sitePort uint16) *Explanation {
 	nodes := sitefeed.Selected(v)
 	if len(nodes) == 0 {
 		e.add(Finding{Topic: "nodes"}, "no ready node serves sites",
-			"see kubectl get nodes, and node-selector in the ConfigMap "+feed.SettingsNamespace+"/"+feed.SettingsName)
+			"run kubectl get nodes, and check that a ready node matches node-selector in the ConfigMap "+feed.SettingsNamespace+"/"+feed.SettingsName)
 	}
 	for _, n := range nodes {
 		report := feed.ReportOf(n)
 		if slices.Contains(report.Ports, sitePort) {
 			e.Addresses = append(e.Addresses, sitefeed.NodeAddresses(n)...)
 		} else if report.Blocked[sitePort] == "" && len(e.Findings) < maxNodeFindings {
-			cause := fmt.Sprintf("the node %s does not report port %d", n.Name, sitePort)
-			e.add(Finding{Topic: "nodes", ResolvesItself: true}, cause, "wait a moment, read its agent's log, or upgrade its agent")
+			cause := fmt.Sprintf("the node %s has not reported that it listens on port %d", n.Name, sitePort)
+			e.add(Finding{Topic: "nodes", ResolvesItself: true}, cause, "wait a moment; if this persists, check the logs of the node's agent, or upgrade the agent")
 		}
 		for _, port := range slices.Sorted(maps.Keys(report.Blocked)) {
 			if (port == ports.HTTP || port == sitePort) && len(e.Findings) < maxNodeFindings {
 				cause := fmt.Sprintf("port %d is blocked on the node %s: %s", port, n.Name, report.Blocked[port])
 				rival := problem.RivalIn(report.Blocked[port])
-				e.add(Finding{Topic: "port", Rival: rival}, cause, "free the port, or keep sites off that node")
+				e.add(Finding{Topic: "port", Rival: rival}, cause, "free the port, or stop serving Ingresses and Gateways from that node")
 			}
 		}
 	}

@@ -27,8 +27,8 @@ func checkElections(r *Result, servers []statusapi.Server) {
 			e.Count, e.WindowSeconds/60), onMachine(frequent.Name, "holt@server"))
 	}
 	if e := grown.Elections; e.HeartbeatMillis > 0 {
-		r.add(whyapi.Warning, "", "cluster", fmt.Sprintf("the heartbeat timeout has grown from %s to %s after a stall, so replacing a leader that "+
-			"loses power takes longer; it shrinks again while the cluster is stable", time.Duration(e.ConfiguredMillis)*time.Millisecond,
+		r.add(whyapi.Warning, "", "cluster", fmt.Sprintf("the heartbeat timeout has grown from %s to %s after a stall, so failover takes longer "+
+			"if the leader loses power; the timeout shrinks again while the cluster is stable", time.Duration(e.ConfiguredMillis)*time.Millisecond,
 			time.Duration(e.HeartbeatMillis)*time.Millisecond), "holt check   # on each server")
 	}
 }

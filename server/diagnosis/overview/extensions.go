@@ -76,7 +76,7 @@ func conversionWebhooks(v fsm.View) (all []webhook) {
 			continue
 		}
 		c := conversion.Webhook.ClientConfig
-		w := webhook{"customresourcedefinition/" + d.Name, "its conversion webhook", "requests for any version but the stored one fail", whyapi.Error,
+		w := webhook{"customresourcedefinition/" + d.Name, "its conversion webhook", "requests fail unless they use the stored version", whyapi.Error,
 			webhookServer{url: ptr.Deref(c.URL, ""), caBundle: string(c.CABundle)}}
 		if s := c.Service; s != nil {
 			w.server.service = serviceclient.Service{Namespace: s.Namespace, Name: s.Name, Port: ptr.Deref(s.Port, 0)}

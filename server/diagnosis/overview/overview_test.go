@@ -151,7 +151,7 @@ func TestProblemsOfObjects(t *testing.T) {
 		{"error ingress/web: service/web: has no ready endpoint", site + ", " + hasAddress, `services web spec: {ports: [{port: 80}]}`},
 		{"warning pod/p: container c keeps crashing (exit code 1)", `pods p spec: {nodeName: n1, containers: [{name: c}]}, status: {` + isReady +
 			`, containerStatuses: [{name: c, ready: true, restartCount: 3, lastState: {terminated: {exitCode: 1, finishedAt: "2029-12-31T23:59:00Z"}}}]}`},
-		{"error pod/p: its agent has not reported", `pods p spec: {nodeName: n1}, status: {conditions: [{type: Ready, status: "False", reason: NodeNotReady}]}`},
+		{"error pod/p: the agent has not reported the pod's status", `pods p spec: {nodeName: n1}, status: {conditions: [{type: Ready, status: "False", reason: NodeNotReady}]}`},
 		{"error secret/tls: no certificate, and ACME is off", secureSite},
 		{"error secret/tls: unusable certificate", secureSite, `secrets tls data: {}`},
 	} {

@@ -22,8 +22,8 @@ func checkPodRanges(r *Result, in Input) {
 	ranges := kinds.PodRanges(in.View, first)
 	if len(ranges) > len(first) {
 		if older := nodeipam.OlderAgent(in.View); older != "" {
-			r.add(whyapi.Warning, "", "node/"+older, "its agent is too old for the added pod ranges: it cannot reach pods in them, and "+
-				"no more nodes will get a subnet from them", upgradeCommand)
+			r.add(whyapi.Warning, "", "node/"+older, "its agent is too old for the added pod ranges: this node cannot reach pods in those ranges, "+
+				"and Holt assigns no more subnets from them until the agent is upgraded", upgradeCommand)
 		}
 	}
 	for _, family := range first {

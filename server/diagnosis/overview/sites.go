@@ -62,11 +62,12 @@ func checkKeptHosts(r *Result, in Input) {
 	}
 	const object = "configmap/" + external.RecordName
 	for _, t := range slices.SortedFunc(maps.Keys(record.Kept), external.Target.Compare) {
-		reason := fmt.Sprintf("the %s %s in %s is allowed to use %s only because it did before the upgrade: list it under %s in %s, or delete its line",
+		reason := fmt.Sprintf("the %s %s in %s is allowed to use %s only because it did before the upgrade: "+
+			"to keep access, list the address under %s in the ConfigMap %s; to revoke access, delete the host's line from this ConfigMap",
 			t.Kind, t.Address(), t.Namespace, dualstack.Addrs(record.Kept[t]), feed.PrivateBackendsKey, feed.SettingsName)
 		if record.Pending(t) {
 			reason = fmt.Sprintf("the %s %s in %s may resolve to any private address until all nodes have looked it up: "+
-				"upgrade them, or delete its line", t.Kind, t.Address(), t.Namespace)
+				"upgrade the nodes, or delete the host's line from this ConfigMap", t.Kind, t.Address(), t.Namespace)
 		}
 		r.add(whyapi.Warning, external.RecordNamespace, object, reason, "kubectl edit "+object)
 	}

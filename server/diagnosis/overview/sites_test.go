@@ -15,7 +15,8 @@ func TestKeptHostsAreNamed(t *testing.T) {
 	c.Put(record)
 	const object = "warning configmap/holt-sites-external: "
 	wantProblems(t, input(c), object+"the ExternalName nas.lan:80 in shop is allowed to use 192.168.1.5 only because it did before the upgrade: "+
-		"list it under private-backends in holt-sites, or delete its line $ kubectl edit configmap/holt-sites-external -n kube-system",
+		"to keep access, list the address under private-backends in the ConfigMap holt-sites; "+
+		"to revoke access, delete the host's line from this ConfigMap $ kubectl edit configmap/holt-sites-external -n kube-system",
 		object+"the auth-url sso.lan:443 in shop may resolve to any private address until")
 }
 

@@ -44,8 +44,8 @@ func virtualIPProblems(holder *virtualip.Address, ip netip.Addr) []statusapi.Own
 		return nil
 	}
 	return []statusapi.OwnProblem{{Severity: whyapi.Error, Command: "ip address show to " + ip.String(), Reason: fmt.Sprintf(
-		"the machine %s also answers for the virtual IP %s: remove the address there, "+
-			"or let the switches between the servers pass EtherType 0x88b5", rival, ip)}}
+		"the machine %s also answers for the virtual IP %s: remove the address from that machine, "+
+			"or, if it is one of the servers, configure the switches between them to forward EtherType 0x88b5", rival, ip)}}
 }
 
 // backupProblems warns if backups are stored elsewhere, but their key has never been exported. Only the leader warns

@@ -51,9 +51,9 @@ func CanLeave(v fsm.View, pod *corev1.Pod) error {
 		case peer.MoveTo != "" && r.Spec.Usable(own, ready):
 			return fmt.Errorf("the other copy of its volume %s is moving to node %s", r.Name, peer.MoveTo)
 		case target != "" && target != peer.Node:
-			return fmt.Errorf("its volumes have their other copies on different nodes, %s and %s; see holt volume move", target, peer.Node)
+			return fmt.Errorf("the other copies of its volumes are split between nodes %s and %s, so neither node can run the pod; see holt volume move", target, peer.Node)
 		case !Available(Node(v, peer.Node)) || !admits(Node(v, peer.Node), pod):
-			return fmt.Errorf("node %s has the other copy of its volume %s, but is cordoned, tainted or not selected by the pod", peer.Node, r.Name)
+			return fmt.Errorf("node %s has the other copy of the pod's volume %s, but that node is cordoned, tainted or not selected by the pod", peer.Node, r.Name)
 		}
 		target = peer.Node
 	}

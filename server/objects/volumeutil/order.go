@@ -136,7 +136,7 @@ func (o *Order) Refusal(r *Room, node *corev1.Node) string {
 	if slices.ContainsFunc(o.standbys, func(other string) bool { return other != node.Name }) {
 		return ""
 	}
-	return "cannot replicate the volume: it needs a second node that is Ready, is not cordoned, and has DRBD and room"
+	return "cannot replicate the volume: it needs a second node that is Ready and not cordoned, with the DRBD kernel module and enough free disk space"
 }
 
 // Place takes the room for the volume with its first copy on a node that Refusal has accepted. It returns the new record's
