@@ -69,7 +69,7 @@ func measureTree(ctx context.Context, dir string) (size, error) {
 	return t.size, errors.Join(err, ctx.Err())
 }
 
-// step descends into the next subdirectory, or goes up one level if there is none.
+// step descends into the next subdirectory, or goes up one level if there is none. An error stops the walk.
 func (t *tree) step() error {
 	here := &t.stack[len(t.stack)-1]
 	if n := len(here.subdirs); n > 0 {
@@ -81,8 +81,11 @@ func (t *tree) step() error {
 			return nil // skip it after any error; usually it was removed or replaced since it was listed
 		}
 		var st unix.Stat_t
-		if err := unix.Fstat(next, &st); err != nil || st.Dev != t.device {
+		if err := unix.Fstat(next, &st); err != nil {
 			return errors.Join(err, unix.Close(next))
+		}
+		if st.Dev != t.device { // skip other file systems
+			return unix.Close(next)
 		}
 		return t.enter(next, st.Ino)
 	}
@@ -92,9 +95,12 @@ func (t *tree) step() error {
 		return err
 	}
 	var st unix.Stat_t
-	if err := unix.Fstat(up, &st); err != nil || st.Ino != t.stack[len(t.stack)-1].inode || st.Dev != t.device {
-		t.pending = 0 // the directory was moved during the walk, so leave the rest for the next one
+	if err := unix.Fstat(up, &st); err != nil {
 		return errors.Join(err, unix.Close(up))
+	}
+	if st.Ino != t.stack[len(t.stack)-1].inode || st.Dev != t.device {
+		t.pending = 0 // the directory was moved during the walk, so leave the rest for the next one
+		return unix.Close(up)
 	}
 	return t.move(up)
 }

@@ -77,9 +77,13 @@ func (f *findings) evaluate(ctx context.Context, in invocation, inputs expressio
 	}
 	for _, a := range p.annotations {
 		value, err := evalString(e, a.value)
-		// As in Kubernetes, this error denies the request whatever the binding's actions are.
-		if err != nil && !in.policy.failsOpen && f.denial == nil {
-			f.denial = in.deny(f.a, err.Error(), metav1.StatusReasonInvalid)
+		if err != nil {
+			// As in Kubernetes, this error denies the request whatever the binding's actions are. It is dropped if the
+			// failurePolicy is Ignore, or if the request is already denied.
+			if !in.policy.failsOpen && f.denial == nil {
+				f.denial = in.deny(f.a, err.Error(), metav1.StatusReasonInvalid)
+			}
+			continue
 		}
 		key := in.policy.name + "/" + a.key
 		value = plaintext.Truncate(value, maxAnnotation)
