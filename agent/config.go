@@ -122,7 +122,7 @@ func (c *Config) validate() error {
 		errs = errors.Join(errs, errors.New("--node-ip must be the address at which other nodes reach this one"))
 	}
 	if ip := c.SecondaryNodeIP; ip.IsValid() && (!dualstack.IsHost(ip) || ip.Is4() == c.NodeIP.Is4()) {
-		errs = errors.Join(errs, fmt.Errorf("--node-ip %s,%s: a pair must have one IPv4 and one IPv6 address that other nodes can reach", c.NodeIP, ip))
+		errs = errors.Join(errs, fmt.Errorf("--node-ip %s,%s: pass one IPv4 and one IPv6 address, both reachable from other nodes", c.NodeIP, ip))
 	}
 	if c.ImageGCLow < 1 || c.ImageGCLow >= c.ImageGCHigh || c.ImageGCHigh > 100 {
 		errs = errors.Join(errs, fmt.Errorf("--image-gc-low-threshold %d must be below --image-gc-high-threshold %d, and both must be between 1 and 100",

@@ -114,7 +114,7 @@ func (tr *traffic) feedServiceRanges(t *tasks, cluster *cluster) (fed <-chan str
 			}
 			// The other ranges may have been applied despite an error, so the updates below run either way.
 			if err := tr.network.SetServiceRanges(ranges, machineAddrs(cluster.nodes.List(), cluster.api.Servers())); err != nil {
-				cluster.log.Error("failed to serve a Service range", "error", err)
+				cluster.log.Error("failed to set up routing for a Service IP range", "error", err)
 				cluster.warn("ServiceRangeNotServed", err.Error())
 			}
 			tr.proxy.UpdateTopology()

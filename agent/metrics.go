@@ -51,7 +51,7 @@ func statsHandler(meter *stats.Meter, services *proxy.Proxy, routes *sites.Sites
 }
 
 func info(name, what string, labels prometheus.Labels) prometheus.Collector {
-	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: "Always 1; the labels have " + what + ".", ConstLabels: labels},
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: "Always 1; the labels show " + what + ".", ConstLabels: labels},
 		func() float64 { return 1 })
 }
 
@@ -87,7 +87,7 @@ func newRequestMetrics() *requestMetrics {
 		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "rest_client_requests_total", Help: "Requests to servers."},
 			[]string{"code", "method", "host"}),
 		prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "rest_client_request_duration_seconds",
-			Help: "Time until a server began to answer.", Buckets: []float64{0.005, 0.025, 0.1, 0.25, 0.5, 1, 2, 4, 8, 15, 30, 60}},
+			Help: "Time from sending a request until the server starts to respond.", Buckets: []float64{0.005, 0.025, 0.1, 0.25, 0.5, 1, 2, 4, 8, 15, 30, 60}},
 			[]string{"verb", "host"}),
 	}
 }
@@ -119,7 +119,7 @@ func (l scrapeLog) Println(words ...any) {
 
 // probeMetrics serves the results of probes.
 func probeMetrics(manager *pods.Manager) http.Handler {
-	total := prometheus.NewDesc("prober_probe_total", "Checks of liveness, readiness and startup probes, by result.",
+	total := prometheus.NewDesc("prober_probe_total", "Number of liveness, readiness and startup probes performed, by result.",
 		[]string{"namespace", "pod", "pod_uid", "container", "probe_type", "result"}, nil)
 	r := prometheus.NewRegistry()
 	r.MustRegister(prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {

@@ -16,7 +16,7 @@ func (c *Config) validateDirs() error {
 	for _, f := range nodepaths.Directories() {
 		dir := filepath.Clean(f.Of(c.wantedPaths().OrBelow(c.DataDir)))
 		if other := flags[dir]; other != "" {
-			return fmt.Errorf("--%s and %s are both %s: use a separate directory for each", f.Flag, other, dir)
+			return fmt.Errorf("--%s and %s are both set to %s: use a separate directory for each", f.Flag, other, dir)
 		}
 		flags[dir] = "--" + f.Flag
 	}

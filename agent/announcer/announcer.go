@@ -274,7 +274,7 @@ func (a *Announcer) report(ip netip.Addr, ad *address, extra time.Duration) {
 	rival := e.conflict.Rival()
 	if rival != ad.rival && rival != (neighbor.MAC{}) {
 		a.log.Warn("another machine is also answering for a load balancer address", "address", ip, "mac", rival.String())
-		message := fmt.Sprintf("Node %s announces %s, but the machine %s is also answering for it. "+
+		message := fmt.Sprintf("Node %s announces %s, but another machine (MAC %s) is also answering for it. "+
 			"Remove the address from that machine or from the range. "+
 			"If that machine is a node, allow EtherType 0x88b5 on your switches.", a.cfg.Node, ip, rival)
 		a.record(ad, corev1.EventTypeWarning, "AddressConflict", message)

@@ -105,7 +105,7 @@ func (f *Fence) check(ctx context.Context, pod *corev1.Pod) error {
 		return err
 	}
 	if current.UID != pod.UID || current.DeletionTimestamp != nil {
-		return errors.New("the pod is being deleted, or another pod has its name")
+		return errors.New("the pod is being deleted, or was replaced by another pod with the same name")
 	}
 	return nil
 }

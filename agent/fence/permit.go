@@ -82,7 +82,7 @@ func (p *permit) askServers(ctx context.Context, maxAge time.Duration) (time.Dur
 		err = errLost
 	}
 	if err != nil && !p.failureLogged {
-		p.log.Warn("pods that must not run twice will be killed soon, unless a server or the node's witnesses confirm that they may keep running", "error", err)
+		p.log.Warn("cannot confirm that the cluster still considers this node alive; if this continues, pods that must not run twice will be killed", "error", err)
 	}
 	p.failureLogged = err != nil
 	if err != nil {

@@ -154,7 +154,7 @@ func (c *Config) joinCluster(ctx context.Context, earlier *pki.Identity) (pki.Id
 	}
 	if token.Role != pki.RoleAgent {
 		return pki.Identity{}, join.Grant{}, fmt.Errorf(
-			"the token is for the %s role, but an agent needs a token from: holt token create --role agent", token.Role)
+			"the token is for the %s role, but this is an agent; create an agent token with: holt token create --role agent", token.Role)
 	}
 	me := join.Applicant{Token: token, Name: c.Name, Address: c.NodeIP.String()}
 	if earlier != nil {

@@ -41,7 +41,7 @@ func (s *Store) Collect(ctx context.Context) error {
 	s.log.Info("the disk is filling up; removing unused images", "usedPercent", used, "bytes", bytesToFree)
 	freed, err := s.free(ctx, bytesToFree)
 	if err == nil && freed < bytesToFree {
-		err = fmt.Errorf("%w: usage is %d%%; needed to free %d bytes, but unused images held only %d", ErrDiskFull, used, bytesToFree, freed)
+		err = fmt.Errorf("%w: usage is %d%%; needed to free %d bytes, but removing unused images freed only %d", ErrDiskFull, used, bytesToFree, freed)
 	}
 	return err
 }

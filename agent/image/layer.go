@@ -166,7 +166,7 @@ func (v *verifier) Read(p []byte) (int, error) {
 		return n, fmt.Errorf("%w: blob %s is truncated after %d of %d bytes", ErrCorrupt, v.want, v.seen, v.size)
 	}
 	if got := v.hash.Digest(); got != v.want {
-		return n, fmt.Errorf("%w: blob %s has the digest %s", ErrCorrupt, v.want, got)
+		return n, fmt.Errorf("%w: expected a blob with digest %s, but got %s", ErrCorrupt, v.want, got)
 	}
 	return n, io.EOF
 }

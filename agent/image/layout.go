@@ -87,7 +87,7 @@ func planDescriptor(t *imagefile.Archive, d ociv1.Descriptor) (*plan, error) {
 // checkLayers checks that the manifest, which has n layers, agrees with the configuration.
 func (p *plan) checkLayers(n int) error {
 	if n != len(p.layers) {
-		return fmt.Errorf("%w: the manifest has %d layers, but the configuration has %d", ErrCorrupt, n, len(p.layers))
+		return fmt.Errorf("%w: the manifest lists %d layers, but the image configuration lists %d", ErrCorrupt, n, len(p.layers))
 	}
 	return nil
 }

@@ -145,7 +145,7 @@ func linkLayer(dir string, index int, target string) error {
 }
 
 func otherImageError(dir string) error {
-	return fmt.Errorf("%s holds the file system of another image; unmount it first", dir)
+	return fmt.Errorf("%s already has another image mounted on it; unmount it first", dir)
 }
 
 // chownNew sets the owner and group of an upper directory, if it is still empty.

@@ -232,7 +232,7 @@ func (f *fetch) manifest(ctx context.Context, ref name.Reference, mediaType stri
 // expect records the size of the transfer, and rejects an image that is too large.
 func (f *fetch) expect(m imagefile.Manifest) error {
 	if m.Config.Size > maxMetadata {
-		return fmt.Errorf("%w: its configuration has %d bytes, but the limit is %d", ErrTooLarge, m.Config.Size, maxMetadata)
+		return fmt.Errorf("%w: its configuration is %d bytes, but the limit is %d", ErrTooLarge, m.Config.Size, maxMetadata)
 	}
 	total := m.Config.Size
 	limit := f.store.opts.MaxUnpacked

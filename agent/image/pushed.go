@@ -43,7 +43,7 @@ func (n Namespace) mayPull(full string) error {
 			"%w on this node; load it with holt image import, or upload it with holt push and use the name %s/NAMESPACE/NAME",
 			ErrNotFound, images.Host)
 	case n.Name == "":
-		return fmt.Errorf("%w: a node may pull a pushed image only for a pod that runs on it; start a pod that uses the image in the namespace %s",
+		return fmt.Errorf("%w: a node may pull a pushed image only for a pod on that node; start a pod that uses the image in the namespace %s",
 			ErrUnauthorized, pushed.Namespace)
 	case n.Name != pushed.Namespace:
 		return problem.Errorf(problem.ImageInOtherNamespace,

@@ -176,7 +176,7 @@ func (c *catalog) unlinkUnused() []removedLayer {
 	}
 	entries, err := os.ReadDir(c.dir.layers())
 	if err != nil {
-		c.log.Warn("cannot list layers; unused ones stay until the next start", "error", err)
+		c.log.Warn("cannot list layers; unused layers will not be removed until the agent restarts", "error", err)
 		return nil
 	}
 	var removed []removedLayer
@@ -191,7 +191,7 @@ func (c *catalog) unlinkUnused() []removedLayer {
 			removed = append(removed, removedLayer{dst, info.Size}) // even if Rename failed, so that dst is deleted
 		}
 		if err != nil {
-			c.log.Warn("cannot remove an unused layer; it stays until the next start", "layer", e.Name(), "error", err)
+			c.log.Warn("cannot remove an unused layer; will retry when the agent restarts", "layer", e.Name(), "error", err)
 		}
 	}
 	return removed

@@ -129,7 +129,7 @@ func parseRegistries(data []byte) (*registries, error) {
 		kept.TLS = cmp.Or(kept.TLS, c.TLS)
 	})
 	for host := range r.Auths {
-		r.warn("auths: %q is not used; move it to configs, under the auth key", host)
+		r.warn("auths: %q is not used; move it to configs.HOST.auth", host)
 	}
 	return r, nil
 }
@@ -199,7 +199,7 @@ func (r *registries) checkHostConfig(host string, c hostConfig) error {
 		case a.Password == "" && a.Auth == "" && a.IdentityToken == "":
 			r.warn("configs: %q has a username but no password; if the password starts with #, put it in quotes", host)
 		case a.Password != "" && a.Auth != "":
-			r.warn("configs: %q has both a password and auth; auth is not used", host)
+			r.warn("configs: %q sets both the \"password\" and \"auth\" keys, so auth is not used", host)
 		}
 	}
 	if host != anyRegistry && strings.Contains(host, anyRegistry) {
@@ -272,7 +272,7 @@ func (c hostConfig) credentials() (Auth, error) {
 	if c.Auth.Auth == "" {
 		return out, nil
 	}
-	errFormat := errors.New("auth must be the base64 encoding of USERNAME:PASSWORD") // says more than the decoder's error
+	errFormat := errors.New("\"auth\" must be the base64 encoding of USERNAME:PASSWORD") // says more than the decoder's error
 	plain, err := base64.StdEncoding.DecodeString(c.Auth.Auth)
 	if err != nil {
 		return Auth{}, errFormat

@@ -40,7 +40,7 @@ func (g *endpointTransport) RoundTrip(req *http.Request) (*http.Response, error)
 	scheme := g.endpoint.url.Scheme
 	switch {
 	case toEndpoint && scheme != "" && req.URL.Scheme != scheme:
-		return nil, fmt.Errorf("%w: cannot use %s for %s, because its endpoint in registries.yaml has a different scheme",
+		return nil, fmt.Errorf("%w: cannot use %s to connect to %s, because registries.yaml specifies a different URL scheme for that host",
 			errBlocked, req.URL.Scheme, req.URL.Host)
 	case !toEndpoint && req.URL.Scheme != "https":
 		return nil, fmt.Errorf("%w: %s redirected the pull to %s without TLS", errBlocked, g.endpoint.url.Host, req.URL.Host)

@@ -33,7 +33,7 @@ func (o Overlay) Validate() error {
 	case "", OverlayAuto, OverlayAlways, OverlayNever:
 		return nil
 	}
-	return fmt.Errorf("--overlay must be auto, always or never, not %q", o)
+	return fmt.Errorf("--overlay must be \"auto\", \"always\" or \"never\", not %q", o)
 }
 
 // Config describes the node. Its four lists cover the same one or two IP families, with the primary family first. Only
@@ -76,7 +76,7 @@ func (c Config) validate() error {
 	onePerFamily := len(c.NodeIPs) == 1 || (len(c.NodeIPs) == 2 && c.NodeIPs[0].Is4() != c.NodeIPs[1].Is4())
 	lacksNodeIP := func(r netip.Prefix) bool { return !c.NodeIPs.For(r.Addr()).IsValid() }
 	if !onePerFamily || slices.ContainsFunc(c.ClusterCIDRs, lacksNodeIP) {
-		return fmt.Errorf("network: the node needs one address in each IP family of %q, but it has %q", c.ClusterCIDRs, c.NodeIPs)
+		return fmt.Errorf("network: the node needs one address for each IP family in the pod ranges %q, but its addresses are %q", c.ClusterCIDRs, c.NodeIPs)
 	}
 	for _, s := range c.stacks() {
 		if err := s.validate(c.ClusterCIDRs); err != nil {

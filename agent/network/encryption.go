@@ -80,7 +80,7 @@ func (e *encryption) routes(subnets []remoteSubnet, isBehindRouter func(netip.Ad
 			owners[id.PublicKey] = s.peer.Node
 			peers = append(peers, wireguard.Peer{Identity: id, Keepalive: routed})
 		case owner != s.peer.Node:
-			errs = append(errs, fmt.Errorf("node %s has the WireGuard key of node %s; delete its network/wireguard.key file and restart its agent",
+			errs = append(errs, fmt.Errorf("node %s has the WireGuard key of node %s, but keys must be unique; on the first node, delete network/wireguard.key and restart the agent",
 				s.peer.Node, owner))
 			continue
 		}

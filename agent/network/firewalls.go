@@ -39,7 +39,7 @@ func (f *firewalls) check(pods dualstack.Prefixes) {
 		f.log.Warn("cannot check the machine's firewall or open it for pods", "error", err)
 	}
 	if len(report.Opened) > 0 {
-		f.log.Info("a firewall drops traffic by default; added rules for pods, but not for the node's ports (see docs/operate/ports.md)",
+		f.log.Info("this machine's firewall drops traffic by default; Holt added rules to allow pod traffic, but did not open the node's ports (see docs/operate/ports.md)",
 			"chains", strings.Join(report.Opened, ", "))
 	}
 	for _, b := range report.Blocked {

@@ -74,7 +74,7 @@ func (s remoteSubnet) validate(primary stack, pods dualstack.Prefixes, taken map
 	case !s.nodeIP.IsValid():
 		return fmt.Errorf("it has no %s address; upgrade its agent", dualstack.Family(own.nodeIP))
 	case s.peer.NodeIPs[0].Is4() != primary.nodeIP.Is4():
-		return fmt.Errorf("its first address is not %s", dualstack.Family(primary.nodeIP))
+		return fmt.Errorf("its primary address is not an %s address", dualstack.Family(primary.nodeIP))
 	case !dualstack.IsHost(s.nodeIP) || s.nodeIP == own.nodeIP || pods.Contains(s.nodeIP) || own.services.Contains(s.nodeIP):
 		return fmt.Errorf("its address %q is not a valid address for another node", s.nodeIP)
 	case taken[s.prefix] != "":

@@ -191,9 +191,9 @@ func (w *wakeups) forTables() {
 // reroute applies a new result of the probe.
 func (n *Network) reroute(family netip.Addr, node string, filtered bool) {
 	if filtered {
-		n.log.Info("the network drops packets with pod addresses; using the overlay to reach this peer", "peer", node, "family", dualstack.Family(family))
+		n.log.Info("the underlying network drops pod traffic to this peer; using the overlay instead", "peer", node, "family", dualstack.Family(family))
 	} else {
-		n.log.Info("the network delivers packets with pod addresses; leaving the overlay and routing to this peer directly", "peer", node, "family", dualstack.Family(family))
+		n.log.Info("the underlying network delivers pod traffic to this peer; leaving the overlay and routing directly", "peer", node, "family", dualstack.Family(family))
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

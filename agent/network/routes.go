@@ -134,7 +134,7 @@ func checkTableIsFree(n *node) error {
 	}
 	for _, r := range list {
 		if r.Protocol != routeProtocol {
-			return fmt.Errorf("routing table %d has another program's route to %s; move that route to another table", localTable, keyOf(r).dst)
+			return fmt.Errorf("routing table %d contains a route to %s that Holt did not add; move that route to another table", localTable, keyOf(r).dst)
 		}
 	}
 	return nil

@@ -41,7 +41,7 @@ func WatchPolicies(ctx context.Context, c *client.Client, e *Enforcer, known ...
 			continue
 		}
 		if e.mode.Load() == inherited { // policies exist, so this answer must not lift them
-			e.log.Error("this node is not updating its Services, because the server does not let this node read NetworkPolicies; "+
+			e.log.Error("this node is not updating its Services, because it is not allowed to read NetworkPolicies; "+
 				"upgrade all servers, or delete the nftables table and restart the agent",
 				"table", "inet "+TableName, "error", err)
 		} else if !warned && client.AwaitAll(ctx, known...) {

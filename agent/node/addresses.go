@@ -29,7 +29,7 @@ func Addresses(primary, secondary netip.Addr, ranges dualstack.Prefixes) (dualst
 	}
 	secondary = stable.For(ranges[1].Addr())
 	if !secondary.IsValid() {
-		return nil, fmt.Errorf("the cluster is dual-stack, but the interface with %[1]s has no %[2]s address: add one, or set it with --node-ip %[1]s,ADDRESS",
+		return nil, fmt.Errorf("the cluster is dual-stack, but the interface with address %[1]s has no %[2]s address: add one, or set it with --node-ip %[1]s,ADDRESS",
 			primary, dualstack.Family(ranges[1].Addr()))
 	}
 	return dualstack.Addrs{primary, secondary}, nil

@@ -40,7 +40,7 @@ func (f Directory) Taken(dir, dataDir string) error {
 		return nil
 	}
 	if last, _ := Recorded(other); other != "" && f.Of(last) == dir { // a damaged record claims nothing
-		return fmt.Errorf("the agent of %s uses %s", other, dir)
+		return fmt.Errorf("another agent (data directory %s) is already using %s", other, dir)
 	}
 	pods, _ := os.ReadDir(filepath.Join(dir, "pods")) // claim reports a directory that cannot be used
 	switch {
@@ -49,7 +49,7 @@ func (f Directory) Taken(dir, dataDir string) error {
 	case f.mark == Mark && hasKubelet(dir):
 		return fmt.Errorf("%s contains a kubelet's files", dir)
 	case dir == DefaultLogs && hasKubelet(DefaultKubelet):
-		return fmt.Errorf("the kubelet of %s writes its logs to %s", DefaultKubelet, dir)
+		return fmt.Errorf("a kubelet (root directory %s) already writes its logs to %s", DefaultKubelet, dir)
 	}
 	return nil
 }

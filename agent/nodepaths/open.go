@@ -82,7 +82,7 @@ func (f Directory) choose(wanted, last, dataDir string, podsRun bool, log *slog.
 		err = f.Taken(wanted, dataDir)
 	}
 	if err == nil && last != "" && podsRun {
-		log.Warn("the directory will change at the next reboot, because running pods still use the current one", "present", last, "next", wanted)
+		log.Warn("the agent will not switch to the new directory until the next reboot, because running pods still use the current one", "present", last, "next", wanted)
 		return last, f.claim(last, dataDir)
 	}
 	if err == nil {
@@ -95,7 +95,7 @@ func (f Directory) choose(wanted, last, dataDir string, podsRun bool, log *slog.
 		return dir, f.claim(dir, dataDir)
 	}
 	if last != "" {
-		log.Warn("the directory has changed; delete Holt's files from the old directory by hand", "former", last, "using", wanted)
+		log.Warn("the agent has switched to a new directory; delete Holt's files from the old directory by hand", "former", last, "using", wanted)
 	}
 	return wanted, nil
 }

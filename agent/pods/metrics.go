@@ -47,9 +47,9 @@ func newMetrics() *metrics {
 			prometheus.ExponentialBuckets(.005, 2.5, 14), operation),
 		storage: histogram("storage_operation_duration_seconds", "Time to set up a volume, or to update its files.",
 			[]float64{.1, .25, .5, 1, 2.5, 5, 10, 15, 25, 50, 120, 300, 600}, "volume_plugin", "operation_name", "status", "migrated"),
-		runtimeCalls:  counter("kubelet_runtime_operations_total", "Calls to shims, and image pulls.", operation),
-		runtimeErrors: counter("kubelet_runtime_operations_errors_total", "Calls to shims and image pulls that failed.", operation),
-		exits:         counter("kubelet_terminated_containers_total", "Containers that have ended.", "container_type", "exit_code", "reason"),
+		runtimeCalls:  counter("kubelet_runtime_operations_total", "Number of shim calls and image pulls.", operation),
+		runtimeErrors: counter("kubelet_runtime_operations_errors_total", "Number of failed shim calls and failed image pulls.", operation),
+		exits:         counter("kubelet_terminated_containers_total", "Containers that have exited.", "container_type", "exit_code", "reason"),
 	}
 }
 

@@ -33,7 +33,7 @@ func (p *podFiles) volumeMounts(ctx context.Context, pod *corev1.Pod, c *corev1.
 		m := &c.VolumeMounts[i]
 		source, ok := volumes[m.Name]
 		if !ok {
-			return nil, fmt.Errorf("volume %q is not in the pod", m.Name)
+			return nil, fmt.Errorf("volume %q is not defined in the pod", m.Name)
 		}
 		if volume.IsDevice(source) {
 			return nil, fmt.Errorf("volume %q is in volumeMounts, but its claim has volumeMode Block", m.Name)

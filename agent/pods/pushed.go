@@ -44,7 +44,7 @@ func (p *puller) reuse(c *corev1.Container, state *pullState, failure error) boo
 	img, ok := p.images.LookupFor(c.Image, state.auth.all[0])
 	if ok {
 		state.fresh = &img
-		p.event(c.Name, corev1.EventTypeWarning, "Pulled", fmt.Sprintf("No server can provide image %q, so the container restarts from the node's copy", c.Image))
+		p.event(c.Name, corev1.EventTypeWarning, "Pulled", fmt.Sprintf("No server can provide image %q, so the container is restarting with the image cached on this node", c.Image))
 	}
 	return ok
 }

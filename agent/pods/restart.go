@@ -29,7 +29,7 @@ func (s *starter) restartAll(ctx context.Context, pod *corev1.Pod) (time.Duratio
 			continue
 		}
 		if f.StopCause == "" {
-			s.state.killing(f, "Stopping container "+name+": a restart rule restarts all containers")
+			s.state.killing(f, "Stopping container "+name+": a restart rule triggered a restart of all containers")
 		}
 		next, err := s.killer.kill(ctx, nil, f, time.Now(), true)
 		if err != nil {

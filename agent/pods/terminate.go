@@ -360,7 +360,7 @@ func (t *terminator) killSandbox(ctx context.Context) error {
 	err := client.Cleanup(ctx, t.state.runDir)
 	if errors.Is(err, context.DeadlineExceeded) {
 		t.state.event("sandbox", corev1.EventTypeWarning, "FailedKillPod",
-			"The pod cannot be removed until its processes exit. They are usually waiting for an NFS server or a disk. Fix that, or reboot the node")
+			"The pod cannot be removed until its processes exit. They are probably blocked on an unresponsive NFS server or disk. Fix the storage, or reboot the node")
 	}
 	return err
 }

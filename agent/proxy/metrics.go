@@ -76,7 +76,7 @@ func (l *limiter) acquire(s *stats) bool {
 	}
 	l.release(s)
 	s.failures[overLimit].Add(1)
-	l.log.warn("rejecting new connections to a Service that has too many; raise the agent's open file limit, or add nodes",
+	l.log.warn("a Service has too many open connections, so new ones are being rejected; raise the agent's open file limit, or add nodes",
 		"service", &s.name, "connections", s.active.Load(), "nodeLimit", l.limit)
 	return false
 }
@@ -115,11 +115,11 @@ func (p *Proxy) Collect(out chan<- prometheus.Metric) {
 		return prometheus.NewDesc("holt_proxy_"+name, help, append([]string{"namespace", "service"}, labels...), nil)
 	}
 	var (
-		total    = desc("connections_total", "TCP connections and UDP sessions that clients have begun.")
+		total    = desc("connections_total", "Total number of TCP connections and UDP sessions opened by clients.")
 		active   = desc("active_connections", "Open TCP connections and UDP sessions.")
 		bytes    = desc("bytes_total", "Relayed payload.", "direction")
 		failed   = desc("failures_total", "Failed connections to backends, and rejected client connections.", "reason")
-		connects = desc("connect_duration_seconds", "Time from accepting a TCP client until a backend has accepted.")
+		connects = desc("connect_duration_seconds", "Time from accepting a client's TCP connection until a backend is connected.")
 		limit    = prometheus.NewDesc("holt_proxy_connection_limit", "Maximum number of connections and sessions that the node relays at once.", nil, nil)
 	)
 	out <- prometheus.MustNewConstMetric(limit, prometheus.GaugeValue, float64(p.cfg.MaxConns))

@@ -90,7 +90,7 @@ func (m *Manager) connect(ctx, lifetime context.Context, name corev1.ResourceNam
 		return fmt.Errorf("the plugin for %s supports versions %q, but the node supports only %s", name, versions, apiVersion)
 	}
 	if !podrules.IsExtendedResource(name) {
-		return fmt.Errorf("the resource name %q is invalid: want a name such as example.com/gpu", name)
+		return fmt.Errorf("the resource name %q is invalid: use a name such as example.com/gpu", name)
 	}
 	lifetime, disconnect := context.WithCancel(lifetime)
 	// Dial cannot fail, because the client connects only at its first call.

@@ -152,7 +152,7 @@ func call[R result](ctx context.Context, m *Manager, driver, method string, clai
 	defer cancel()
 	var answer claimsAnswer[R]
 	if err := e.client.Call(ctx, servicePrefix+e.service+"/"+method, request, &answer); err != nil {
-		return nil, fmt.Errorf("%s of DRA driver %s: %w", method, driver, err)
+		return nil, fmt.Errorf("call %s on DRA driver %s: %w", method, driver, err)
 	}
 	results := map[*claim]R{}
 	var errs error
@@ -160,7 +160,7 @@ func call[R result](ctx context.Context, m *Manager, driver, method string, clai
 		r, ok := answer.Claims[string(c.ID.UID)]
 		switch {
 		case !ok:
-			errs = errors.Join(errs, fmt.Errorf("%s of DRA driver %s skipped ResourceClaim %s", method, driver, c.ID.Name))
+			errs = errors.Join(errs, fmt.Errorf("the %s response from DRA driver %s skipped ResourceClaim %s", method, driver, c.ID.Name))
 		case r.failure() != "":
 			errs = errors.Join(errs, fmt.Errorf("%s failed for ResourceClaim %s: %s", method, c.ID.Name, r.failure()))
 		default:

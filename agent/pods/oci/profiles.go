@@ -47,7 +47,7 @@ func seccomp(pod *corev1.Pod, sc *corev1.SecurityContext, caps []string, dir str
 	case asked.Type == corev1.SeccompProfileTypeUnconfined:
 		return nil, nil
 	case asked.Type != corev1.SeccompProfileTypeLocalhost:
-		return nil, fmt.Errorf("seccomp profile of type %q is not known", asked.Type)
+		return nil, fmt.Errorf("unknown seccomp profile type %q", asked.Type)
 	case asked.LocalhostProfile == nil || *asked.LocalhostProfile == "":
 		//lint:ignore ST1005 Kubernetes' words
 		return nil, errors.New("localhostProfile must be set if seccompProfile type is Localhost.")
@@ -57,7 +57,7 @@ func seccomp(pod *corev1.Pod, sc *corev1.SecurityContext, caps []string, dir str
 
 // localSeccomp reads a profile in the form of the OCI runtime spec. Neither the name nor a symlink can lead out of dir.
 func localSeccomp(dir, name string) (*specs.LinuxSeccomp, error) {
-	failed := func(err error) error { return fmt.Errorf("seccomp profile %q of the node: %w", name, err) }
+	failed := func(err error) error { return fmt.Errorf("load seccomp profile %q from the node: %w", name, err) }
 	if !filepath.IsLocal(name) {
 		return nil, failed(errors.New("the path is outside the node's seccomp profile directory"))
 	}

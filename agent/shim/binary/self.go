@@ -10,7 +10,7 @@ const goInstall = "install gcc, pkg-config and libseccomp-dev, then run: " +
 
 var (
 	// ErrNotBuilt means that this holt cannot run pods.
-	ErrNotBuilt = errors.New("this holt binary does not include a shim, so it cannot run pods; build it with make build, or " + goInstall)
+	ErrNotBuilt = errors.New("this holt binary does not include a shim, so it cannot run pods; build it with \"make build\", or " + goInstall)
 	// ErrNoSeccomp means that this holt runs pods, but cannot filter their system calls.
 	ErrNoSeccomp = errors.New("this holt binary was built without seccomp, so containers run without the default system call filter, " +
 		"and containers that request a seccomp profile cannot start; " + goInstall)

@@ -54,7 +54,7 @@ func (g *Group) SetMemoryLimit(bytes uint64) error {
 		return fmt.Errorf("cgroup: measure %s: %w", g.path, err)
 	}
 	if usage.WorkingSet > bytes {
-		return fmt.Errorf("cgroup: %s uses more than its new limit of %d bytes: %w", g.path, bytes, unix.EBUSY)
+		return fmt.Errorf("cgroup: %s is already using more than its new limit of %d bytes: %w", g.path, bytes, unix.EBUSY)
 	}
 	return writeNumber(dir, "memory.max", bytes)
 }
