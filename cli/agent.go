@@ -55,13 +55,13 @@ exits or is killed, its pods keep running, and it picks them up again when it re
 	n.add(cmd, "node-ip", "address at which other nodes reach this node; for dual-stack, one of each IP family, separated by a comma")
 	f := cmd.Flags()
 	f.StringVar(&c.DataDir, "data-dir", agent.DefaultDataDir,
-		"directory for images, the state of pods and the node's certificate")
+		"directory for images, pod state and the node's certificate")
 	f.StringVar(&c.KubeletDir, "kubelet-dir", nodepaths.DefaultKubelet,
 		"directory for pod volumes and driver sockets; if a kubelet already uses it, the agent uses the "+
-			"kubelet subdirectory of data-dir instead")
+			"\"kubelet\" subdirectory of data-dir instead")
 	f.StringVar(&c.LogDir, "log-dir", nodepaths.DefaultLogs,
-		"directory for pod logs, which go into its subdirectories pods and containers; if a kubelet already uses "+
-			"those, the agent uses the log subdirectory of data-dir instead")
+		"directory for pod logs, which go into its \"pods\" and \"containers\" subdirectories; if a kubelet already uses "+
+			"those, the agent uses the \"log\" subdirectory of data-dir instead")
 	f.StringVar(&c.RunDir, "run-dir", agent.DefaultRunDir,
 		"directory for sockets and mounts, which do not survive a reboot; keep the path short")
 	f.StringVar(&c.ImportDir, "import-dir", "", "directory with image archives to import")
@@ -74,10 +74,10 @@ exits or is killed, its pods keep running, and it picks them up again when it re
 	durationFlag(f, &c.ImageMinAge, "minimum-image-ttl-duration", agent.DefaultImageMinAge,
 		"minimum time to keep an unused image")
 	f.StringVar((*string)(&c.Overlay), "overlay", string(network.OverlayAuto),
-		"when to use VXLAN to reach pods on other nodes: always, never or auto; auto uses it if the other node is "+
+		"when to use VXLAN to reach pods on other nodes: always, never or auto; \"auto\" uses VXLAN if the other node is "+
 			"behind a router, or if the network drops packets with pod addresses")
 	f.StringSliceVar(&c.AllowedExternalIPs, "allowed-external-ips", nil,
-		"address ranges in which this node serves the externalIPs of Services")
+		"address ranges that a Service's externalIPs must be in for this node to serve them")
 	f.BoolVar(&c.WireGuard, "wireguard", false, "encrypt pod traffic to other nodes that also have this flag")
 	f.StringVar(&c.WireGuardEndpoint, "wireguard-endpoint", "",
 		"WireGuard endpoint (IP or IP:PORT) that other nodes connect to when this node is behind a NAT")
@@ -90,8 +90,8 @@ exits or is killed, its pods keep running, and it picks them up again when it re
 		"maximum number of processes in a pod; with -1, only the limits of its containers apply")
 	f.StringToStringVar(&c.Runtimes, "runtime", nil,
 		"OCI runtime for a RuntimeClass handler, as HANDLER=PATH, such as crun=/usr/bin/crun; runsc only supports "+
-			"pods with one container, and Kata 2 and later have no OCI command line")
-	f.StringVar(&c.StaticPods, "static-pods", "", "directory with the manifests of static pods (default: manifests in data-dir)")
+			"pods with one container, and Kata 2 or later is not supported")
+	f.StringVar(&c.StaticPods, "static-pods", "", "directory with the manifests of static pods (default: the \"manifests\" subdirectory of data-dir)")
 	f.StringVar(&c.SitesMemoryLimit, "sites-memory-limit", "",
 		"memory limit of the process that serves Ingresses and Gateways, such as 2Gi (default: a quarter of the machine's memory)")
 	addNodeHealthFlags(cmd, &c)
@@ -130,9 +130,9 @@ func addNodeHealthFlags(cmd *cobra.Command, c *agent.Config) {
 	f.StringSliceVar(&c.SystemReserved, "system-reserved", node.DefaultReserved(),
 		"resources reserved for the system and for Holt itself, which pods cannot request")
 	f.StringSliceVar(&e.Hard, "eviction-hard", eviction.DefaultHard(),
-		"thresholds of free resources below which pods are evicted immediately")
+		"evict pods immediately when a free resource drops below one of these thresholds")
 	f.StringSliceVar(&e.Soft, "eviction-soft", nil,
-		"thresholds of free resources below which pods are evicted after a grace period")
+		"evict pods after a grace period when a free resource drops below one of these thresholds")
 	durationPairsFlag(f, &e.SoftGrace, "eviction-soft-grace-period",
 		"grace period for each soft threshold, such as memory.available=1m30s")
 	f.StringSliceVar(&e.MinimumReclaim, "eviction-minimum-reclaim", nil,

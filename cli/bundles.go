@@ -19,12 +19,12 @@ func newGateway() *cobra.Command {
 		Args:    arguments(),
 		RunE:    showHelp,
 	}
-	cmd.AddCommand(newBundleInstall("gateway", "install", "the Gateway API CRDs and the GatewayClass holt", gatewayapi.Bundle))
+	cmd.AddCommand(newBundleInstall("gateway", "install", "the Gateway API CRDs and the \"holt\" GatewayClass", gatewayapi.Bundle))
 	return cmd
 }
 
 func newVolumeInstallSnapshots() *cobra.Command {
-	return newBundleInstall("volume", "install-snapshots", "the volume snapshot CRDs and the VolumeSnapshotClass holt", volumesnapshotapi.Bundle)
+	return newBundleInstall("volume", "install-snapshots", "the volume snapshot CRDs and the \"holt\" VolumeSnapshotClass", volumesnapshotapi.Bundle)
 }
 
 // newBundleInstall returns a command that installs a bundle of built-in CRDs. content describes it in the help.

@@ -29,7 +29,7 @@ fails only for problems that would keep Holt from running.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, role := range roles {
 				if role != machine.Server && role != machine.Agent {
-					return fmt.Errorf("invalid --role %q; use server, agent or server,agent", role)
+					return fmt.Errorf("invalid --role %q; use \"server\", \"agent\" or \"server,agent\"", role)
 				}
 			}
 			m, err := machine.Find(roleSettings, dirs)
@@ -53,7 +53,7 @@ fails only for problems that would keep Holt from running.`,
 	}
 	output.add(cmd)
 	cmd.Flags().StringSliceVar(&roles, "role", nil,
-		"roles to check for: server, agent or server,agent (default: the installed roles, or both)")
+		"roles to check for: \"server\", \"agent\" or \"server,agent\" (default: the installed roles, or both)")
 	completeFlag(cmd, "role", oneOf(machine.Server, machine.Agent))
 	dirFlags(cmd, &dirs)
 	return cmd

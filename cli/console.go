@@ -62,7 +62,7 @@ servers and exits.`,
 	cluster.add(cmd)
 	cmd.Flags().Uint16Var(&port, "port", 0, "port to listen on at 127.0.0.1 (default: any free port)")
 	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print the link without opening a browser")
-	cmd.Flags().BoolVar(&link, "link", false, "print a one-time link to the console's port on the servers, then exit")
+	cmd.Flags().BoolVar(&link, "link", false, "print a one-time link to the console that the servers host, then exit")
 	cmd.MarkFlagsMutuallyExclusive("link", "port")
 	return cmd
 }

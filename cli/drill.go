@@ -54,14 +54,14 @@ command exits, even if it crashes.`,
 					err = report.Print(cmd.OutOrStdout())
 				}
 				if err == nil && len(report.Problems) > 0 {
-					return errors.New("the drill failed; try another backup, or the version of holt that wrote this one")
+					return errors.New("the drill failed; try another backup, or the version of holt that created this backup")
 				}
 				return err
 			})
 		},
 	}
 	cmd.Flags().StringVar(&keyring, "keyring", "", "key ring file, as printed by holt keys export")
-	cmd.Flags().IntVar(&servers, "servers", 3, "number of servers in the temporary cluster; each holds the whole state in memory")
+	cmd.Flags().IntVar(&servers, "servers", 3, "number of servers in the temporary cluster; each loads the whole cluster state into memory")
 	output.add(cmd)
 	s3Flags(cmd, &store)
 	return cmd

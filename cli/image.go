@@ -109,7 +109,7 @@ func newImageRemove(t *imageTargets) *cobra.Command {
 	return &cobra.Command{
 		Use:     "rm IMAGE...",
 		Aliases: []string{"remove"},
-		Short:   "Remove images; an image that has several names only loses the given name",
+		Short:   "Remove images; if an image has several names, only the given name is removed",
 		Example: "  sudo holt image rm nginx:1.27",
 		Args:    arguments("IMAGE..."),
 		ValidArgsFunction: func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {

@@ -86,7 +86,7 @@ absolute paths in them.`,
 	durationFlag(cmd.Flags(), &i.ApplyTimeout, "apply-timeout", 5*time.Minute,
 		"how long --apply waits for the CRDs and webhooks that the manifests depend on")
 	cmd.Flags().Func("upgrade-key",
-		"`file` with a minisign public key; holt upgrade then requires a binary signed with it; can be repeated",
+		"`file` with a minisign public key; if set, holt upgrade only accepts binaries signed with this key; can be repeated",
 		func(file string) error {
 			keys, err := upgrade.ReadKeys(file)
 			if err != nil {
@@ -160,7 +160,7 @@ func checkInstall(cmd *cobra.Command, services []install.Service, skipMachine bo
 		hint := "see holt agent --help"
 		if s.Role == pki.RoleServer {
 			roleCommand = newServer()
-			hint = "put the settings for its agent in the file that you pass to --agent-config"
+			hint = "put agent settings in the file that you pass to --agent-config"
 			roles = append(roles, pki.RoleServer)
 		}
 		if s.RunsPods() {

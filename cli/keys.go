@@ -217,7 +217,7 @@ func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
 func markSaved(cmd *cobra.Command, c *client.Client, id string) {
 	keys := markKeys(cmd, c, keysapi.Marks{Saved: []string{id}})
 	if slices.ContainsFunc(keys, func(key keysapi.Entry) bool { return key.ID == id && !key.Exported }) {
-		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: key %s has never been exported, and the backup needs it. Run: %s\n", id, keysapi.ExportCommand(id))
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: key %s has never been exported, and you need it to restore the backup. Run: %s\n", id, keysapi.ExportCommand(id))
 	}
 }
 
@@ -231,7 +231,7 @@ func markKeys(cmd *cobra.Command, c *client.Client, marks keysapi.Marks) (keys k
 		err = c.Do(cmd.Context(), request, &keys)
 	}
 	if err != nil && !apierrors.IsMethodNotSupported(err) { // older servers keep no marks
-		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the command succeeded, but holt status may not reflect that: %v\n", err)
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the command succeeded, but it could not be recorded, so holt status may not show it: %v\n", err)
 	}
 	return keys
 }

@@ -62,7 +62,7 @@ The new kubeconfig points to the same servers as yours, unless you pass --addres
 	f.StringVar(&o.grant.Role, "role", "", "ClusterRole to grant to the user, such as cluster-admin, admin, edit or view")
 	namespaceFlag(cmd, &o.grant.Namespace, "default namespace of the new kubeconfig; also limits --role to that namespace")
 	f.StringSliceVar(&o.hosts, "address", nil,
-		"HOST[:PORT] of each server as the user reaches it; the host does not have to be in the server's certificate")
+		"HOST[:PORT] at which the user connects to each server; the host does not have to be in the server's certificate")
 	f.StringVar(&o.server, "server", "",
 		"single URL at which the user reaches the API; its host must be in the servers' certificates")
 	f.StringVar(&o.file, "file", "", "write the kubeconfig to this new file, with mode 0600 (default: standard output)")
@@ -146,7 +146,7 @@ func (o *kubeconfigOptions) issue(cmd *cobra.Command) ([]byte, error) {
 			return nil, err
 		}
 		expires := time.Now().Add(o.user.Lifetime).Format(time.DateOnly)
-		cmd.PrintErrf("Granted the role %s to %s through %s.\n", o.grant.Role, o.user.Name, binding)
+		cmd.PrintErrf("Granted the role %q to %s through %s.\n", o.grant.Role, o.user.Name, binding)
 		cmd.PrintErrf("The kubeconfig points to %s and expires on %s.\n", strings.Join(addresses.URLs, ", "), expires)
 	}
 	return addresses.Kubeconfig(id, o.user.Name, o.grant.Namespace)

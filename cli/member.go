@@ -128,7 +128,7 @@ The command removes nothing if the servers that still respond would not form a m
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "remove the server even if the cluster loses its majority")
+	cmd.Flags().BoolVar(&force, "force", false, "remove the server even if the cluster would lose its quorum")
 	output.add(cmd)
 	return cmd
 }

@@ -80,7 +80,7 @@ func setFlag(f *pflag.Flag, text string) error {
 	case kind == "duration":
 		expected = "a duration with a unit, such as 90s, 1h30m or 2d"
 	case strings.HasPrefix(kind, "int"), strings.HasPrefix(kind, "uint"):
-		expected = "a whole number in the range of this setting"
+		expected = "a whole number within the allowed range"
 		if number, err := strconv.ParseFloat(text, 64); err == nil { // so 010 is ten, and 1e3 a thousand
 			text = strconv.FormatFloat(number, 'f', -1, 64)
 		}

@@ -19,7 +19,7 @@ func addOIDC(cmd *cobra.Command, o *oidc.Options) {
 		"file with the CA that signed the issuer's HTTPS certificate (default: this machine's CAs)")
 	f.StringVar(&o.UsernameClaim, "oidc-username-claim", "", "claim that contains the user name (default: sub)")
 	f.StringVar(&o.UsernamePrefix, "oidc-username-prefix", "",
-		"prefix to add to user names, or - for none (default: the issuer's URL followed by #, unless the claim is email)")
+		"prefix to add to user names, or \"-\" for none (default: the issuer's URL followed by \"#\", unless the user name claim is \"email\")")
 	f.StringVar(&o.GroupsClaim, "oidc-groups-claim", "", "claim that contains the user's groups")
 	f.StringVar(&o.GroupsPrefix, "oidc-groups-prefix", "", "prefix to add to the group names in the ID token")
 	f.StringToStringVar(&o.RequiredClaims, "oidc-required-claim", nil, "`claim=value` that ID tokens must have; can be repeated")

@@ -17,7 +17,7 @@ func newServerRecover() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Recover from a permanent loss of quorum by making a stopped server the cluster's only one",
+		Short: "Recover from a permanent loss of quorum by turning a stopped server into a single-server cluster",
 		Long: `Recover from a permanent loss of quorum by making a stopped server the cluster's only one.
 
 Use this command when most servers have lost their disks. If those servers can be started again, start them

@@ -46,7 +46,7 @@ have them.`,
 	f := cmd.Flags()
 	yesFlag(cmd, &o.Yes, "reset without asking for confirmation")
 	f.BoolVar(&o.Force, "force", false,
-		"continue even if the drain fails, or the cluster loses its majority or the last copy of its state")
+		"continue even if the drain fails, or if the cluster would lose its quorum or the last copy of its state")
 	f.BoolVar(&o.DryRun, "dry-run", false, "list what would be removed, without changing anything")
 	durationFlag(f, &o.DrainTimeout, "drain-timeout", 5*time.Minute, "how long the drain waits for pods and their disruption budgets")
 	f.StringVar(&o.Kubeconfig, "kubeconfig", "",

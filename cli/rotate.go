@@ -61,8 +61,8 @@ To replace the keys that encrypt the servers' disks, use holt keys rotate.`,
 		"where to write your new kubeconfig, which uses the new CA (default: the path of --kubeconfig plus .new)")
 	yesFlag(cmd, &yes, "drop the old keys without asking for confirmation")
 	f.BoolVar(&o.Force, "force", false,
-		"wait only 10 seconds for pods and unresponsive nodes; such a node may need a new join token afterwards")
+		"wait only 10 seconds for pods and unresponsive nodes; a node that misses the rotation may need a new join token")
 	durationFlag(f, &o.TokenGrace, "token-grace", 70*time.Second,
-		"time that programs get to read their new token; client-go reads it once a minute")
+		"how long to wait for pods to read their new service account token; client-go rereads it once a minute")
 	return cmd
 }

@@ -73,7 +73,7 @@ With --agent, the machine also runs pods. Three such machines make a highly avai
 	n.add(cmd, "bind", "address at which clients and other nodes reach this server")
 	f := cmd.Flags()
 	f.BoolVar(&withAgent, "agent", false, "also run an agent, with the server's name and address")
-	f.BoolVar(&history, "history", true, "keep changes for a week, and keep metrics and the logs of deleted pods for a day")
+	f.BoolVar(&history, "history", true, "keep a history of changes (for a week), and of metrics and deleted pods' logs (for a day)")
 	f.BoolVar(&sites, "sites", true, "serve Ingresses and Gateways on the nodes; must be the same on all servers")
 	f.StringVar(&agentConfig, "agent-config", "",
 		"YAML file that configures the agent started by --agent; its keys are the flags of holt agent")
@@ -95,13 +95,13 @@ With --agent, the machine also runs pods. Three such machines make a highly avai
 	durationFlag(f, &c.DeadServerAfter, "dead-server-after", server.DefaultDeadServerAfter,
 		"how long a server may be unresponsive before the leader removes it; 0 means never")
 	f.IntVar(&c.MinVoters, "min-voters", server.DefaultMinVoters,
-		"number of live voters that must remain for the leader to remove a dead server")
+		"the leader removes a dead server only if at least this many live voting servers remain")
 	f.Int64Var(&c.UnreachableSeconds, "unreachable-seconds", server.DefaultUnreachableSeconds,
-		"default time before a replica that can run elsewhere is evicted from an unreachable node; other pods wait 300 seconds")
+		"default time that a node may be unreachable before its replicas are evicted, if they can run elsewhere; other pods are evicted after 300 seconds")
 	durationFlag(f, &c.SnapshotInterval, "snapshot-interval", server.DefaultSnapshotInterval,
 		"time between scheduled backups to this server's disk; 0 turns them off")
 	f.IntVar(&c.SnapshotKeep, "snapshot-keep", server.DefaultSnapshotKeep, "number of scheduled backups to keep on disk")
-	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "directory for scheduled backups (default: snapshots in data-dir)")
+	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "directory for scheduled backups (default: the \"snapshots\" subdirectory of data-dir)")
 	f.StringVar(&c.SnapshotS3, "snapshot-s3", "", "s3://BUCKET/PREFIX to copy scheduled backups to")
 	f.IntVar(&c.SnapshotS3Keep, "snapshot-s3-keep", server.DefaultSnapshotS3Keep, "number of this server's backups to keep in S3")
 	s3Flags(cmd, &c.S3)
@@ -170,7 +170,7 @@ func addAudit(cmd *cobra.Command, c *server.Config) {
 	f.StringVar(&c.AuditLog.Path, "audit-log-path", "",
 		"file to write the audit log to, or - for standard output (default: no audit log)")
 	f.StringVar(&c.AuditPolicyFile, "audit-policy-file", "",
-		"file with an audit.k8s.io/v1 Policy that defines what is logged (default: every request once, without its body)")
+		"file with an audit.k8s.io/v1 Policy that defines what is logged (default: one entry per request, without its body)")
 	f.IntVar(&c.AuditLog.MaxSize, "audit-log-maxsize", audit.DefaultMaxSize, "size in MiB at which the audit log is rotated")
 	f.IntVar(&c.AuditLog.MaxBackup, "audit-log-maxbackup", 0, "number of rotated audit logs to keep; 0 keeps all")
 	f.IntVar(&c.AuditLog.MaxAge, "audit-log-maxage", 0, "number of days to keep rotated audit logs; 0 keeps them forever")
@@ -194,7 +194,7 @@ func (n *nodeFlags) add(cmd *cobra.Command, addressFlag, addressHelp string) {
 	f.StringVar(&n.tokenFile, "token-file", "", "file that contains the join token")
 	f.Uint16Var(&n.gossipPort, "gossip-port", ports.Gossip,
 		"TCP and UDP port for gossip; must be the same on all machines; an agent on a server's machine uses the next port")
-	f.StringVar(&n.config, "config", "", "YAML file whose keys are the names of these flags; a flag overrides its key")
+	f.StringVar(&n.config, "config", "", "YAML file whose keys are the names of these flags; flags on the command line override the file")
 	f.BoolVar(&n.remoteUpgrade, "remote-upgrade", true, "allow holt upgrade to replace the binary on this machine")
 	f.StringVar(&n.logLevel, "log-level", "info", "log level: debug, info, warn or error")
 }

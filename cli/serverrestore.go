@@ -88,7 +88,7 @@ func printRestored(out io.Writer, c server.Config, restored server.Restored) err
 	fmt.Fprintf(&text, "\nNext:\n  start the server, with your other flags: %s\n", start)
 	address := netip.AddrPortFrom(c.Bind, c.Port).String()
 	if !slices.Contains(restored.OldServers, address) {
-		fmt.Fprintf(&text, "  restart the agents with --join https://%s, because they look for servers at %s\n",
+		fmt.Fprintf(&text, "  restart the agents with --join https://%s, because they still expect the servers at %s\n",
 			address, strings.Join(restored.OldServers, ", "))
 	}
 	fmt.Fprintf(&text, "  add servers with empty data directories: holt token create --role server --kubeconfig %s/admin.kubeconfig\n",

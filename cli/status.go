@@ -41,6 +41,6 @@ when there is no leader.`,
 	cluster.add(cmd)
 	output.add(cmd)
 	cmd.Flags().BoolVarP(&display.Watch, "watch", "w", false, "refresh the report every 2 seconds")
-	cmd.Flags().BoolVar(&display.All, "all", false, "list more problems than fit on one screen, and do not shorten their reasons")
+	cmd.Flags().BoolVar(&display.All, "all", false, "do not limit the list of problems to one screen, and do not shorten their reasons")
 	return cmd
 }

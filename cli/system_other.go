@@ -30,7 +30,7 @@ func addUpgradeSteps(*cobra.Command) {}
 
 const (
 	onMachine  = "run it on the server or node itself, such as over ssh"
-	onAnyLinux = "run it on a Linux machine, which may be virtual"
+	onAnyLinux = "run it on a Linux machine or VM"
 )
 
 // needsLinux returns a hidden command that fails with the advice, whatever its arguments are.

@@ -61,7 +61,7 @@ interrupt the command, the cluster is removed right away.`,
 	flags.BoolVar(&o.VirtualIP, "virtual-ip", true, "give the API an address that keeps working when a server fails")
 	flags.StringVar((*string)(&o.IPFamily), "ip-family", string(localcluster.IPv4),
 		"IP family of nodes, pods and Services: ipv4, ipv6 or dual")
-	flags.BoolVar(&o.LoadBalancers, "load-balancers", false, "give each LoadBalancer Service its own address, from .200 to .254")
+	flags.BoolVar(&o.LoadBalancers, "load-balancers", false, "give each LoadBalancer Service its own address, from .200 to .254 in the cluster's subnet")
 	flags.BoolVar(&o.Offline, "offline", false, "keep the traffic and DNS queries of hosts and pods from leaving this machine")
 	flags.StringVar(&o.Images, "images", "", "directory with image archives for every agent to import")
 	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "also write the kubeconfig to this new file, which holt down removes")

@@ -32,7 +32,7 @@ FILE.minisig.`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			switch {
 			case len(files) == 0:
-				return usageError(cmd, "missing flag --to FILE, the new holt binary")
+				return usageError(cmd, "missing flag --to FILE; pass the path of the new holt binary")
 			case o.Parallel < 1:
 				return errors.New("--parallel must be at least 1")
 			case o.Timeout < upgrade.MinTimeout || o.Timeout > upgrade.MaxTimeout:
@@ -57,7 +57,7 @@ FILE.minisig.`,
 	f.StringArrayVar(&files, "to", nil, "`file` with the new binary; repeat the flag for each architecture")
 	f.IntVar(&o.Parallel, "parallel", 1, "number of nodes to restart at the same time; servers always restart one at a time")
 	durationFlag(f, &o.Timeout, "timeout", time.Minute,
-		"how long the new binary has to become ready before its machine rolls back")
+		"how long to wait for the new binary to become ready before rolling the machine back")
 	f.StringSliceVar(&o.SkipNodes, "skip-node", nil, "nodes to leave out of the upgrade")
 	f.BoolVar(&o.DryRun, "dry-run", false, "send and verify the binary without restarting anything")
 	completeFlag(cmd, "skip-node", nodeNames)

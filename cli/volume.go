@@ -141,7 +141,7 @@ read back and verified. Volume snapshots stay on the old node. If a move is inte
 			case !all && len(args) != 1:
 				return arguments("CLAIM")(cmd, args)
 			case all && from == "":
-				return usageError(cmd, "missing flag --from NODE, which --all needs")
+				return usageError(cmd, "missing flag --from NODE, which is required with --all")
 			case to == "":
 				return usageError(cmd, "missing flag --to NODE")
 			case to == from:
@@ -268,7 +268,7 @@ discards the other copy.`,
 	}
 	cmd.Flags().StringVar(&node, "node", "", "node whose copy to keep")
 	completeFlag(cmd, "node", nodeNames)
-	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "discard the other copy, including any writes that only it has")
+	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "discard the other copy, including any writes that exist only on that copy")
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, _ []string) error {
 		return c.Promote(ctx, c.namespace, c.claim, node, acceptLoss)
 	})

@@ -85,7 +85,7 @@ func parseWhyObject(args []string) (kind, name string, err error) {
 	case isKind && !strings.Contains(name, "/"):
 		return k.Name, name, nil
 	case !hasBoth && word != "":
-		return "", "", fmt.Errorf("missing the kind of %q; for example, run holt why pod %[1]s or holt why deployment %[1]s", word)
+		return "", "", fmt.Errorf("missing the resource kind before %q; for example, run holt why pod %[1]s or holt why deployment %[1]s", word)
 	}
 	var names []string
 	for _, k := range whyapi.Kinds {

@@ -39,7 +39,7 @@ func (p siteProber) probe(ctx context.Context, d *whyapi.Diagnosis) {
 				results[len(hosts)+i] = whyapi.Finding{
 					Severity: whyapi.Error,
 					Cause:    fmt.Sprintf("the node at %s is listening, but this machine cannot connect (%v)", address, err),
-					Next:     fmt.Sprintf("open port %d in the firewalls between them", d.Port),
+					Next:     fmt.Sprintf("open port %d in the firewalls between this machine and the node", d.Port),
 				}
 			}
 		})
@@ -72,7 +72,7 @@ func (p siteProber) probeHost(ctx context.Context, host string, addresses []stri
 	if len(foreign) > 0 {
 		return whyapi.Finding{
 			Severity: whyapi.Warning,
-			Cause:    fmt.Sprintf("%s resolves to %s, but no serving node has that address", host, strings.Join(foreign, ", ")),
+			Cause:    fmt.Sprintf("%s resolves to %s, but that is not the address of any node that serves the Ingress", host, strings.Join(foreign, ", ")),
 			Next:     "correct the DNS record, unless a load balancer or NAT forwards that address to the nodes",
 		}
 	}

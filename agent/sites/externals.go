@@ -70,7 +70,7 @@ func (x *externals) configure(in *input, t *routing.Table) {
 	// Even with an error, the record holds the valid entries, so go on with those.
 	record, err := external.ParseRecord(feed.Get[corev1.ConfigMap](in.objects, "configmaps", external.RecordNamespace, external.RecordName))
 	if err != nil {
-		x.cfg.Log.Warn("ignoring invalid entries in the ConfigMap of external hosts", "error", err)
+		x.cfg.Log.Warn("ignoring invalid entries in the ConfigMap that lists external hosts", "error", err)
 	}
 	x.guard.configure(in.settings.PrivateBackends, record, t)
 	others := map[external.Target]bool{}
@@ -214,7 +214,7 @@ func oneFamily(addrs []netip.AddrPort) []netip.AddrPort {
 func (x *externals) dial(ctx context.Context, namespace, address string) (net.Conn, error) {
 	t, ok := external.NewTarget(namespace, external.AuthURL, address)
 	if !ok {
-		return nil, fmt.Errorf("%q is not a host with a port", address)
+		return nil, fmt.Errorf("%q is not in the form HOST:PORT", address)
 	}
 	if err := x.guard.await(ctx); err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ func (p *progress) get() (uint64, <-chan struct{}) {
 func (s *Sites) AwaitRevision(w http.ResponseWriter, r *http.Request) {
 	minRevision, err := strconv.ParseUint(r.URL.Query().Get("revision"), 10, 64)
 	if err != nil {
-		http.Error(w, "the parameter revision must be a number", http.StatusBadRequest)
+		http.Error(w, "the \"revision\" parameter must be a number", http.StatusBadRequest)
 		return
 	}
 	for {

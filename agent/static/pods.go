@@ -163,7 +163,7 @@ func (p *Pods) withMirrorStatus(pod, mirror *corev1.Pod) *corev1.Pod {
 }
 
 // errNoMirror makes a writer try again when it sees another version of the pod.
-var errNoMirror = errors.New("the static pod has no mirror yet")
+var errNoMirror = errors.New("the static pod has no mirror pod yet")
 
 // UpdateStatus writes the status of a static pod to its mirror. If there is no mirror yet, it returns a conflict, which
 // makes the writer try again once the mirror exists.

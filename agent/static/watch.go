@@ -70,7 +70,7 @@ func (p *Pods) followSet(ctx context.Context, changes <-chan struct{}, owner fun
 		wait = resyncInterval
 		if uid := owner(); uid != "" {
 			if err := p.KeepMirrors(ctx, uid); err != nil && ctx.Err() == nil {
-				p.log.Warn("failed to update the mirrors of static pods; will retry", "error", err)
+				p.log.Warn("failed to update the mirror pods of static pods; will retry", "error", err)
 				wait = retryDelay
 			}
 		}

@@ -30,9 +30,9 @@ func cadvisorMetric(name, help string, extraLabels ...string) cadvisorSeries {
 
 var (
 	cpuUsage         = cadvisorMetric("cpu_usage_seconds_total", "Cumulative cpu time consumed in seconds", "cpu")
-	cpuPeriods       = cadvisorMetric("cpu_cfs_periods_total", "Periods of the CPU limit in which the container ran")
+	cpuPeriods       = cadvisorMetric("cpu_cfs_periods_total", "CPU limit enforcement periods in which the container ran")
 	cpuThrottled     = cadvisorMetric("cpu_cfs_throttled_periods_total", "Periods in which the container reached its CPU limit")
-	cpuThrottledTime = cadvisorMetric("cpu_cfs_throttled_seconds_total", "Time that the container has waited at its CPU limit")
+	cpuThrottledTime = cadvisorMetric("cpu_cfs_throttled_seconds_total", "Total time that the container was throttled by its CPU limit")
 
 	memoryUsage   = cadvisorMetric("memory_usage_bytes", "Current memory usage in bytes")
 	memoryWorking = cadvisorMetric("memory_working_set_bytes", "Current working set in bytes")

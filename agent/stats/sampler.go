@@ -48,7 +48,7 @@ func (s *Sampler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	name := query.Get("reader")
 	if name == "" || len(name) > maxReaderName {
-		http.Error(w, "the reader parameter is required and may have at most 64 bytes", http.StatusBadRequest)
+		http.Error(w, "the \"reader\" parameter is required and must be at most 64 bytes long", http.StatusBadRequest)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -35,7 +35,7 @@ func authorize(cfg Config, r *http.Request) error {
 		return apierrors.NewForbidden(nodeProxyResource, r.URL.Path, reason)
 	}
 	if !hasToken {
-		return apierrors.NewUnauthorized("send a bearer token for a user who has permission to get nodes/" + subresources[0])
+		return apierrors.NewUnauthorized("send a bearer token for a user who has the \"get\" permission on nodes/" + subresources[0])
 	}
 	narrowestErr := cfg.AuthorizeToken(r.Context(), token, subresources[0])
 	for _, wider := range subresources[1:] {

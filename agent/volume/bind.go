@@ -64,7 +64,7 @@ func (f opened) bind(at string, attributes unix.MountAttr) error {
 	// source.
 	for _, attributes.Propagation = range []uint64{unix.MS_SLAVE, unix.MS_SHARED} {
 		if err := unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &attributes); err != nil {
-			return fmt.Errorf("set the attributes of the mount of %s: %w", f.Name(), err)
+			return fmt.Errorf("set the mount attributes of %s: %w", f.Name(), err)
 		}
 	}
 	if err := unix.MoveMount(tree, "", unix.AT_FDCWD, at, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil {

@@ -59,7 +59,7 @@ func mountClaim(ctx context.Context, r request) (place string, err error) {
 	case source.Local != nil:
 		place, err = mountLocal(ctx, r, pv)
 	case isBlock(pv):
-		err = errors.New("volumeMode Block needs a volume of type local or csi")
+		err = errors.New("volumeMode Block needs a volume of type \"local\" or \"csi\"")
 	case source.NFS != nil:
 		place = r.set.volumeDir(nfsPlugin, pv.Name)
 		err = mountNFS(ctx, source.NFS, place, r.claimReadOnly(), pv.Spec.MountOptions)

@@ -29,7 +29,7 @@ var csiType = volumeType{
 // mountCSI publishes a PersistentVolume, or the request's inline volume if pv is nil.
 func mountCSI(ctx context.Context, r request, pv *corev1.PersistentVolume) (string, error) {
 	if r.set.node.CSI == nil {
-		return "", errors.New("this node runs no CSI drivers")
+		return "", errors.New("no CSI drivers are running on this node")
 	}
 	place, err := r.set.node.CSI.Publish(ctx, csiVolume(r, pv))
 	if err == nil && pv != nil && isBlock(pv) {

@@ -68,7 +68,7 @@ func mountDevice(device, at string, pv *corev1.PersistentVolume, readOnly bool) 
 	mounter := mountutils.NewSafeFormatAndMount(&mountutils.Mounter{}, exec.New())
 	format, err := mounter.GetDiskFormat(device)
 	if err != nil {
-		return fmt.Errorf("blkid %s: %w; the node needs the package util-linux", device, err)
+		return fmt.Errorf("blkid %s: %w; the node needs the util-linux package", device, err)
 	}
 	if format == "" && readOnly {
 		return errors.New("the device has no file system, and cannot be formatted because the claim is mounted read-only")

@@ -79,7 +79,7 @@ func (f LocalDirs) reclaim(ctx context.Context, pv *corev1.PersistentVolume) err
 			return err
 		}
 		if len(mounts) > 0 {
-			return fmt.Errorf("%s is mounted inside its directory; unmount it so that the directory can be removed", mounts[0].Mountpoint)
+			return fmt.Errorf("%s is a mount point inside the volume's directory; unmount it so that the directory can be removed", mounts[0].Mountpoint)
 		}
 		if err := os.RemoveAll(path); err != nil {
 			return err

@@ -103,7 +103,7 @@ func (s *Set) Unpublish(ctx context.Context) error {
 		_ = unix.Rmdir(kind)
 	}
 	if err := unix.Rmdir(s.kubeletDir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Warn("the pod has left files that the agent did not create; remove them if they are not needed", "dir", s.kubeletDir)
+		s.log.Warn("the pod's directory still contains files that the agent did not create; remove them if they are not needed", "dir", s.kubeletDir)
 	}
 	return nil
 }

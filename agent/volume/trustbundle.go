@@ -30,7 +30,7 @@ func (b *bundle) trustBundle(ctx context.Context, want *corev1.ClusterTrustBundl
 		}
 	}
 	if len(anchors) == 0 && !ptr.Deref(want.Optional, false) {
-		return fmt.Errorf("no ClusterTrustBundle matches the source of %q; create one, or make the source optional", want.Path)
+		return fmt.Errorf("no ClusterTrustBundle matches the projected source for the file %q; create one, or make the source optional", want.Path)
 	}
 	return b.addPrivate(want.Path, []byte(strings.Join(sets.List(anchors), "")), mode)
 }

@@ -81,7 +81,7 @@ func (p *pause) wait() error {
 	if p.stopping.Load() {
 		return nil
 	}
-	return fmt.Errorf("the pod's first process exited: %w", errors.Join(err, errors.New("its containers are dead")))
+	return fmt.Errorf("the pod's first process exited: %w", errors.Join(err, errors.New("all of its containers died with it")))
 }
 
 // end kills the process and waits for it to exit.

@@ -104,7 +104,7 @@ func lockDir(dir string) (*os.File, error) {
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("another shim serves %s; attach to it: %w", dir, err)
+		return nil, fmt.Errorf("another shim is already using %s; attach to that shim instead: %w", dir, err)
 	}
 	if err := writePID(f); err != nil {
 		f.Close()

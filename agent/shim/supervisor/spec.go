@@ -79,7 +79,7 @@ func (s *Supervisor) namespacesOf(c protocol.Container) ([]specs.LinuxNamespace,
 	case c.Target != "":
 		target := s.containers.find(c.Target)
 		if target == nil || s.containers.statusOf(target).Status != protocol.Running {
-			return nil, protocol.Errorf(protocol.CodeState, "its target container %s is not running", c.Target)
+			return nil, protocol.Errorf(protocol.CodeState, "the target container %s is not running", c.Target)
 		}
 		out = append(out, specs.LinuxNamespace{Type: specs.PIDNamespace, Path: pidNamespace(s.containers.statusOf(target).PID)})
 	default:

@@ -73,7 +73,7 @@ func changeUser() error {
 		return fmt.Errorf("capget: %w", err)
 	}
 	if sets[0].Permitted|sets[1].Permitted != 0 {
-		return errors.New("the process kept its capabilities; start holt without SecureBits")
+		return errors.New("the process could not drop its capabilities; start holt without the SecureBits setting")
 	}
 	return nil
 }

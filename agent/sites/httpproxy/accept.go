@@ -75,7 +75,7 @@ func inRanges(ranges []netip.Prefix, addr netip.Addr) bool {
 	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
-var errNoListener = errors.New("no listener serves this port and name")
+var errNoListener = errors.New("no listener matches this port and host name")
 
 // dispatch reads the PROXY header and the TLS handshake, and passes the connection to the code for its protocol. If it
 // fails, the caller must close the connection.

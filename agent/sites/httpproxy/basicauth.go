@@ -46,7 +46,7 @@ func parseUsers(file []byte) (*users, error) {
 func checkPassword(ctx context.Context, r *request, spec *routing.BasicAuth) bool {
 	file := r.proxy.users.get(spec.Users)
 	if file == nil {
-		r.reject(http.StatusServiceUnavailable, "The route's list of users is missing.")
+		r.reject(http.StatusServiceUnavailable, "The route's user list for basic authentication is missing.")
 		return false
 	}
 	if name, password, ok := r.in.BasicAuth(); ok && file.decoy != nil && len(password) <= maxPassword {

@@ -158,5 +158,5 @@ func verifyNames(chain []*x509.Certificate, roots *x509.CertPool, spec *routing.
 		slices.ContainsFunc(leaf.URIs, func(u *url.URL) bool { return slices.Contains(spec.URIs, u.String()) }) {
 		return nil
 	}
-	return errors.New("the backend's certificate has no subject alternative name that the policy lists")
+	return errors.New("none of the subject alternative names in the backend's certificate matches the BackendTLSPolicy")
 }

@@ -146,7 +146,7 @@ func (c *clients) beginRequest(conn *clientConn) (status int, reason string) {
 	}
 	switch {
 	case free < 0:
-		return http.StatusServiceUnavailable, "The node has too many requests. Try again."
+		return http.StatusServiceUnavailable, "The node is handling too many requests. Try again."
 	case exceedsShare(held, free):
 		return http.StatusTooManyRequests, "Your IP address has too many open requests. Try again."
 	}

@@ -133,7 +133,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	s.gauge(s.desc("config_last_reload_successful", "Always 1, because an invalid route does not keep the other routes from loading."), 1)
 	s.gauge(s.desc("config_last_reload_successful_timestamp_seconds", "When the routing table changed."), float64(max(t.loaded.Unix(), 0)))
 	s.counter(prometheus.NewDesc("holt_access_log_dropped_lines_total", "Access log lines that could not be written.", nil, nil), p.accessLog.dropped.Load())
-	s.counter(prometheus.NewDesc("holt_sites_client_connections_refused_total", "Connections rejected because one client exceeded its share.", nil, nil), p.clients.overShare.Load())
+	s.counter(prometheus.NewDesc("holt_sites_client_connections_refused_total", "Connections rejected because a single client had too many open.", nil, nil), p.clients.overShare.Load())
 }
 
 type scrape struct {
@@ -178,7 +178,7 @@ func (s scrape) routes(t *table) {
 	count := s.desc("requests", "Client requests.", names...)
 	total := s.desc("request_duration_seconds", "Time from a request's headers to the end of its response.", names...)
 	atBackend := s.desc("response_duration_seconds", "Time from contacting the backend to the end of the response.", names...)
-	received := s.desc("request_size", "Bytes of requests, with their headers.", names...)
+	received := s.desc("request_size", "Request size in bytes, including headers.", names...)
 	sent := s.desc("response_size", "Bytes of response bodies.", names...)
 	distinct := t.routeStats()
 	distinct[t.unmatched] = true

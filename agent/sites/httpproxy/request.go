@@ -232,7 +232,7 @@ func (r *request) serveRule(rule *rule) {
 	copyRequestHeaders(r)
 
 	if r.out.hops >= maxHops {
-		r.writeText(http.StatusLoopDetected, "A backend of the route leads back to the route.\n")
+		r.writeText(http.StatusLoopDetected, "The request is looping, because the route's backend points back to the same route.\n")
 		return
 	}
 	if rule.snippets != nil && runSnippets(r, rule.snippets) {
@@ -377,7 +377,7 @@ func (r *request) fail(err error) {
 func statusForError(err error) (status int, reason string) {
 	switch {
 	case errors.Is(err, errAuthFailed):
-		return http.StatusInternalServerError, "The request could not be checked."
+		return http.StatusInternalServerError, "The request could not be authenticated."
 	case errors.Is(err, errInvalidBackend):
 		return http.StatusInternalServerError, "The route has no valid backend."
 	case errors.Is(err, errNoEndpoints):

@@ -92,7 +92,7 @@ func compileRule(spec *routing.Rule, certs *certificates, share *share) *rule {
 // require stores an error in c.err unless ok is true. Compilation goes on, and only the first error is kept.
 func (c *ruleCompiler) require(ok bool, what string, value any) {
 	if !ok && c.err == nil {
-		c.err = fmt.Errorf("the route has the invalid %s %q; correct it", what, fmt.Sprint(value))
+		c.err = fmt.Errorf("invalid %s %q in the route; correct it", what, fmt.Sprint(value))
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 )
 
 var (
-	errNoEndpoints    = errors.New("the backend has no ready endpoint that network policies permit")
-	errInvalidBackend = errors.New("the route has no valid backend; see its status")
+	errNoEndpoints    = errors.New("the backend has no ready endpoint, or network policies block all of them")
+	errInvalidBackend = errors.New("the route has no valid backend; see the route's status")
 )
 
 func isTimeout(err error) bool {

@@ -43,7 +43,7 @@ func (s *Supervisor) Counters() ([]nodestats.Counter, error) {
 		var c *nodestats.Counter
 		switch err := decoder.Decode(&c); {
 		case err != nil:
-			return nil, fmt.Errorf("read at most %d MiB of counters from the site process: %.200s", maxCountersBytes>>20, err)
+			return nil, fmt.Errorf("read the site process's counters (limit %d MiB): %.200s", maxCountersBytes>>20, err)
 		case c == nil:
 			return all, nil
 		case c.Kind == nodestats.KindService:

@@ -98,7 +98,7 @@ func (e *tableEncoder) value(v reflect.Value, parent *part) {
 			e.value(v.Field(i), parent)
 		}
 	default:
-		e.err = fmt.Errorf("a routing table cannot hold the type %s", v.Type())
+		e.err = fmt.Errorf("cannot encode the type %s in a routing table", v.Type())
 	}
 }
 

@@ -36,7 +36,7 @@ func (n *Node) awaitAttachment(ctx context.Context, p *publication) (map[string]
 		return nil, err
 	}
 	if err := n.reportInUse(ctx); err != nil {
-		return nil, fmt.Errorf("cannot list the volume in the Node's volumesInUse: %w", err)
+		return nil, fmt.Errorf("cannot add the volume to the Node's volumesInUse: %w", err)
 	}
 	began := time.Now()
 	for {

@@ -79,7 +79,7 @@ func (d *driver) capabilities(ctx context.Context) (map[capability]bool, error) 
 func (d *driver) readInfo(ctx context.Context) (info infoAnswer, err error) {
 	err = d.call(ctx, "NodeGetInfo", grpc.Empty{}, &info)
 	if err == nil && info.NodeID == "" {
-		err = fmt.Errorf("NodeGetInfo of the CSI driver %s: the node ID is empty", d.name)
+		err = fmt.Errorf("the CSI driver %s returned an empty node ID from NodeGetInfo", d.name)
 	}
 	return info, err
 }

@@ -101,7 +101,7 @@ func (n *Node) pendingSize(ctx context.Context, claim *corev1.PersistentVolumeCl
 
 func (n *Node) callExpand(ctx context.Context, p *publication, size resource.Quantity) error {
 	if !p.can[canExpand] {
-		return fmt.Errorf("the CSI driver %s has asked for an expansion on the node, but lacks the capability EXPAND_VOLUME", p.driver.name)
+		return fmt.Errorf("the CSI driver %s requested a volume expansion on the node, but does not have the EXPAND_VOLUME capability", p.driver.name)
 	}
 	secrets, err := n.secrets(ctx, p.source.NodeExpandSecretRef)
 	if err != nil {

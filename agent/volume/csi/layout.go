@@ -115,7 +115,7 @@ func (n *Node) forget(dir, path string) error {
 		return fmt.Errorf("the driver has left %s mounted; see the driver's log", path)
 	}
 	if err := os.Remove(path); errors.Is(err, unix.ENOTEMPTY) {
-		n.cfg.Log.Warn("a CSI driver has left files; remove them if they are not needed", "dir", path)
+		n.cfg.Log.Warn("a CSI driver left files behind; remove them if they are not needed", "dir", path)
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

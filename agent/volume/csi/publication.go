@@ -165,7 +165,7 @@ func (n *Node) secrets(ctx context.Context, ref *corev1.SecretReference) (map[st
 	}
 	for key, value := range secret.Data {
 		if !utf8.Valid(value) {
-			return nil, fmt.Errorf("the key %s of the Secret %s/%s is binary, and CSI allows only text", key, ref.Namespace, ref.Name)
+			return nil, fmt.Errorf("the key %q in the Secret %s/%s contains binary data, but CSI allows only text", key, ref.Namespace, ref.Name)
 		}
 		data[key] = string(value)
 	}

@@ -152,7 +152,7 @@ func (n *Node) unstageUnused(ctx context.Context, v *nodeVolume) {
 		if ctx.Err() == nil {
 			n.cfg.Log.Warn("cannot unstage a volume; will retry", "volume", v.id.Handle, "error", err)
 			n.cfg.Event(corev1.ObjectReference{APIVersion: "v1", Kind: "Node", Name: n.cfg.Name, UID: types.UID(n.cfg.Name)},
-				corev1.EventTypeWarning, "FailedUnmount", "The volume "+v.id.Handle+" stays staged and attached: "+err.Error())
+				corev1.EventTypeWarning, "FailedUnmount", "The volume "+v.id.Handle+" could not be unstaged, so it is still attached: "+err.Error())
 		}
 		if !sleep.For(ctx, delay) {
 			return

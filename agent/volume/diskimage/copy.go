@@ -12,7 +12,7 @@ import (
 )
 
 // ErrNoReflink means that the host's file system cannot share blocks between two files.
-var ErrNoReflink = errors.New("the node's file system has no reflinks")
+var ErrNoReflink = errors.New("the node's file system does not support reflinks")
 
 // Reflink returns an unlinked file that is a point-in-time copy of the image. It is fast because it copies no data, but
 // every write to the image needs new blocks until the file is closed. The path scratch is used briefly. It returns

@@ -82,7 +82,7 @@ var (
 	// ErrDisk is wrapped by errors that concern a copy's disk image or metadata.
 	ErrDisk = errors.New("its disk image or its metadata cannot be used")
 	// ErrPeerSmaller means that Resize must be repeated, because the peer has not confirmed the new size yet.
-	ErrPeerSmaller = errors.New("the other copy has not grown yet")
+	ErrPeerSmaller = errors.New("the volume's other copy has not been expanded yet")
 )
 
 // Do runs a command. It may wait for a disk, for the peer, or for the answer to a Call.

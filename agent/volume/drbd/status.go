@@ -81,7 +81,7 @@ func parseStatus(text string) (map[int]Status, error) {
 			continue
 		}
 		if m[3] == "" {
-			return nil, fmt.Errorf("%s describes device %d in an unknown format", statusFile, minor)
+			return nil, fmt.Errorf("cannot parse %s: the status of device %d is in an unknown format", statusFile, minor)
 		}
 		devices[minor] = Status{
 			Connection:  connectionOf(m[2]),

@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-var errForbidden = errors.New("the volume's record does not allow it")
+var errForbidden = errors.New("the volume's VolumeCopies object does not allow this operation")
 
 // These messages describe conflicts that only an administrator can resolve.
 const (

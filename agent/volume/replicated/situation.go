@@ -77,7 +77,7 @@ func (s *situation) describe(address netip.Addr) {
 
 // waitsForPeer returns the Problem to report for a copy that is Waiting.
 func (s situation) waitsForPeer() string {
-	return fmt.Sprintf("it may be missing writes, so it waits for the copy on node %s", s.spec.PeerOf(s.node).Node)
+	return fmt.Sprintf("it may be missing writes, so it is waiting for the copy on node %s", s.spec.PeerOf(s.node).Node)
 }
 
 // whyNotOpen explains why the volume cannot be opened yet. stepErr is the error of the last step, if any.
@@ -88,7 +88,7 @@ func (s situation) whyNotOpen(stepErr error) error {
 	case s.spec == nil:
 		return errNoRecord
 	case !s.spec.Leads(s.node):
-		return fmt.Errorf("node %s is the volume's primary; this node takes over once the primary has closed the volume or is lost",
+		return fmt.Errorf("node %s is the volume's primary; this node will take over when the primary releases the volume or is declared lost",
 			s.spec.Mirror.Primary)
 	case stepErr != nil:
 		return stepErr

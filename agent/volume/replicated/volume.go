@@ -196,7 +196,7 @@ func (v *volume) killPodsIfLost(s situation) error {
 	if v.podsKilled {
 		return nil
 	}
-	v.log.Warn("this node has lost a volume that is in use; killing its pods", "primary", s.spec.Mirror.Primary, "device", s.kernel)
+	v.log.Warn("this node can no longer write to a volume that is in use; killing the pods that use it", "primary", s.spec.Mirror.Primary, "device", s.kernel)
 	if err := v.m.Images.Abort(v.name); err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ import (
 // This file creates, grows and removes disk images.
 
 // errLost is wrapped by the errors that mean that a copy's data is gone. Its text is the next step for the user.
-var errLost = errors.New("put the file back, or delete the claim and restore its data from a backup")
+var errLost = errors.New("restore the file, or delete the PVC and restore its data from a backup")
 
 // desiredSize returns the size that every image of a record should have. A clone can be larger than its Request, and its
 // peer must be just as large.
@@ -86,7 +86,7 @@ func (v *volume) imageSize(record *copies.VolumeCopies) (int64, error) {
 	case errors.Is(err, fs.ErrNotExist) && (own.Size > 0 || hadData):
 		return 0, fmt.Errorf("the disk image %s is missing; %w", v.image, errLost)
 	case err == nil && size < own.Size:
-		return 0, fmt.Errorf("the disk image %s has only %d of its %d bytes; %w", v.image, size, own.Size, errLost)
+		return 0, fmt.Errorf("the disk image %s is only %d bytes long, but should be %d; %w", v.image, size, own.Size, errLost)
 	}
 	return size, err
 }
@@ -174,7 +174,7 @@ func (v *volume) fillHoles(size int64) error {
 		return nil
 	}
 	if err := v.m.checkRoom(missing, missing); err != nil {
-		return fmt.Errorf("the disk image has holes: %w", err)
+		return fmt.Errorf("cannot reserve the missing space for the sparse disk image: %w", err)
 	}
 	return diskimage.FillHoles(v.image)
 }
@@ -208,7 +208,7 @@ func (v *volume) grow(ctx context.Context, record *copies.VolumeCopies, size int
 	case spec.Mirror != nil && (filled == 0 || pods == 0 || !spec.Leads(v.m.cfg.Node) || awaitsMount):
 		return size, nil // a replicated volume grows only while a pod uses it on the primary
 	case mounted && !diskimage.GrowsMounted(spec.FSType):
-		return size, errors.New("the file system grows at its next mount, because the agent lacks CAP_SYS_RESOURCE; delete the pods that use the volume so that it is mounted again")
+		return size, errors.New("the file system grows at its next mount, because the agent cannot expand it online without CAP_SYS_RESOURCE; delete the pods that use the volume to remount it")
 	}
 	device, err := v.open(ctx, record)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 
 // The methods in this file must be called while holding the volume's turn. They are safe to repeat.
 
-var errNoReplication = errors.New("this agent cannot run replicated volumes")
+var errNoReplication = errors.New("this agent does not support replicated volumes")
 
 // attach returns the volume's block device.
 // If it fails, the device may still be attached. The volume is marked as open first, so its worker closes it once it is unused.

@@ -68,9 +68,9 @@ func (c *copier) check() error {
 	case pods == 0 || c.scratch != "":
 		return nil
 	case c.from.Spec.FSType == "":
-		return errors.New("a pod uses it, and the writes to a block volume cannot be paused; stop the pod")
+		return errors.New("a pod is using it, and writes to a block volume cannot be paused; stop the pod")
 	case !c.mayPause:
-		return errors.New("a pod uses it, and the pod's writes would be paused until copying finishes; stop the pod, or use a class with mayPause")
+		return errors.New("a pod is using it, and copying would pause the pod's writes; stop the pod, or use a class with mayPause enabled")
 	}
 	return nil
 }

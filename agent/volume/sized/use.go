@@ -35,7 +35,7 @@ type podUse struct {
 	leaving bool
 }
 
-var errNoCopy = errors.New("this node has no copy of the volume; holt volume list shows where it is")
+var errNoCopy = errors.New("this node has no copy of the volume; run holt volume list to see where it is")
 
 // Use opens a volume for a pod, and returns the directory or block device to bind-mount. After an error the caller retries,
 // and RetrySignal tells it when to do so early. The caller must call Release in the end, even if Use failed.
@@ -166,7 +166,7 @@ func (v *volume) checkCreated(record *copies.VolumeCopies) error {
 // checkServes fails unless the node's copy has the volume's data.
 func (v *volume) checkServes(record *copies.VolumeCopies) error {
 	if state := v.m.own(record).State; state != copies.Current {
-		return fmt.Errorf("this node's copy is %s and may be missing writes; holt volume list shows where the volume is", state)
+		return fmt.Errorf("this node's copy is %s and may be missing writes; run holt volume list to see where the volume is", state)
 	}
 	return v.checkCreated(record)
 }
@@ -210,7 +210,7 @@ func (v *volume) addPod(ctx context.Context, use Use) error {
 	case v.holds > 0:
 		return errHeld
 	case use.Alone && v.podCount() > 0:
-		return errors.New("another pod uses the volume, which has the access mode ReadWriteOncePod")
+		return errors.New("another pod is using the volume, and its access mode is ReadWriteOncePod")
 	default:
 		if err := os.WriteFile(v.file(podPrefix+string(use.Pod)), nil, 0o600); err != nil {
 			return err

@@ -136,7 +136,7 @@ func (v *volume) note(change func(*state)) error {
 // waitTimeout is how long a caller waits for a volume's turn, or for its image, before it gets an error.
 const waitTimeout = 10 * time.Second
 
-var errBusy = errors.New("the volume is being copied, grown or checked, or its device is not responding")
+var errBusy = errors.New("the volume is being copied, expanded or checked, or its device is not responding")
 
 func (v *volume) takeTurn(ctx context.Context) error {
 	timer := time.NewTimer(waitTimeout)

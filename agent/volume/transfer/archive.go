@@ -52,7 +52,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 		if empty, err := c.empty(ctx); err != nil {
 			return err
 		} else if !empty {
-			return conflictf("the volume has data; --overwrite replaces all of it")
+			return conflictf("the volume already contains data; pass --overwrite to replace all of it")
 		}
 	}
 	if query.Get("check") == "true" {
@@ -121,7 +121,7 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 		}
 	}
 	if err := in.ExtractDir(ctx, next); errors.Is(err, unix.ENOSPC) {
-		return conflictf("%v; the new content needs room beside the old content, so free up space or use a larger claim", err)
+		return conflictf("%v; the old and new data must both fit during an import, so free up space or use a larger PVC", err)
 	} else if err != nil {
 		return conflictf("%v", err)
 	}

@@ -23,7 +23,7 @@ func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error 
 	ctx := r.Context()
 	to := r.URL.Query().Get("to")
 	if to == "" || to == s.Node {
-		return apierrors.NewBadRequest("a move needs a different target node")
+		return apierrors.NewBadRequest("a move needs a target node other than the source node")
 	}
 	if err := s.checkUnused(ctx, v.name); err != nil {
 		return err
@@ -117,7 +117,7 @@ func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) err
 			return err
 		}
 		if c := record.Spec.Arriving(); c == nil || c.Node != s.Node || c.Size == 0 {
-			return conflictf("node %s has no Joining copy of the volume", s.Node)
+			return conflictf("node %s has no copy of the volume in the Joining state", s.Node)
 		}
 		return s.withImage(ctx, v.name, func(c content) error { return c.fill(ctx, r.Body) })
 	}
@@ -136,7 +136,7 @@ func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) err
 		return err
 	}
 	if !leftByMove && exists(target.path) { // a path that cannot be examined counts as existing, and is kept
-		return conflictf("node %s already has a directory %s that was not left by a move; remove or rename it", s.Node, target.path)
+		return conflictf("node %s already has a directory %s that is not from an earlier move; remove or rename it", s.Node, target.path)
 	}
 	if err := s.begin(v); err != nil {
 		return err
@@ -150,7 +150,7 @@ func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) err
 		return fmt.Errorf("measure the free space in %s: %w", s.Dir, err)
 	}
 	if free := disk.Bavail * uint64(disk.Bsize); neededBytes > free {
-		return conflictf("the volume takes %d MiB, but node %s has only %d MiB free", neededBytes>>20, s.Node, free>>20)
+		return conflictf("the volume needs %d MiB, but node %s has only %d MiB free", neededBytes>>20, s.Node, free>>20)
 	}
 	return target.fill(ctx, r.Body)
 }

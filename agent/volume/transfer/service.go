@@ -63,7 +63,7 @@ func conflictf(format string, args ...any) error {
 
 func (s *Service) hold(name, purpose string) (release func(), err error) {
 	if other, busy := s.held.LoadOrStore(name, purpose); busy {
-		return nil, conflictf("volume %s is held for %s on node %s; try again when that operation has finished (if it was interrupted, wait about a minute)", name, other, s.Node)
+		return nil, conflictf("volume %s is locked for %s on node %s; try again when that operation has finished (if it was interrupted, wait about a minute)", name, other, s.Node)
 	}
 	return func() { s.held.Delete(name) }, nil
 }
