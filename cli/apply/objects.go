@@ -28,7 +28,7 @@ func Decode(manifests []json.RawMessage) ([]*unstructured.Unstructured, error) {
 			return nil, fmt.Errorf("object %d of the manifests has no valid apiVersion and kind", len(objects)+1)
 		}
 		if err := json.Unmarshal(raw, &metav1.PartialObjectMetadata{}); err != nil {
-			return nil, fmt.Errorf("%s: %w; put quotes around a value that is text", Name(u), err)
+			return nil, fmt.Errorf("%s: %w; put quotes around string values", Name(u), err)
 		}
 		if u.GetName() == "" {
 			return nil, fmt.Errorf("an object of the kind %q has no metadata.name: give it a name", u.GetKind())

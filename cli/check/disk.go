@@ -68,7 +68,7 @@ func nodeDirectories(c *checker) {
 	used, err := nodepaths.Recorded(dataDir)
 	// An unreadable record is a finding of its own. The wanted directories can still be checked.
 	if err != nil {
-		c.add(Failure, err.Error(), "the agent will write this file again")
+		c.add(Failure, err.Error(), "the agent will recreate this file")
 	}
 	for _, f := range nodepaths.Directories() {
 		dir := filepath.Clean(f.Of(wanted))
@@ -80,18 +80,18 @@ func nodeDirectories(c *checker) {
 			c.add(Warning, fmt.Sprintf("%v, so %s will not find Holt's files there", err, f.Users),
 				"uninstall the other Kubernetes, delete its files and reboot; or set --"+f.Flag+" to another directory and point "+f.Users+" to it")
 		} else if f.Of(used) != "" {
-			c.add(Warning, fmt.Sprintf("the agent uses %s instead of %s", f.Of(used), dir), "reboot, because --"+f.Flag+" only takes effect when no pods are running")
+			c.add(Warning, fmt.Sprintf("the agent is still using %s instead of the configured %s", f.Of(used), dir), "reboot, because --"+f.Flag+" only takes effect when no pods are running")
 		}
 	}
 	// If Statfs fails, for example because the directory does not exist yet, this check is skipped.
 	var stat unix.Statfs_t
 	if logs := cmp.Or(used.Logs, wanted.Logs); unix.Statfs(logs, &stat) == nil && stat.Type == unix.TMPFS_MAGIC {
-		c.add(Warning, logs+" is in memory, and each container may write 50 MiB of logs", "give the agent a --log-dir on a disk")
+		c.add(Warning, logs+" is in memory, and each container may write 50 MiB of logs", "set the agent's --log-dir to a directory on disk")
 	}
 }
 
 func fileSystem(c *checker, role, dir string, stat unix.Statfs_t) {
-	move := "give the " + role + " a --data-dir on a local disk with ext4 or XFS"
+	move := "set the " + role + "'s --data-dir to a directory on a local ext4 or XFS disk"
 	agent := role == machine.Agent
 	switch {
 	case stat.Flags&unix.ST_RDONLY != 0:
@@ -101,7 +101,7 @@ func fileSystem(c *checker, role, dir string, stat unix.Statfs_t) {
 	case agent && (stat.Type == unix.OVERLAYFS_SUPER_MAGIC || stat.Type == unix.NFS_SUPER_MAGIC):
 		c.add(Failure, dir+" is on overlayfs or NFS, which cannot store the writable layers of containers", move)
 	case stat.Type == unix.TMPFS_MAGIC:
-		c.add(Warning, dir+" is in memory, so a reboot loses the "+role+"'s data", move)
+		c.add(Warning, dir+" is in memory, so the "+role+"'s data will be lost on reboot", move)
 	}
 	free := stat.Bavail * uint64(stat.Bsize)
 	outOfInodes := stat.Files > 0 && stat.Ffree == 0

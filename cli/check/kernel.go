@@ -42,7 +42,7 @@ func modules(c *checker) {
 		if name == "vxlan" || strings.HasSuffix(name, "_log") { // only the overlay and rejecting clients need these
 			level = Warning
 		}
-		c.add(level, "the kernel lacks the module "+name, "install linux-modules-extra or kernel-modules-extra, or a generic kernel")
+		c.add(level, "the kernel is missing the module "+name, "install linux-modules-extra or kernel-modules-extra, or a generic kernel")
 	}
 }
 
@@ -95,7 +95,7 @@ func swap(c *checker) {
 func limits(c *checker) {
 	var kib int
 	if _, err := fmt.Sscanf(c.read("/proc/meminfo"), "MemTotal: %d", &kib); err == nil && c.server && kib < 900<<10 {
-		c.add(Warning, fmt.Sprintf("the machine has only %d MiB of memory, so a server leaves little for pods", kib>>10), "add memory, or lower the agent's system-reserved")
+		c.add(Warning, fmt.Sprintf("the machine has only %d MiB of memory, so little is left for pods when it runs a server", kib>>10), "add memory, or lower the agent's system-reserved")
 	}
 	if n, err := strconv.Atoi(c.read("/proc/sys/fs/inotify/max_user_instances")); err == nil && n < 128 {
 		c.add(Warning, fmt.Sprintf("pods that run as the same user ID share only %d inotify instances", n), "sysctl fs.inotify.max_user_instances=1024")

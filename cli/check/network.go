@@ -51,7 +51,7 @@ func routes(c *checker) {
 		switch {
 		case err != nil || r.Protocol == machine.RouteProtocol || r.Table == unix.RT_TABLE_LOCAL || ownLink:
 		case c.agent && r.Table == machine.RouteTable:
-			c.add(Failure, fmt.Sprintf("routing table %d has another program's route to %s", r.Table, to), "move that route to another table")
+			c.add(Failure, fmt.Sprintf("routing table %d already contains a route to %s that another program added", r.Table, to), "move that route to another table")
 		case to.Bits() <= 1: // VPNs split the default route in halves
 			hasDefault = true
 		case slices.ContainsFunc(slices.Concat(pods, services), to.Overlaps):
@@ -99,7 +99,7 @@ func firewalls(c *checker) {
 			c.add(Warning, fmt.Sprintf("the chain %q seems to drop pod traffic", b.Chain), b.Command)
 		}
 		for _, chain := range found.Opened {
-			c.add(OK, fmt.Sprintf("the agent opens the chain %q for pods", chain), "")
+			c.add(OK, fmt.Sprintf("the agent opens the chain %q to pod traffic", chain), "")
 		}
 	}
 }
@@ -123,7 +123,7 @@ func resolvers(c *checker) {
 		}
 		// listeners finds nothing in a socket table that it cannot read, so that failure also leads to this warning.
 		if server.IsLoopback() && !slices.ContainsFunc(listeners(c, "udp"), func(l listener) bool { return l.at.Port() == ports.DNS }) {
-			c.add(Warning, fmt.Sprintf("%s lists %s, but nothing listens on port 53", file, server), nextStep)
+			c.add(Warning, fmt.Sprintf("%s lists %s, but nothing listens on port 53 at that address", file, server), nextStep)
 		}
 	}
 	if !found {

@@ -137,7 +137,7 @@ func cloud(c *checker) {
 		}
 		c.add(Warning, known.name+" may block traffic before it reaches this machine", "allow "+portList(c)+" between the machines; see docs/operate/ports.md")
 		if c.machine.Agent.Settings["overlay"] == "never" {
-			c.add(Warning, known.name+" may drop packets that are sent from or to a pod's IP address", "set overlay: auto, or turn off the cloud's source address check")
+			c.add(Warning, known.name+" may drop packets that are sent from or to a pod's IP address", "set \"overlay: auto\", or turn off the cloud's source address check")
 		}
 		if s := c.machine.Server.Settings; s["virtual-ip"] != "" || s["load-balancer-range"] != "" {
 			c.add(Warning, known.name+" may ignore the ARP announcements that move a virtual IP or a load balancer's address", "use the cloud's load balancer instead; if it serves the API, pass its address to --tls-san")

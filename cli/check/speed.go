@@ -45,7 +45,7 @@ func cpu(c *checker) {
 	}
 	if rows := c.rows("/proc/pressure/cpu", 3); len(rows) > 0 {
 		if p := number(strings.TrimPrefix(rows[0][2], "avg60=")); p >= pressurePercent {
-			slow("processes have waited for a CPU during %.0f%% of the last minute", p)
+			slow("processes have waited for a CPU for %.0f%% of the last minute", p)
 		}
 	} else if rows := c.rows("/proc/loadavg", 1); len(rows) > 0 && number(rows[0][0]) > busyLoad*max(1, cpus) {
 		slow("the load average is %s on %.0f CPUs", rows[0][0], cpus)

@@ -40,7 +40,7 @@ func Text(r *statusapi.Report, all bool) string {
 	case more > 0 && all:
 		fmt.Fprintf(&b, "and %d more\n", more)
 	case more > 0:
-		fmt.Fprintf(&b, "and %d more: holt status --all\n", more)
+		fmt.Fprintf(&b, "and %d more; to see them, run: holt status --all\n", more)
 	}
 	b.WriteString("\n")
 	writeSummary(&b, r)

@@ -89,7 +89,7 @@ func (s *service) bindClaim(at key, v types.ServiceVolumeConfig, relative string
 		}
 	}
 	name := label(relative)
-	at.note("%s has no files, so it becomes the claim %s: declare a volume with that name to keep using the claim; otherwise, adding files to the directory later replaces the claim with a read-only copy of them", relative, name)
+	at.note("%s has no files, so Holt mounts the claim %s (a PVC) instead: declare a volume with that name to keep it; otherwise, if you add files to the directory later, a read-only copy of them replaces the PVC", relative, name)
 	s.t.addClaim(at, "the directory "+relative, name, nil)
 	s.mountClaim(at, name, v)
 }

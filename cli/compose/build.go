@@ -38,7 +38,7 @@ func (s *service) image() {
 		s.w.builtBy = s.Name
 		s.t.out.Builds = append(s.t.out.Builds, s.build())
 	case s.Image == "":
-		s.reject("the service has no image: add image or build")
+		s.reject("the service has no image: add an \"image\" or \"build\" key")
 	case builder >= 0:
 		s.w.builtBy = s.t.services[builder].Name
 	case strings.ContainsAny(s.Image, " \t\n") || strings.Trim(s.Image, ":/@") != s.Image:
@@ -79,7 +79,7 @@ func (s *service) build() Build {
 		b.Platforms = []string{architecture(s.Platform)}
 	}
 	if isRemote(in.Context) {
-		at.at("context").reject("Holt builds only from directories: clone the repository, and use its directory")
+		at.at("context").reject("Holt builds only from directories: clone the repository and use the path of the clone")
 	} else if info, err := os.Stat(in.Context); err != nil || !info.IsDir() {
 		at.at("context").reject("%s is not a directory: correct the path", s.t.relative(in.Context))
 	} else if b.Inline == "" {
@@ -98,7 +98,7 @@ func (s *service) build() Build {
 			b.Flags = append(b.Flags, "--secret=id="+id+",env="+variable)
 			b.Env = append(b.Env, variable+"="+secret.Content)
 		default:
-			at.at("secrets").item(use.Source).reject("the secret %s has no content on this machine: give it a file, or set its variable", use.Source)
+			at.at("secrets").item(use.Source).reject("the secret %s has no value on this machine: add a \"file\" key, or set its environment variable", use.Source)
 		}
 	}
 	return b
@@ -142,7 +142,7 @@ func buildFlags(at key, b *types.BuildConfig) (flags []string) {
 	for name, context := range b.AdditionalContexts {
 		// A rejection makes Load fail, so no builder ever gets the flag that is added below.
 		if strings.HasPrefix(context, types.ServicePrefix) {
-			at.at("additional_contexts", name).reject("Holt builds each service separately: use stages of one Dockerfile")
+			at.at("additional_contexts", name).reject("Holt builds each service separately: use a multi-stage Dockerfile instead")
 		}
 		add("build-context", name+"="+context)
 	}

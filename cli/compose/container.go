@@ -63,7 +63,7 @@ func (s *service) resources() {
 		request := r.Requests[name]
 		r.Requests[name] = request // without a request of 0, Kubernetes reserves the whole limit
 		if request.Cmp(limit) > 0 {
-			s.at("deploy", "resources").reject("the reservation of %s exceeds its limit: lower it", name)
+			s.at("deploy", "resources").reject("the %s reservation exceeds the limit: lower the reservation", name)
 		}
 	}
 }
@@ -95,7 +95,7 @@ func validAnnotations(at key, labels map[string]string) map[string]string {
 	valid := map[string]string{}
 	for name, value := range labels {
 		if tool, _, _ := strings.Cut(name, "."); slices.Contains([]string{"traefik", "caddy", "kompose"}, tool) {
-			at.note("the labels of %s have no effect: use %s for a site", tool, extension)
+			at.note("%s labels have no effect: use %s to publish a website", tool, extension)
 		}
 		if len(validation.IsQualifiedName(strings.ToLower(name))) > 0 {
 			at.item(name).note("ignored: %.80q is not a valid annotation name", name)

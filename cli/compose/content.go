@@ -125,7 +125,7 @@ func (t *translation) addSecret(at key, name string, data map[string][]byte) str
 		size += len(value)
 	}
 	if size > maxBytes {
-		at.reject("%v, which a Secret cannot hold: put large data into the image", errTooLarge)
+		at.reject("%v, the limit for a Secret: put large data into the image", errTooLarge)
 	}
 	secret := &corev1.Secret{Immutable: new(true), Data: data}
 	secret.Name = name

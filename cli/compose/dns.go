@@ -47,11 +47,11 @@ func (s *service) ownName() {
 	at := s.at("deploy", "endpoint_mode")
 	switch {
 	case s.hasFixedAddress() && len(s.listens) == 0:
-		at.reject("a service with a fixed address must declare its ports: list them under expose")
+		at.reject("a service with a fixed address must declare its ports: list them under \"expose\"")
 	case s.hasFixedAddress():
 		s.addService(at, "vip", corev1.ServiceSpec{Ports: s.listens})
 	case s.Deploy.EndpointMode != "" && s.Deploy.EndpointMode != "dnsrr":
-		at.reject("the mode is unknown: write vip or dnsrr")
+		at.reject("unknown mode: use \"vip\" or \"dnsrr\"")
 	}
 	s.addName(s.key, s.Name)
 }
@@ -61,7 +61,7 @@ func (s *service) aliases() {
 	origin := s.t.origins["Service "+label(s.Hostname)]
 	takenByOther := origin != "" && origin != s.title()
 	if strings.Contains(s.Hostname, ".") || takenByOther {
-		s.at("hostname").note("only the container itself has this name: other services reach it as %s", s.w.name)
+		s.at("hostname").note("this hostname resolves only inside the container: other services reach it as %s", s.w.name)
 	} else {
 		s.addName(s.at("hostname"), s.Hostname)
 	}
@@ -102,13 +102,13 @@ func (s *service) addName(at key, name string) {
 	if label(name) == strings.ToLower(name) {
 		return
 	}
-	at.note("the name %s is not a DNS label, so it becomes %s in the cluster", name, label(name))
+	at.note("the name %s is not a DNS label, so in the cluster it is %s", name, label(name))
 	for _, client := range s.t.services {
 		for _, use := range client.mentions(name) {
 			if strings.Contains(name, ".") {
 				use.note("the host %s is looked up outside the cluster: write %s to reach the service directly", name, label(name))
 			} else {
-				use.reject("the host %s is not a DNS label, and does not resolve: write %s, here and in %s", name, label(name), at.title())
+				use.reject("the host %s is not a DNS label, and does not resolve: write %s instead, both here and in %s", name, label(name), at.title())
 			}
 		}
 	}
@@ -124,7 +124,7 @@ func (s *service) resolver() {
 		at.valid(name, validation.IsDNS1123Subdomain, "write a DNS name")
 		for _, text := range s.ExtraHosts[host] {
 			if address, err := netip.ParseAddr(text); err != nil {
-				at.reject("%.80q is not an IP address, and pods have no Docker host: write the machine's address", text)
+				at.reject("%.80q is not an IP address, and pods have no Docker host: use the machine's IP address", text)
 			} else {
 				s.addHost(address.String(), name)
 			}
@@ -148,7 +148,7 @@ func (s *service) hostname() {
 	case s.Hostname == "":
 		s.at("domainname").note("ignored: the service has no hostname")
 	case s.NetworkMode == "host":
-		s.at("hostname").note("the container has its node's name, because it uses the node's network")
+		s.at("hostname").note("the container gets its node's hostname, because it uses the node's network")
 	case !strings.Contains(full, "."):
 		s.pod.Hostname = label(full)
 	case s.at("hostname").valid(full, validation.IsDNS1123Subdomain, "write a DNS name"):

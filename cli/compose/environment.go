@@ -24,7 +24,7 @@ func (s *service) environment() {
 			at = s.at("env_file", name)
 		}
 		// An invalid name or value makes Load fail in the end. Continue, to report the other variables too.
-		at.valid(name, validation.IsRelaxedEnvVarName, "name the variable with letters, digits and _")
+		at.valid(name, validation.IsRelaxedEnvVarName, "use only letters, digits and underscores in the name")
 		if !utf8.ValidString(value) {
 			at.reject("the value is not in UTF-8: save its file as UTF-8")
 		}
@@ -77,7 +77,7 @@ func isWrittenLiterally(at key, name, value string) bool {
 	typed := strings.ReplaceAll(m.node.Value, "$$", "$")
 	isNumberOrDate := m.node.Tag == "!!int" || m.node.Tag == "!!float" || m.node.Tag == "!!timestamp"
 	if isNumberOrDate && typed != value {
-		at.note("YAML reads the value as a number or a date, and spells it differently: put it in quotes")
+		at.note("YAML reads the value as a number or a date, which changes its text: put it in quotes")
 	}
 	return typed == value || typed == name+"="+value
 }

@@ -29,7 +29,7 @@ func settings(k key, extensions types.Extensions, names ...string) map[string]st
 	fields, ok := value.(map[string]any)
 	if !ok {
 		if present {
-			k.reject("it is not a mapping: give it the keys %s", strings.Join(names, ", "))
+			k.reject("the value must be a mapping with any of these keys: %s", strings.Join(names, ", "))
 		}
 		return nil
 	}

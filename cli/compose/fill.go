@@ -34,7 +34,7 @@ func (s *service) fill(m corev1.VolumeMount) {
 
 func (s *service) noteEmpty(at key, v types.ServiceVolumeConfig) {
 	if !valueOf(v.Volume).NoCopy && (s.runsAsNonRoot() || !slices.Contains(strings.Fields(databaseDirs), v.Target)) {
-		at.note("a new volume starts without the image's files and owner at %s: to copy them, use a named volume with %s: {fill: true}; to start empty, add :nocopy",
+		at.note("a new volume does not inherit the image's files or ownership at %s: to copy them, use a named volume with %s: {fill: true}; to start empty, add :nocopy",
 			v.Target, extension)
 	}
 }

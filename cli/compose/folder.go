@@ -117,7 +117,7 @@ func (f *directory) resolve(name string) (string, error) {
 		return full, nil
 	}
 	if inside, relErr := filepath.Rel(f.root, full); err != nil || relErr != nil || !filepath.IsLocal(inside) {
-		return "", fmt.Errorf("the link %.200s does not resolve to a path inside the directory", name)
+		return "", fmt.Errorf("the symlink %.200s does not resolve to a path inside the directory", name)
 	}
 	return full, nil
 }

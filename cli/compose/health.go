@@ -35,7 +35,7 @@ func (s *service) health() {
 		}
 	case len(check.Test) == 0:
 		if s.HealthCheck != nil {
-			at.note("ignored: the healthcheck has no test, and the HEALTHCHECK of an image does not run")
+			at.note("ignored: the healthcheck has no test, and Holt does not run the image's HEALTHCHECK")
 		}
 		s.probePort()
 	case len(check.Test) > 1 && check.Test[0] == "CMD":
@@ -112,7 +112,7 @@ func (s *service) hook(name string, hooks []types.ServiceHook) *corev1.Lifecycle
 	}
 	// After a rejection Load fails, so the handler that is returned below is never used.
 	if len(hooks) > 1 || len(hooks[0].Command) == 0 {
-		s.at(name).reject("a container's hook has exactly one command: join the commands in a script")
+		s.at(name).reject("a hook must have exactly one command: combine multiple commands into a script")
 	}
 	return &corev1.LifecycleHandler{Exec: &corev1.ExecAction{Command: hooks[0].Command}}
 }
@@ -131,7 +131,7 @@ func (s *service) stopSignal() *corev1.Signal {
 	if n, ok := number(name, len(names)); ok {
 		name = names[n-1]
 	} else if !slices.Contains(names, name) && !strings.HasPrefix(name, "RTM") {
-		s.at("stop_signal").reject("the signal is unknown: write a name such as SIGINT")
+		s.at("stop_signal").reject("unknown signal: use a name such as SIGINT")
 	}
 	s.pod.OS = &corev1.PodOS{Name: corev1.Linux} // Kubernetes requires it for a signal
 	return new(corev1.Signal("SIG" + name))

@@ -44,7 +44,7 @@ var rules = []rule{
 		ipc label_file labels links mem_limit mem_reservation network_mode networks pid platform ports post_start pre_stop privileged profiles
 		pull_policy read_only restart scale secrets security_opt shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty user
 		volumes working_dir extends.service extends.file env_file.[].path env_file.[].format env_file.[].required`, ""},
-	{ignored, inService, "attach develop", "it is for docker compose on your own machine"},
+	{ignored, inService, "attach develop", "this key applies only to local development with Docker Compose"},
 	{ignored, inService, "logging", "nodes keep and rotate the logs, and kubectl logs shows them"},
 	{ignored, inService, `blkio_config cgroup_parent cpu_shares cpuset mem_swappiness memswap_limit oom_kill_disable oom_score_adj pids_limit
 		storage_opt ulimits deploy.resources.limits.pids`, "a pod has no such setting, so the node's default applies"},
@@ -55,11 +55,11 @@ var rules = []rule{
 	{rejected, inService, "umask", "a pod has no such setting: call umask in the entrypoint"},
 	{rejected, inService, "devices device_cgroup_rules gpus deploy.resources.reservations.devices deploy.resources.reservations.generic_resources",
 		"pods get devices from a device plugin: " + useManifests},
-	{rejected, inService, "runtime", "nodes do not have Docker's runtimes: remove it, and use an image for Linux"},
+	{rejected, inService, "runtime", "nodes do not have Docker's runtimes: remove it, and use a Linux image"},
 	{rejected, inService, "models provider use_api_socket", "it needs Docker, which nodes do not run: remove it"},
 	{rejected, inService, "external_links", "the cluster has no Docker containers: remove it, and use the host's DNS name"},
 	{rejected, inService, "volumes_from", "pods share only named volumes: list the volume in both services"},
-	{rejected, inService, "pre_start", "Holt does not translate this hook: make it a service, and depend on it with service_completed_successfully"},
+	{rejected, inService, "pre_start", "Holt does not translate this hook: make it a service, and depend on it with \"condition: service_completed_successfully\""},
 
 	{translated, inService + ".build", `additional_contexts args cache_from cache_to context dockerfile dockerfile_inline extra_hosts labels
 		network no_cache platforms pull secrets secrets.[].source secrets.[].target shm_size ssh target`, ""},
@@ -89,16 +89,16 @@ var rules = []rule{
 
 	{translated, inService + ".volumes.[]", `type source target read_only bind bind.create_host_path volume volume.nocopy volume.subpath
 		tmpfs tmpfs.size image image.subpath`, ""},
-	{ignored, inService + ".volumes.[]", "consistency bind.propagation bind.recursive bind.selinux", "no directory of your machine is mounted"},
-	{ignored, inService + ".volumes.[]", "tmpfs.mode", "a tmpfs has the mode 1777"},
+	{ignored, inService + ".volumes.[]", "consistency bind.propagation bind.recursive bind.selinux", "Holt does not bind-mount directories from your machine"},
+	{ignored, inService + ".volumes.[]", "tmpfs.mode", "tmpfs mounts always use mode 1777"},
 	{translated, "volumes.*", "name driver external external.name", ""},
-	{rejected, "volumes.*", "driver_opts", "claims do not support Docker's driver options: create the claim yourself, and write external: true"},
+	{rejected, "volumes.*", "driver_opts", "PVCs do not support Docker's driver options: create the PVC yourself, and set \"external: true\""},
 	{translated, "secrets.*", "name environment file external external.name", ""},
 	{translated, "configs.*", "name content environment file external external.name", ""},
 	{rejected, "", "secrets.*.driver secrets.*.driver_opts secrets.*.template_driver configs.*.template_driver",
-		"drivers need Docker Swarm: give the content by file or environment"},
+		"drivers need Docker Swarm: use the \"file\" or \"environment\" key instead"},
 	{ignored, "", "volumes.*.labels secrets.*.labels configs.*.labels networks.*.labels services.*.volumes.[].volume.labels",
-		"Holt keeps only the labels of services"},
+		"Holt supports labels only on services"},
 
 	{translated, inService + ".networks.*", "aliases use_service_name_alias", ""},
 	{ignored, inService + ".networks.*", "driver_opts gw_priority interface_name priority", "a pod has one interface for all networks"},

@@ -46,7 +46,7 @@ func (r *report) Fire(e *logrus.Entry) error {
 			at = position{path, line}
 		}
 	}
-	r.noteAt(at, "the variable %s is not set, and counts as empty: set it in .env, or write $$ for a $", name)
+	r.noteAt(at, "the variable %s is not set, so it is treated as empty: set it in .env, or write $$ for a literal $", name)
 	return nil
 }
 
@@ -75,7 +75,7 @@ func (r *report) explain(err error) {
 	case strings.Contains(text, "required variable"):
 		advice = "set it in .env or in the shell"
 	case strings.Contains(text, "project name"):
-		advice = "give the project a name, such as name: shop"
+		advice = "give the project a name, such as \"name: shop\""
 	}
 	text = regexp.MustCompile(`^validating .*?: |^decoding failed.*|: invalid compose project$`).ReplaceAllString(text, "")
 	k := r.top()

@@ -116,7 +116,7 @@ func (r *report) search() []string {
 		if found := existing(r.dir, names...); len(found) > 0 {
 			files = append(files, found[0])
 			for _, other := range found[1:] {
-				r.noteAt(position{other, 1}, "the file is not read, because %s comes first", filepath.Base(found[0]))
+				r.noteAt(position{other, 1}, "this file is ignored because %s takes precedence", filepath.Base(found[0]))
 			}
 		}
 	}

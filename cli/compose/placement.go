@@ -53,7 +53,7 @@ func constraint(at key, text string) corev1.NodeSelectorRequirement {
 		value = architecture(value)
 	}
 	if value == "" || len(validation.IsQualifiedName(nodeLabel))+len(validation.IsValidLabelValue(value)) > 0 {
-		at.reject("nodes have no such property: compare node.hostname, node.platform.arch or node.labels.NAME by == or !=")
+		at.reject("nodes have no such property: use node.hostname, node.platform.arch or node.labels.NAME with == or !=")
 	}
 	return corev1.NodeSelectorRequirement{Key: nodeLabel, Operator: operator, Values: []string{value}}
 }

@@ -54,7 +54,7 @@ func (s *service) expose() {
 		at := s.at("expose").item(text)
 		exposed, err := types.ParsePortConfig(text)
 		if err != nil || len(s.listens)+len(exposed) > 2*maxPorts {
-			at.reject("%.80q is not a port or a small range: write 8080 or 53/udp, or remove it, because services reach every port", text)
+			at.reject("%.80q is not a port or a small range: use a value such as 8080 or 53/udp, or remove it, because services can already reach each other on any port", text)
 			continue
 		}
 		for _, p := range exposed {
@@ -117,14 +117,14 @@ func (s *service) publish(at key, p types.ServicePortConfig, port corev1.Service
 	case !ok:
 		at.reject("the published port is not valid: use a number from 1 to 65535")
 	case s.t.published[id] != target:
-		at.reject("the port %s already forwards to %s: publish another port", id, s.t.published[id])
+		at.reject("the port %s already forwards to %s: publish a different port", id, s.t.published[id])
 	case web && len(s.t.hosts) > 0:
 		at.reject("the Ingress for %s needs the port %d, so a service cannot publish it too: "+
 			"remove it from ports, or bind it to 127.0.0.1", extension, n)
 	case web:
-		at.note("the port %d on the nodes can serve either this service or all sites (Ingresses and Gateways): use %s to share the port and get HTTPS", n, extension)
+		at.note("port %d on the nodes can serve either this service or Ingresses and Gateways, but not both: use %s to share the port and get HTTPS", n, extension)
 	case slices.Contains([]int32{ports.API, ports.Console, ports.Gossip, ports.Gossip + 1, ports.Kubelet, ports.VXLAN, ports.WireGuard}, n):
-		at.note("Holt uses the port %d itself, so the port might not be available to the service: publish another port", n)
+		at.note("Holt uses the port %d itself, so the port might not be available to the service: publish a different port", n)
 	}
 	if isRange || p.Mode == "host" {
 		at.note("one load balancer serves all replicas, at the port %d", n)

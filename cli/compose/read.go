@@ -18,7 +18,7 @@ import (
 // maxBytes is the capacity of a ConfigMap or a Secret. It also bounds each file that is read.
 const maxBytes = corev1.MaxSecretSize
 
-var errTooLarge = errors.New("it has more than 1 MiB")
+var errTooLarge = errors.New("its size is more than 1 MiB")
 
 // readFile reads a regular file. The error does not repeat the path.
 func readFile(path string) ([]byte, error) {
@@ -47,7 +47,7 @@ func readText(path string) (string, error) {
 	}
 	text, _, err := transform.String(unicode.BOMOverride(transform.Nop), string(data))
 	if err != nil || strings.Contains(text, "\x00") {
-		return "", errors.New("it is not text in UTF-8, or in UTF-16 with a byte order mark")
+		return "", errors.New("it must be UTF-8 text, or UTF-16 text with a byte order mark")
 	}
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), nil
 }
@@ -69,7 +69,7 @@ func (r *report) readVariables(from position, file types.EnvFile, variables type
 	case file.Format == "raw":
 		r.parseRaw(text, variables)
 	case file.Format != "":
-		r.rejectAt(from, "the format %q is unknown: write raw, or remove it", file.Format)
+		r.rejectAt(from, "the format %q is unknown: use \"raw\", or remove the key", file.Format)
 	default:
 		r.parseDotEnv(&source{path: file.Path, text: text}, variables)
 	}
@@ -84,7 +84,7 @@ func (r *report) parseDotEnv(file *source, variables types.Mapping) {
 		r.rejectAt(position{file.path, file.lineOfVariable(missing.Variable)}, "%v: set the variable", missing)
 	} else if err != nil { // its text may show a password
 		r.rejectAt(position{file.path, invalidLine(file.text)},
-			"the line is not valid: write NAME=VALUE, close each quote, and put a value with $ in single quotes")
+			"the line is not valid: write NAME=VALUE, close each quote, and use single quotes around values that contain $")
 	}
 }
 

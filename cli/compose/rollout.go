@@ -36,7 +36,7 @@ func (s *service) mode() {
 	case mode == "global" && len(s.claims) == 0 && !s.awaited(types.ServiceConditionCompletedSuccessfully):
 		s.w.kind = daemonSet
 	default:
-		s.at("deploy", "mode").reject("Holt cannot run the service as %s: use replicated, replicated-job, or global without volumes", mode)
+		s.at("deploy", "mode").reject("Holt cannot run this service in %q mode: use \"replicated\" or \"replicated-job\", or use \"global\" without volumes", mode)
 	}
 	if s.w.kind == job {
 		s.pod.RestartPolicy = corev1.RestartPolicyNever
@@ -133,7 +133,7 @@ func (s *service) follow(at key, other *service) {
 		s.w.restartsWith = append(s.w.restartsWith, other.Name)
 	}
 	if dependency.Condition == types.ServiceConditionHealthy && len(valueOf(other.HealthCheck).Test) < 2 {
-		at.note("%s has no healthcheck, and the HEALTHCHECK of an image does not run: add the check to this file", other.Name)
+		at.note("%s has no healthcheck, and Holt does not run the image's HEALTHCHECK: add the check to this file", other.Name)
 	}
 	if s.looksLikeProxy() && other.w.kind != job && !other.hasFixedAddress() {
 		at.note("each new pod of %s has a new address, and nginx or HAProxy may keep the old one: "+

@@ -48,7 +48,7 @@ func numericID(at key, name string) *int64 {
 	}
 	id, err := strconv.ParseUint(name, 10, 31)
 	if err != nil && name != "root" {
-		at.reject("a pod takes users and groups only as numbers: write the number that the image's /etc/passwd or /etc/group has for %.80q", name)
+		at.reject("pods accept only numeric user and group IDs: look up the ID of %.80q in the image's /etc/passwd or /etc/group", name)
 	}
 	return new(int64(id))
 }

@@ -39,7 +39,7 @@ func (s *service) site() {
 	var ok bool
 	s.sitePort, ok = number(given["port"], math.MaxUint16)
 	if !ok {
-		at.at("port").reject("the site needs the container's port for HTTP: write a number, such as port: 8080")
+		at.at("port").reject("the container's HTTP port is required: write a number, such as \"port: 8080\"")
 		return
 	}
 	s.listen(at, types.ServicePortConfig{Target: uint32(s.sitePort)})

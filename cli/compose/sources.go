@@ -42,7 +42,7 @@ func (r *report) addLayer(from position, path, home string) *source {
 	s.isLayer = true
 	for _, document := range s.documents {
 		if n := cmp.Or(child(document, "services"), document); n.Kind != yaml.MappingNode && n.Tag != "!reset" {
-			r.rejectAt(position{path, n.Line}, "expected keys with values here: add them, or remove the empty services key or the trailing ---")
+			r.rejectAt(position{path, n.Line}, "expected a YAML mapping here: add one, or remove the empty services key or the trailing \"---\"")
 		}
 		r.checkSpelling(s, document, "")
 		for _, include := range items(child(document, "include")) {

@@ -34,7 +34,7 @@ func (s *service) mounts() {
 			s.mount(at, corev1.VolumeSource{Image: &corev1.ImageVolumeSource{Reference: v.Source}},
 				corev1.VolumeMount{MountPath: v.Target, SubPath: valueOf(v.Image).SubPath, ReadOnly: true})
 		default:
-			at.reject("pods have no mounts of the type %s: use a named volume", v.Type)
+			at.reject("pods do not support %q mounts: use a named volume", v.Type)
 		}
 	}
 	for _, text := range s.Tmpfs {
@@ -53,9 +53,9 @@ func (s *service) mounts() {
 func (s *service) mount(at key, source corev1.VolumeSource, m corev1.VolumeMount) {
 	switch {
 	case !path.IsAbs(m.MountPath) || m.MountPath == "/":
-		at.reject("%.200q is not a path below the container's root: write a target such as /data", m.MountPath)
+		at.reject("%.200q is not a valid mount target: use an absolute path other than /, such as /data", m.MountPath)
 	case path.IsAbs(m.SubPath) || slices.Contains(strings.Split(m.SubPath, "/"), ".."):
-		at.reject("the subpath leaves the volume: write a relative path within it")
+		at.reject("the subpath points outside the volume: use a relative path inside it")
 	case slices.ContainsFunc(s.container.VolumeMounts, func(other corev1.VolumeMount) bool { return other.MountPath == m.MountPath }):
 		at.reject("%s is mounted twice: remove one mount", m.MountPath)
 	}
@@ -94,7 +94,7 @@ func (s *service) namedVolume(at key, v types.ServiceVolumeConfig) {
 	fill, ok := yamlfile.Bool(cmp.Or(given["fill"], "false"))
 	switch {
 	case !ok:
-		top.at(extension, "fill").reject("the value is not valid: write true or false")
+		top.at(extension, "fill").reject("the value is not valid: use true or false")
 	case fill && !valueOf(v.Volume).NoCopy:
 		s.fill(s.container.VolumeMounts[len(s.container.VolumeMounts)-1])
 	default:
@@ -127,7 +127,7 @@ func isBelow(inner, outer string) bool { return strings.HasPrefix(inner, outer+"
 func (t *translation) addClaim(at key, origin, name string, given map[string]string) {
 	size, err := resource.ParseQuantity(cmp.Or(given["size"], "1Gi"))
 	if err != nil || size.AsApproximateFloat64() < 1e6 {
-		at.at(extension, "size").reject("the size is not valid: write one such as 500Mi or 10Gi")
+		at.at(extension, "size").reject("the size is not valid: use a value such as 500Mi or 10Gi")
 	}
 	t.add(at, origin, named(&corev1.PersistentVolumeClaim{Spec: corev1.PersistentVolumeClaimSpec{
 		AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}, StorageClassName: unlessZero(given["class"]),
@@ -163,10 +163,10 @@ func (s *service) tmpfs(at key, text string) {
 			m.ReadOnly = true
 		case "size":
 			if size.DecodeMapstructure(value) != nil {
-				at.reject("the size is not valid: write one such as size=64m")
+				at.reject("the size is not valid: use a value such as size=64m")
 			}
 		default:
-			at.note("only the options size and ro are supported: a tmpfs has the mode 1777")
+			at.note("only the \"size\" and \"ro\" options are supported: tmpfs mounts always use mode 1777")
 		}
 	}
 	s.mount(at, memory(size), m)
