@@ -22,7 +22,7 @@ const (
 var (
 	// ErrNotStaged means that the earlier pieces of this restore are missing, because another restore has begun or this one
 	// was canceled.
-	ErrNotStaged = errors.New("another restore has begun, or this one was canceled")
+	ErrNotStaged = errors.New("this restore was canceled, or another restore has replaced it")
 	// ErrStagedTooLarge means that the snapshot exceeds MaxStaged, or that a piece exceeds MaxPiece.
 	ErrStagedTooLarge = fmt.Errorf("the snapshot is larger than %d MiB, or has a piece larger than %d MiB", MaxStaged>>20, MaxPiece>>20)
 )

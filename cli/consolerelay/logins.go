@@ -15,7 +15,7 @@ import (
 // maxLogins limits the number of codes, and the number of logins. The oldest is dropped first.
 const maxLogins = 256
 
-const nextStep = "press Enter in the terminal of holt console for a new link"
+const nextStep = "to get a new link, press Enter in the terminal where holt console is running"
 
 type code struct {
 	text    string
@@ -53,7 +53,7 @@ func (l *logins) redeem(_ context.Context, asked gate.Redemption) (gate.Grant, e
 	defer l.mu.Unlock()
 	at := slices.IndexFunc(l.codes, func(c code) bool { return equal(c.text, asked.Code) })
 	if at < 0 || time.Now().After(l.codes[at].expires) {
-		return gate.Grant{}, gate.Errorf(http.StatusUnauthorized, "the link is used or expired: %s", nextStep)
+		return gate.Grant{}, gate.Errorf(http.StatusUnauthorized, "the link has expired or was already used: %s", nextStep)
 	}
 	l.codes = slices.Delete(l.codes, at, at+1)
 	added := login{token: rand.Text()}

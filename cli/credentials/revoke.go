@@ -30,7 +30,7 @@ func CheckNotRevoked(ctx context.Context, c *client.Client, user string) error {
 	err := c.Get(ctx, secrets, key.Namespace, key.Name, &corev1.Secret{})
 	switch {
 	case err == nil:
-		return fmt.Errorf("the certificates of the name %q are revoked: choose another name", user)
+		return fmt.Errorf("the certificates for the user %q have been revoked: choose another name", user)
 	case apierrors.IsNotFound(err), apierrors.IsForbidden(err): // a user may issue certificates without the right to read Secrets
 		return nil
 	}

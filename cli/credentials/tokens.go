@@ -80,7 +80,7 @@ func RevokeToken(ctx context.Context, c *client.Client, idOrToken string) (strin
 	case apierrors.IsNotFound(err):
 		return id, nil
 	case err == nil:
-		return "", fmt.Errorf("the token is still valid: remove the finalizers of the Secret %s/%s", jointoken.Namespace, name)
+		return "", fmt.Errorf("the token is still valid, because finalizers block the deletion of its Secret %s/%s: remove the finalizers", jointoken.Namespace, name)
 	}
 	return "", err
 }

@@ -68,7 +68,7 @@ func (r *run) awaitAddresses(ctx context.Context) error {
 	}
 	// Some URLs may work already. printURLs prints its own errors.
 	r.printURLs(ctx)
-	return fmt.Errorf("the new version is running, but is not fully served by %s: fix the problem above and deploy again", names(pending))
+	return fmt.Errorf("the new version is running, but may not be reachable through %s: fix the problem above and deploy again", names(pending))
 }
 
 func (r *run) observeAddress(ctx context.Context, u object) (observation, error) {

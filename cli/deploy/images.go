@@ -45,7 +45,7 @@ func (r *run) choosePlatforms(ctx context.Context) error {
 	for _, b := range r.project.compose.Builds {
 		platform := choosePlatform(b.Platforms, nodes)
 		if platform == "" {
-			return fmt.Errorf("the service %s is for %q, but the nodes are %q: correct or remove its platform", b.Service, b.Platforms, nodes)
+			return fmt.Errorf("the service %s specifies the platform %q, but the nodes run %q: correct or remove its platform", b.Service, b.Platforms, nodes)
 		}
 		r.builds = append(r.builds, &build{Build: b, platform: platform, mixedPlatforms: len(nodes) > 1})
 	}
@@ -163,7 +163,7 @@ func (r *run) pin(ctx context.Context, u object, name images.Reference) (string,
 		name.Digest, err = r.pusher.Resolve(ctx, name)
 	}
 	if errors.Is(err, push.ErrNotFound) {
-		r.say("Warning: %s is not pushed to the namespace of %s. Run holt push, unless the image was already imported on the nodes.", name, keyOf(u))
+		r.say("Warning: %s has not been pushed to the namespace of %s. Run holt push, unless the image was already imported on the nodes.", name, keyOf(u))
 		err = nil
 	}
 	return name.String(), err

@@ -105,7 +105,7 @@ func (r *run) readRecord(ctx context.Context) error {
 
 func explainForbidden(err error) error {
 	if apierrors.IsForbidden(err) {
-		return fmt.Errorf("%w; choose a namespace with -n in which you have the edit role", err)
+		return fmt.Errorf("%w; use -n to choose a namespace in which you have the \"edit\" role", err)
 	}
 	return err
 }

@@ -50,7 +50,7 @@ func (r *run) render(ctx context.Context) (err error) {
 		}
 		seen[k] = true
 		if chosen != "" && k.namespace != "" && k.namespace != chosen {
-			return fmt.Errorf("the namespace of %s differs from --namespace: leave the flag out", k)
+			return fmt.Errorf("the namespace of %s differs from --namespace: omit the flag to use the namespace in the file", k)
 		}
 	}
 	return nil

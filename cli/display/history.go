@@ -41,7 +41,7 @@ func History(out io.Writer, p historyapi.Page, withNamespaces bool) error {
 		fmt.Fprintln(w, fielddiff.Printable(fmt.Sprintf("Gap: from %s to %s, %s may be missing: %s.", local(g.From), local(g.Until), what, g.Reason)))
 	}
 	if p.More {
-		fmt.Fprintln(w, "There are older changes: use --limit, --until or --type.")
+		fmt.Fprintln(w, "There are older changes. To see them, use --limit, --until or --type.")
 	} else {
 		fmt.Fprintf(w, "This server's history begins at %s.\n", local(p.Begins))
 	}

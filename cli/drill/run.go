@@ -59,7 +59,7 @@ func Run(ctx context.Context, path string, ring encryption.Ring, servers int, pr
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, errors.New("a drill needs a regular file")
+		return nil, errors.New("the backup for a drill must be a regular file")
 	}
 	found, err := backup.Inspect(progress.File("checking", f), ring)
 	if err != nil {
@@ -92,9 +92,9 @@ func Run(ctx context.Context, path string, ring encryption.Ring, servers int, pr
 	case started && stderr.Len() > 0:
 		return nil, errors.New(strings.TrimPrefix(strings.TrimSpace(stderr.String()), "holt: "))
 	case started:
-		return nil, fmt.Errorf("the drill exited early (%w): if memory is short, use --servers 1", err)
+		return nil, fmt.Errorf("the drill exited early (%w): if the machine is low on memory, use --servers 1", err)
 	case err != nil:
-		return nil, fmt.Errorf("the drill cannot create its namespaces (%w): run it as root", err)
+		return nil, fmt.Errorf("the drill cannot create its Linux namespaces (%w): run it as root", err)
 	case report == nil:
 		return nil, errors.New("the drill exited without a report")
 	}

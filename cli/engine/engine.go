@@ -73,7 +73,7 @@ func first(ctx context.Context, name, failure string, probe func(Engine) []strin
 
 // ask runs a short command for its exit code.
 func (e Engine) ask(ctx context.Context, args ...string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, fmt.Errorf("%s does not answer within %s", e.Name, answerTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, fmt.Errorf("%s did not respond within %s", e.Name, answerTimeout))
 	defer cancel()
 	return e.runQuietly(ctx, exec.CommandContext(ctx, e.Path, args...))
 }

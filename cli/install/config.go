@@ -150,7 +150,7 @@ func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token)
 			}
 		}
 		if config["token-file"] == nil && config["token"] == nil && s.trust(i.Root).ClusterID() == "" {
-			return errors.New("--join needs --token-file: copy server-token or agent-token from /var/lib/holt/server of the first machine")
+			return errors.New("--join needs --token-file: copy the file server-token or agent-token from /var/lib/holt/server on the first machine")
 		}
 	}
 	if i.Token == "" {

@@ -171,7 +171,7 @@ func (i *Installer) start(ctx context.Context, unit string, restart bool) error 
 	if restart {
 		verb = "restart"
 	}
-	_, _ = fmt.Fprintf(i.Out, "Waiting for %[1]s. Its log: journalctl -fu %[1]s\n", unit)
+	_, _ = fmt.Fprintf(i.Out, "Waiting for %[1]s. To follow its log, run: journalctl -fu %[1]s\n", unit)
 	if err := i.systemctl(ctx, verb, unit); err != nil {
 		// The log only adds detail to the error, so a failure to read it is ignored.
 		log, _ := i.Command(ctx, "journalctl", "--unit", unit, "--lines=15", "--output=cat", "--no-pager")

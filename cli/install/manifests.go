@@ -89,7 +89,7 @@ func decode(raw json.RawMessage) (*unstructured.Unstructured, error) {
 			return nil, fmt.Errorf("%s: %w", apply.Name(u), err)
 		}
 	} else if !strings.Contains(gvk.Group, ".") || builtin { // a custom group has a dot
-		return nil, fmt.Errorf("%s: there is no kind %q in %q: correct kind or apiVersion", apply.Name(u), gvk.Kind, u.GetAPIVersion())
+		return nil, fmt.Errorf("%s: there is no kind %q in %q: correct the manifest's kind or apiVersion", apply.Name(u), gvk.Kind, u.GetAPIVersion())
 	}
 	return u, nil
 }

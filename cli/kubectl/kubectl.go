@@ -84,6 +84,6 @@ func onPath() (string, error) {
 			return program, nil
 		}
 	}
-	return "", errors.New("this holt carries no kubectl, and PATH has no kubectl either; install Holt from its archive or " +
+	return "", errors.New("this holt binary carries no kubectl, and kubectl is not in your PATH; install Holt from its archive or " +
 		"package, or get kubectl: https://kubernetes.io/docs/tasks/tools/")
 }

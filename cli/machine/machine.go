@@ -79,7 +79,7 @@ func (m Machine) find(parse Parser, name, config string) Role {
 		}
 	}
 	if len(running) > 1 {
-		r.Err = fmt.Errorf("the processes %d and %d both run holt %s: stop one of them", p.pid, running[1].pid, name)
+		r.Err = fmt.Errorf("processes %d and %d are both running holt %s: stop one of them", p.pid, running[1].pid, name)
 	}
 	return r
 }
@@ -94,7 +94,7 @@ func (r *Role) adopt(defaults bool, given map[string]string) {
 		}
 		switch {
 		case r.Present && path != "" && path != filepath.Clean(r.Settings[key]):
-			r.Err = fmt.Errorf("the %s on this machine has %s set to %s, not %s: leave the flag out", r.Name, key, r.Settings[key], path)
+			r.Err = fmt.Errorf("the %s on this machine already uses %s=%s, but you passed %s: leave the flag out to use the existing value", r.Name, key, r.Settings[key], path)
 		case !r.Present && (path != "" || !defaults):
 			r.Settings[key] = path
 		}

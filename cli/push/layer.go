@@ -116,7 +116,7 @@ func (l *layer) copyVerified(ctx context.Context, to io.Writer, plain io.Reader)
 		return err
 	}
 	if sum.Digest() != l.diffID {
-		return fmt.Errorf("%w: the layer %.80q has the digest %s: save the image again", imagefile.ErrCorrupt, l.diffID, sum.Digest())
+		return fmt.Errorf("%w: a layer should have the digest %.80q, but has %s: save the image again", imagefile.ErrCorrupt, l.diffID, sum.Digest())
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func (p *Pusher) Resolve(ctx context.Context, image images.Reference) (string, e
 // Push sends what the servers lack of an image, and sets the tag if to has one. It rejects an image that fits no node.
 func (p *Pusher) Push(ctx context.Context, img *Image, to images.Reference) (Result, error) {
 	if to.Digest != "" && to.Digest != img.Digest() {
-		return Result{}, fmt.Errorf("the image has the digest %s, not %.80q", img.Digest(), to.Digest)
+		return Result{}, fmt.Errorf("the image has the digest %s, but you specified %.80q", img.Digest(), to.Digest)
 	}
 	if err := to.Validate(); err != nil {
 		return Result{}, err
@@ -137,7 +137,7 @@ func (p *Pusher) try(ctx context.Context, bar *progress.Bar, attempt func(server
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case tried == rounds*n:
-			return fmt.Errorf("%w\nCheck the cluster with holt status, and repeat the command. Layers that have arrived are not sent again", cause)
+			return fmt.Errorf("%w\nCheck the cluster with holt status, and repeat the command. Layers that were already uploaded are not sent again", cause)
 		}
 		bar.Note(fmt.Sprintf("%s: %v; trying %s", p.servers[at].url, err, p.servers[(at+1)%n].url))
 		if tried%n == 0 && !sleep.For(ctx, roundBackoff.After(tried/n)) {

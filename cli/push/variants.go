@@ -22,7 +22,7 @@ const (
 	maxLayers = 512
 )
 
-var errSeveralImages = errors.New("it holds several images: save only one image into an archive")
+var errSeveralImages = errors.New("it contains several images: save each image to its own archive")
 
 // variant is the image for one platform.
 type variant struct {
@@ -112,7 +112,7 @@ func (img *Image) readPlatforms(entries []ociv1.Descriptor) error {
 		return reason
 	}
 	if len(absent) > 0 {
-		img.notes = append(img.notes, fmt.Sprintf("Left out: the platforms %.40q, whose files are not in the source", absent))
+		img.notes = append(img.notes, fmt.Sprintf("Skipped the platforms %.40q, because their files are missing from the source", absent))
 	}
 	return nil
 }

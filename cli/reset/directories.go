@@ -44,7 +44,7 @@ func checkDataDir(r machine.Role) error {
 	if _, cert, err := r.Identity(); err == nil {
 		isServerCert := slices.Contains(cert.Subject.Organization, pki.ServersGroup)
 		if isServerCert != (r.Name == machine.Server) {
-			return fmt.Errorf("%s belongs to %s: correct --%s-data-dir", r.Path(""), cert.Subject.CommonName, r.Name)
+			return fmt.Errorf("%s belongs to %s: pass the right directory with --%s-data-dir", r.Path(""), cert.Subject.CommonName, r.Name)
 		}
 	}
 	// Any error from tryLock counts as a held lock. PIDs leaves out the processes that it cannot read in /proc.

@@ -116,7 +116,7 @@ func (p *plan) execute(ctx context.Context, o Options, repeat string) error {
 	}
 	// An answer that cannot be read counts as no, and so does an interruption.
 	if !o.Yes && !confirmed(ctx, o) {
-		return errors.New("nothing was changed: answer yes, or pass --yes")
+		return errors.New("nothing was changed: to confirm the reset, answer yes at the prompt or pass --yes")
 	}
 	fmt.Fprintf(o.Out, "\nAfter an interruption, run: %s\n", repeat)
 	for _, s := range p.steps {
@@ -127,7 +127,7 @@ func (p *plan) execute(ctx context.Context, o Options, repeat string) error {
 		case ctx.Err() != nil:
 			return fmt.Errorf("interrupted; to continue, run: %s", repeat)
 		case err != nil && s.forcible && o.Force:
-			fmt.Fprintf(o.Out, "  ignored, because of --force: %v\n", err)
+			fmt.Fprintf(o.Out, "  ignoring this error because of --force: %v\n", err)
 		case err != nil:
 			return fmt.Errorf("%w; to continue, run: %s", err, repeat)
 		}

@@ -72,7 +72,7 @@ func planUninstall(p *plan) error {
 	}
 	state := filepath.Dir(agent.DefaultDataDir)
 	if local, _ := filepath.Glob(state + "/sandboxes/*/hosts"); len(local) > 0 {
-		p.keep("local clusters: holt down removes them")
+		p.keep("local clusters: to remove them, run holt down")
 	} else if machine.Exists(state) {
 		paths = append(paths, state+"/")
 	}

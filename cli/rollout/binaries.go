@@ -39,7 +39,7 @@ func ReadBinaries(paths []string) (map[string]Binary, error) {
 			return nil, fmt.Errorf("--to %s: %w", path, err)
 		}
 		if other, ok := binaries[b.Arch]; ok {
-			return nil, fmt.Errorf("%s and %s are both for %s: give one file for each architecture", other.Path, path, b.Arch)
+			return nil, fmt.Errorf("%s and %s are both for %s: pass only one file for each architecture", other.Path, path, b.Arch)
 		}
 		binaries[b.Arch] = b
 	}
@@ -71,7 +71,7 @@ func readBinary(path string) (Binary, error) {
 			b.Arch = s.Value
 		}
 		if s.Key == "GOOS" && s.Value != "linux" {
-			return Binary{}, fmt.Errorf("it is the client for %s: pass the holt file from the Linux archive", s.Value)
+			return Binary{}, fmt.Errorf("it is the client-only binary for %s: pass the holt file from the Linux archive", s.Value)
 		}
 	}
 	// A missing signature is allowed here. checkSignatures decides later whether one is required.

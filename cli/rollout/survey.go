@@ -55,7 +55,7 @@ func (r *rollout) refresh(ctx context.Context, m *member) error {
 	case err != nil:
 		return fmt.Errorf("%s: %w", m, err)
 	case s.Trial:
-		return fmt.Errorf("%s is trying a new binary", m)
+		return fmt.Errorf("%s is still testing a newly installed binary", m)
 	case !s.Ready:
 		return fmt.Errorf("%s is not ready", m)
 	}

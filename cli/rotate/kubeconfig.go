@@ -57,7 +57,7 @@ func (r *run) switchKubeconfig(ctx context.Context) error {
 	}
 	r.Kubeconfig = path
 	r.Context = contextName
-	fmt.Fprintf(r.Out, "The kubeconfig %s has the new CA, and works. Use it from now on.\n", path)
+	fmt.Fprintf(r.Out, "The kubeconfig %s contains the new CA and has been tested. Use it from now on.\n", path)
 	return nil
 }
 
@@ -70,7 +70,7 @@ func hasAuthority(paths, contextName string, authority []byte) bool {
 func (r *run) writeKubeconfig(ctx context.Context, authority []byte) error {
 	_, err := os.Lstat(r.NewKubeconfig)
 	if err == nil {
-		return fmt.Errorf("%s exists: move it aside, or choose another file with --new-kubeconfig", r.NewKubeconfig)
+		return fmt.Errorf("%s already exists: rename it, or choose another file with --new-kubeconfig", r.NewKubeconfig)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w; choose another file with --new-kubeconfig", err)

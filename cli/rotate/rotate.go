@@ -92,7 +92,7 @@ func Run(ctx context.Context, o Options) (err error) {
 			return fmt.Errorf("%w; to continue, run: %s", err, r.resume())
 		}
 		if state.Phase == rotateapi.None {
-			fmt.Fprintln(o.Out, "Done. Older backups have the old keys, so save a new one: holt snapshot save")
+			fmt.Fprintln(o.Out, "Done. Existing backups contain the old keys, so save a new backup: holt snapshot save")
 			return nil
 		}
 	}
@@ -125,13 +125,13 @@ func (r *run) prepareDrop(ctx context.Context, s rotateapi.State) error {
 	renewed := time.Now()
 	if s.Has(rotateapi.CA) {
 		if err := r.switchKubeconfig(ctx); err != nil {
-			return fmt.Errorf("the old CA stays, because you have no new kubeconfig: %w", err)
+			return fmt.Errorf("the old CA was not dropped, because you do not have a working new kubeconfig yet: %w", err)
 		}
 		fmt.Fprintln(r.Out, "Dropping the old CA invalidates all join tokens and copies of admin.kubeconfig, "+
 			"as well as any exec sessions and kubeconfigs from before phase 2.")
 	}
 	if s.Has(rotateapi.Token) {
-		fmt.Fprintln(r.Out, "Dropping the old token key invalidates the service account tokens that were copied out of the cluster or into variables.")
+		fmt.Fprintln(r.Out, "Dropping the old token key invalidates the service account tokens that were copied out of the cluster or into environment variables.")
 	}
 	// An answer that cannot be read counts as no.
 	if (s.Has(rotateapi.CA) || s.Has(rotateapi.Token)) && !r.Confirm() {

@@ -136,7 +136,7 @@ func (c Cluster) volume(ctx context.Context, name string) (v stored, err error) 
 		return v, err
 	}
 	if localvolume.NodeOf(v.pv) == "" {
-		return v, fmt.Errorf("volume %s is not of the class local, sized or replicated; use the tools of its storage provider", name)
+		return v, fmt.Errorf("volume %s does not use the \"local\", \"sized\" or \"replicated\" storage class; use the tools of its storage provider", name)
 	}
 	return v, nil
 }
@@ -177,7 +177,7 @@ func (c Cluster) checkUnused(ctx context.Context, namespace, claim string) error
 	}
 	for _, pod := range all {
 		if !podrules.HasEnded(&pod) && pod.Spec.NodeName != "" && slices.Contains(podrules.VolumeClaims(&pod), claim) {
-			return fmt.Errorf("pod %s on node %s uses claim %s; stop it first, for example with kubectl scale --replicas=0", pod.Name, pod.Spec.NodeName, claim)
+			return fmt.Errorf("pod %s on node %s is using claim %s; stop the pod first, for example with kubectl scale --replicas=0", pod.Name, pod.Spec.NodeName, claim)
 		}
 	}
 	return nil
@@ -192,7 +192,7 @@ func isReady(node *corev1.Node) bool {
 func (c Cluster) readyNode(ctx context.Context, name string) (*corev1.Node, error) {
 	node := &corev1.Node{}
 	if name == "" {
-		return nil, errors.New("the volume has no Current copy; see holt volume list")
+		return nil, errors.New("the volume has no up-to-date (Current) copy; see holt volume list")
 	}
 	if err := c.API.Get(ctx, nodes, "", name, node); err != nil {
 		return nil, err

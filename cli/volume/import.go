@@ -73,7 +73,7 @@ func (c Cluster) fill(ctx context.Context, o Import, marked *bool) error {
 	}
 	node := v.node()
 	if o.Node != "" && o.Node != node && !v.replicated() {
-		return fmt.Errorf("claim %s has its volume on node %s; leave out --node, or run holt volume move", o.Claim, node)
+		return fmt.Errorf("the volume of claim %s is already on node %s; omit --node, or run holt volume move", o.Claim, node)
 	}
 	if _, err := c.readyNode(ctx, node); err != nil {
 		return err

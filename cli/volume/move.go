@@ -57,12 +57,12 @@ func (c Cluster) MoveAll(ctx context.Context, from, to string) error {
 			return fmt.Errorf("interrupted, so node %s may still have volumes; run the command again: %w", from, ctx.Err())
 		}
 		if err != nil {
-			c.notef("The %s stays on node %s: %v", v, from, err)
+			c.notef("The %s could not be moved off node %s: %v", v, from, err)
 			failed++
 		}
 	}
 	if failed > 0 {
-		return fmt.Errorf("%d of the volumes stay on node %s; fix the problems above and run the command again", failed, from)
+		return fmt.Errorf("%d of the volumes are still on node %s; fix the problems above and run the command again", failed, from)
 	}
 	c.notef("Node %s has no volume left.", from)
 	return nil
@@ -85,7 +85,7 @@ func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
 	}
 	switch {
 	case source == to:
-		c.notef("The %s is on node %s already.", v, to)
+		c.notef("The %s is already on node %s.", v, to)
 		return nil
 	case from != "" && from != source:
 		return fmt.Errorf("the %s is on node %s, not on %s", v, source, from)
@@ -104,7 +104,7 @@ func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
 		err = c.moveImage(ctx, v, target)
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nNo data is lost. holt volume list shows the volume's node, and the move can be run again", err)
+		return fmt.Errorf("%w\nNo data was lost. Run holt volume list to see which node has the volume, and repeat the move if needed", err)
 	}
 	c.notef("Moved the %s from node %s to node %s.", v, source, to)
 	return nil
@@ -162,7 +162,7 @@ func (c Cluster) switchDirectory(ctx context.Context, v stored, id, dir string) 
 	return c.API.Update(ctx, volumes, localvolume.Moved(v.pv, dir), "")
 }
 
-var errCanceled = errors.New("the old node canceled the move because its connection to this command broke")
+var errCanceled = errors.New("the source node canceled the move because it lost its connection to this command")
 
 // settle asks the agents on the given nodes to clean up after a move right away. It retries for up to limit, because a
 // request that has just finished may still hold the volume.

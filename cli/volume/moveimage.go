@@ -46,7 +46,7 @@ func (c Cluster) moveImage(ctx context.Context, v stored, target *corev1.Node) e
 		case other.Spec.Source == v.name && other.Spec.Capacity == 0:
 			return fmt.Errorf("the clone or snapshot %s is being copied from this volume; wait for the copy to finish, and then move the volume", other.Name)
 		case other.Spec.Source == v.name && other.Spec.Snapshot && other.Spec.On(source) != nil:
-			c.notef("The volume snapshot %s stays on node %s, so any claim that is restored from this snapshot gets its volume on that node.", other.Name, source)
+			c.notef("The volume snapshot %s stays on node %s, so volumes that are restored from it will be created on that node.", other.Name, source)
 		}
 	}
 	streamCtx, closeStream := context.WithCancel(ctx)
@@ -102,7 +102,7 @@ func (c Cluster) awaitOneCopy(ctx context.Context, name string) error {
 		}
 		for _, other := range record.Spec.Copies {
 			if other.State != copies.Current {
-				return fmt.Errorf("another move has a %s copy on node %s; wait for that move to finish, or start the node if it is down", other.State, other.Node)
+				return fmt.Errorf("another move is in progress, with a %s copy on node %s; wait for that move to finish, or start the node if it is down", other.State, other.Node)
 			}
 		}
 		return nil
@@ -173,10 +173,10 @@ func (c Cluster) moveReplica(ctx context.Context, v stored, from string, target 
 			shown = state
 			c.Note(state)
 		}
-		return errors.New("the move continues; holt volume list shows its progress")
+		return errors.New("the move continues in the background; run holt volume list to see its progress")
 	})
 	if err == nil {
-		c.notef("The %s has a Current copy on node %s.", v, to)
+		c.notef("The %s now has an up-to-date copy on node %s.", v, to)
 	}
 	return err
 }
@@ -195,13 +195,13 @@ func (c Cluster) askLeader(ctx context.Context, v stored, from string, target *c
 		peer := s.PeerOf(from)
 		switch {
 		case !isActive(s, from):
-			return fmt.Errorf("choose the copy with --from: %s", describeCopies(s))
+			return fmt.Errorf("use --from to choose which copy to move: %s", describeCopies(s))
 		case s.On(target.Name) != nil:
-			return fmt.Errorf("node %s has a copy already; choose a third node", target.Name)
+			return fmt.Errorf("node %s already has a copy; choose a third node", target.Name)
 		case peer == nil || !s.Serves(peer.Node):
-			return fmt.Errorf("the other copy must be Current first: %s", describeCopies(s))
+			return fmt.Errorf("cannot move this copy yet, because the other copy must be Current first: %s", describeCopies(s))
 		case s.Mirror.Primary == from && s.Mirror.InUse:
-			c.notef("A pod uses the copy on node %s. The leader evicts that pod first; if the eviction fails, see the claim's Events.", from)
+			c.notef("A pod is using the copy on node %s and will be evicted first; if the eviction fails, see the claim's Events.", from)
 		}
 		s.On(from).MoveTo = target.Name
 		return checkRoom(v.record, target, all)

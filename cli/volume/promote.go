@@ -42,7 +42,7 @@ func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acce
 	}
 	switch {
 	case !isActive(spec, node) || peer == nil:
-		return errors.New("choose the node of one of these copies with --node")
+		return errors.New("choose which of these copies to promote by passing its node with --node")
 	case own.Size == 0 || own.Failed:
 		return fmt.Errorf("the copy on node %s has no usable disk image; bring node %s back, or import a backup into a new claim", node, peer.Node)
 	case !ready[node]:
@@ -53,7 +53,7 @@ func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acce
 	case copies.Stale:
 		c.Note("The copy is Stale: it is missing every write made since it disconnected. If it was never synced, it has no data at all.")
 	case copies.Joining:
-		c.Note("WARNING: the copy is Joining. It mixes old and new blocks, and may be a broken file system. Restore a backup instead if you can.")
+		c.Note("WARNING: the copy is Joining. It is only partly synced, so it may contain a broken file system. Restore a backup instead if you can.")
 	}
 	if !acceptLoss {
 		return fmt.Errorf("nothing was changed; if node %s does not return, run the command with --accept-loss", peer.Node)

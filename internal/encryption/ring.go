@@ -100,7 +100,7 @@ func (r Ring) Drop(id string) (Ring, error) {
 	case !r.Has(id):
 		return Ring{}, fmt.Errorf("%w %s", ErrUnknownKey, id)
 	case id == r.Primary():
-		return Ring{}, fmt.Errorf("%w without its primary key %s: rotate first", ErrInvalid, id)
+		return Ring{}, fmt.Errorf("%w without its primary key %s: rotate to a new key before dropping this one", ErrInvalid, id)
 	}
 	rest := slices.Clone(r.members)
 	return Ring{slices.DeleteFunc(rest, func(m member) bool { return m.ID == id })}, nil

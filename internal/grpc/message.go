@@ -137,7 +137,7 @@ func readField(wire protowire.Type, value []byte, v reflect.Value) error {
 			v.Set(reflect.ValueOf(n).Convert(t))
 		}
 	case isVarint(t) || wire != protowire.BytesType:
-		return fmt.Errorf("wire type %d does not fit %s", wire, t)
+		return fmt.Errorf("wire type %d cannot be decoded into %s", wire, t)
 	case t.Kind() == reflect.String:
 		if !utf8.Valid(value) {
 			return errNotText

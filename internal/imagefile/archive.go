@@ -80,7 +80,7 @@ func (a *Archive) ReadBlob(d ociv1.Descriptor) ([]byte, error) {
 		return nil, err
 	}
 	if got := digest.FromBytes(data); got != d.Digest {
-		return nil, fmt.Errorf("%w: blob %s has the digest %s", ErrCorrupt, d.Digest, got)
+		return nil, fmt.Errorf("%w: the content of blob %s has a different digest, %s", ErrCorrupt, d.Digest, got)
 	}
 	return data, nil
 }

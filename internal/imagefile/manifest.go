@@ -63,7 +63,7 @@ func checkManifest(m Manifest) error {
 			return err
 		}
 		if d.Size < 0 {
-			return fmt.Errorf("%w: blob %s has the size %d", ErrCorrupt, d.Digest, d.Size)
+			return fmt.Errorf("%w: blob %s has the invalid size %d", ErrCorrupt, d.Digest, d.Size)
 		}
 	}
 	for _, d := range m.Layers {

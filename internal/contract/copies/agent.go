@@ -46,7 +46,7 @@ func CheckAgentWrite(old *VolumeCopies, next *Spec, node string) error {
 			return nil
 		}
 	}
-	return errors.New("a node may only report on its own copy, and may change a copy's state only if the node is the primary or the target of a resync")
+	return errors.New("a node may only report on its own copy, and only the primary or the target of a resync may change a copy's state")
 }
 
 // takeReport copies the fields that the node's agent owns.

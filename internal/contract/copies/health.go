@@ -109,7 +109,7 @@ func (s *Spec) judgeSingle(ready func(string) bool) Verdict {
 	case own == nil:
 		return Verdict{Health: Unavailable, Next: restoreBackup}
 	case !ready(own.Node):
-		return Verdict{Health: Unavailable, Next: "start node " + own.Node + ", which has the only copy; if it is gone, " + restoreBackup}
+		return Verdict{Health: Unavailable, Next: "start node " + own.Node + ", which has the only copy; if the node is permanently lost, " + restoreBackup}
 	case own.Failed:
 		return Verdict{Health: Unavailable, Next: "bring the disk image back on node " + own.Node + ", or " + restoreBackup}
 	case own.Problem != "" && s.Capacity == 0:
@@ -155,7 +155,7 @@ func (c Copy) repair(ready bool) (next string, resolvesItself bool) {
 	case !ready:
 		return "start node " + c.Node + "; after 10 minutes the copy is replaced, if a third node has room", false
 	case c.Failed:
-		return "check the disk of node " + c.Node + "; the copy is replaced on a third node, or else recreated on the same node", false
+		return "check the disk of node " + c.Node + "; Holt rebuilds the copy on a third node if possible, otherwise on the same node", false
 	case c.Problem != "":
 		return followProblem, false
 	}

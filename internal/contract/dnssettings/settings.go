@@ -42,7 +42,7 @@ func Parse(data map[string]string) (s *Settings, problems []string) {
 	for _, key := range slices.Sorted(maps.Keys(data)) {
 		read := readers[key]
 		if read == nil {
-			problems = append(problems, fmt.Sprintf("%s is not a setting: use hosts, aliases, stub-domains or upstreams", key))
+			problems = append(problems, fmt.Sprintf("%s is not a setting: use \"hosts\", \"aliases\", \"stub-domains\" or \"upstreams\"", key))
 			continue
 		}
 		for i, line := range strings.Split(strings.TrimPrefix(data[key], "\ufeff"), "\n") {
@@ -142,7 +142,7 @@ func parseResolvers(words []string) ([]netip.AddrPort, error) {
 			resolver = netip.AddrPortFrom(addr, ports.DNS)
 		}
 		if resolver.Port() == 0 {
-			return nil, fmt.Errorf("%.80q is not a resolver: write 192.0.2.1, 192.0.2.1:5353 or [2001:db8::1]:5353", word)
+			return nil, fmt.Errorf("%.80q is not a resolver: use an address such as 192.0.2.1, 192.0.2.1:5353 or [2001:db8::1]:5353", word)
 		}
 		resolvers = append(resolvers, resolver)
 	}

@@ -59,12 +59,12 @@ func (r Reference) Validate() error {
 	case len(validation.IsDNS1123Label(r.Namespace)) > 0:
 		return fmt.Errorf("%.80q is not a valid namespace: use lower-case letters, digits and dashes", r.Namespace)
 	case len(r.Name) > MaxName || !namePattern.MatchString(r.Name):
-		return fmt.Errorf("%.80q is not a valid name for an image: use up to %d lower-case letters and digits, with . _ - or / between them",
+		return fmt.Errorf("%.80q is not a valid name for an image: use up to %d lower-case letters and digits, separated by '.', '_', '-' or '/'",
 			r.Name, MaxName)
 	case r.Tag != "" && !tagPattern.MatchString(r.Tag):
-		return fmt.Errorf("%.80q is not a valid tag: use up to 128 letters, digits and . _ -, and do not begin with . or -", r.Tag)
+		return fmt.Errorf("%.80q is not a valid tag: use up to 128 letters, digits, periods, underscores and dashes, and do not begin with a period or dash", r.Tag)
 	case r.Digest != "" && !IsDigest(r.Digest):
-		return fmt.Errorf("%.80q is not a valid digest: write sha256: and 64 hexadecimal digits", r.Digest)
+		return fmt.Errorf("%.80q is not a valid digest: use \"sha256:\" followed by 64 hexadecimal digits", r.Digest)
 	}
 	return nil
 }

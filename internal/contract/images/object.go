@@ -57,7 +57,7 @@ func (o Object[S]) OpenAPIModelName() string {
 // SwaggerDoc describes the type and its fields for kubectl explain.
 func (o Object[S]) SwaggerDoc() map[string]string {
 	_, text := o.Spec.describe()
-	return map[string]string{"": text, "metadata": "Standard object's metadata.", "spec": "Only servers write it; use holt push."}
+	return map[string]string{"": text, "metadata": "Standard object's metadata.", "spec": "Only the servers can write this field. To change it, use holt push."}
 }
 
 // DeepCopyObject implements runtime.Object.

@@ -36,7 +36,7 @@ var Sites = []*Limit{
 		Advice: "reduce the number of hosts, aliases, paths or parentRefs; set sectionName on each parentRef; or shorten the annotations"},
 	{Name: "site-patterns", Default: 200_000, Resources: []string{ingresses, httpRoutes, grpcRoutes},
 		Count:  either(ingressPatterns, gatewayPatterns),
-		Advice: "replace regular expressions by prefixes, and counted repetitions such as {1,255} by +"},
+		Advice: "use prefixes instead of regular expressions, and \"+\" instead of counted repetitions such as \"{1,255}\""},
 	{Name: "site-certificates", Default: 5000, Resources: []string{ingresses, gateways},
 		Count:  either(func(in *networkingv1.Ingress) int { return len(in.Spec.TLS) }, gatewayCertificates),
 		Advice: "put several hosts into one certificate"},

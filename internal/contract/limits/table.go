@@ -26,7 +26,7 @@ var All = append([]*Limit{
 	otherBytes, podBytes, eventBytes, PolicyTerms, PolicyRanges,
 
 	{Name: "pending-pods", Default: 10_000, Resources: pods, Count: of(pending),
-		Advice: "lower the replicas, or wait until pods have started"},
+		Advice: "reduce the number of replicas, or wait until pods have started"},
 	{Name: "cronjobs", Default: 2000, Resources: []string{"cronjobs.batch"}, Count: one, Advice: "delete CronJobs"},
 	{Name: "claims", Default: 20_000, Resources: []string{"persistentvolumeclaims"}, Count: one,
 		Advice: "delete PersistentVolumeClaims"},
@@ -35,7 +35,7 @@ var All = append([]*Limit{
 	{Name: "service-ports", Default: 20_000, Resources: services, Count: of(servicePorts),
 		Advice: "give the Services fewer ports and externalIPs"},
 	{Name: "endpoints", Default: 500_000, Resources: []string{"endpointslices.discovery.k8s.io"}, Count: of(endpoints),
-		Advice: "let the Services select fewer pods, or give them fewer ports"},
+		Advice: "reduce the number of ports in the Services, or the number of pods that they select"},
 	{Name: "sctp-ports", Default: 100, Resources: services, Count: of(sctpPorts), Advice: "give the Services fewer SCTP ports"},
 	{Name: "node-ports", Default: 1000, Resources: services, Count: of(nodePorts),
 		Advice: "use the type ClusterIP, or allocateLoadBalancerNodePorts: false"},
@@ -45,13 +45,13 @@ var All = append([]*Limit{
 
 	{Name: "containers-per-pod", Default: 100, PerObject: true, Resources: pods, Count: of(containers), Advice: "split the pod"},
 	{Name: "volumes-per-pod", Default: 500, PerObject: true, Resources: pods, Count: of(volumes),
-		Advice: "merge volumes and the sources of projected volumes"},
+		Advice: "use fewer volumes, or fewer sources in projected volumes"},
 	{Name: "mounts-per-pod", Default: 2000, PerObject: true, Resources: pods, Count: of(mounts),
 		Advice: "mount directories instead of single files"},
 	{Name: "ports-per-pod", Default: 2000, PerObject: true, Resources: pods, Count: of(containerPorts),
 		Advice: "leave out the ports that have no name and no hostPort"},
 	{Name: "sctp-ports-per-pod", Default: 16, PerObject: true, Resources: pods, Count: of(sctpHostPorts),
-		Advice: "give fewer SCTP ports a hostPort"},
+		Advice: "set hostPort on fewer SCTP ports"},
 }, Sites...)
 
 // of adapts a function of one type. Objects of another type count as zero.

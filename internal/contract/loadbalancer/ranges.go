@@ -99,7 +99,7 @@ func CheckOverlap(ranges []Range, internal []netip.Prefix) error {
 	for _, r := range ranges {
 		for _, p := range internal {
 			if p.Contains(r.First) || r.Contains(p.Addr()) {
-				return fmt.Errorf("%s-%s overlaps the cluster's range %s: choose unused addresses of the nodes' network", r.First, r.Last, p)
+				return fmt.Errorf("%s-%s overlaps the cluster's range %s: choose unused addresses in the nodes' network", r.First, r.Last, p)
 			}
 		}
 	}

@@ -72,7 +72,7 @@ func parseRange(text string, others dualstack.Prefixes) (netip.Prefix, error) {
 	overlapping := slices.IndexFunc(others, r.Overlaps)
 	switch {
 	case r != r.Masked():
-		return r, fmt.Errorf("%s does not begin with its first address: write %s", r, r.Masked())
+		return r, fmt.Errorf("%s does not begin with its network address: write %s", r, r.Masked())
 	case slices.ContainsFunc(special, r.Overlaps):
 		return r, fmt.Errorf("%s contains reserved addresses: choose a private range", r)
 	case !others.For(r.Addr()).IsValid():

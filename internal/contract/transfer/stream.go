@@ -124,5 +124,5 @@ func (r *Receiver) frame() (kind byte, text []byte, err error) {
 
 // broken describes a lost connection. It does not wrap the cause, because callers would take io.EOF for a complete archive.
 func broken(cause error) error {
-	return fmt.Errorf("the connection broke, either to the server or from there to the node: %v", cause)
+	return fmt.Errorf("the connection broke between this command and the server, or between the server and the node: %v", cause)
 }
