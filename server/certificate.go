@@ -76,7 +76,7 @@ func moveCertificate(ctx context.Context, c *Config, creds credentials, before n
 		if len(c.Join) > 0 && c.Token != "" {
 			return c.joinCluster(ctx)
 		}
-		err = errors.New("it has no state yet: start it with --join and a token from: holt token create --role server")
+		err = errors.New("this server has no state yet: start it with --join and a token from: holt token create --role server")
 	}
 	if err != nil {
 		return creds, fmt.Errorf("the server's address changed from %s to %s, so it needs a new certificate: %w", before, c.Bind, err)

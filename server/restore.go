@@ -67,7 +67,7 @@ func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring
 		return Restored{}, err
 	}
 	if err := c.validate(); err != nil {
-		return Restored{}, fmt.Errorf("the flags are not valid for this backup, which determines the address ranges: %w", err)
+		return Restored{}, fmt.Errorf("the flags are not valid with the address ranges stored in this backup: %w", err)
 	}
 	release, err := datadir.Lock(c.DataDir, "server")
 	if err != nil {
@@ -131,7 +131,7 @@ func checkEmpty(c *Config) error {
 	}
 	for _, name := range names {
 		if _, err := os.Lstat(c.path(name)); err == nil {
-			return fmt.Errorf("%s is in use, and may hold the last copy of a cluster's state: move it aside, or choose another "+
+			return fmt.Errorf("%s already contains data, and may hold the last copy of a cluster's state: move it aside, or choose another "+
 				"--data-dir; to restore into a running cluster, use holt snapshot restore", c.DataDir)
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -43,7 +43,7 @@ func (c *Config) validate() error {
 		errs = errors.Join(errs, errors.New("--snapshot-s3-images requires --snapshot-s3"))
 	}
 	if c.SnapshotS3 != "" && (c.SnapshotInterval == 0 || c.SnapshotS3Keep < 1) {
-		errs = errors.Join(errs, errors.New("--snapshot-s3 requires a --snapshot-interval and a --snapshot-s3-keep of at least 1"))
+		errs = errors.Join(errs, errors.New("--snapshot-s3 requires a nonzero --snapshot-interval, and --snapshot-s3-keep must be at least 1"))
 	}
 	if c.SnapshotDir == "" {
 		c.SnapshotDir = c.path("snapshots")

@@ -111,7 +111,7 @@ func URL(address string) (string, error) {
 	}
 	u, err := url.Parse(address)
 	if err != nil || !isServerURL(u) {
-		return "", fmt.Errorf("%q is not a server's address: write https://HOST:%d, with an IPv6 address in brackets", address, ports.API)
+		return "", fmt.Errorf("%q is not a server's address: use https://HOST:%d, with an IPv6 address in brackets", address, ports.API)
 	}
 	port := u.Port()
 	if port == "" {

@@ -23,7 +23,7 @@ func WithServers(content []byte, servers map[string]string) ([]byte, error) {
 	primaryCluster := indexOfCluster(c, primary)
 	primaryContext := indexOfContext(c, primary)
 	if primaryCluster < 0 || primaryContext < 0 {
-		return nil, errors.New("it has no cluster or no context named " + primary)
+		return nil, errors.New("it is missing the cluster or context named " + primary)
 	}
 	authority := c.Clusters[primaryCluster].Cluster.CertificateAuthorityData
 	user := c.Contexts[primaryContext].Context.AuthInfo

@@ -45,7 +45,7 @@ func newAPI(kubeconfig []byte, servers []netip.Addr) (*restAPI, error) {
 		return nil, fmt.Errorf("parsing the admin kubeconfig: %w", err)
 	}
 	if len(config.Clusters) == 0 || len(config.AuthInfos) == 0 {
-		return nil, errors.New("the admin kubeconfig has no cluster or no user")
+		return nil, errors.New("the admin kubeconfig is missing a cluster or a user")
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(config.Clusters[0].Cluster.CertificateAuthorityData) {

@@ -92,7 +92,7 @@ func recoverRecord(dir string) (*record, error) {
 		}
 		r.Bridge = l.Attrs().Name
 		if _, err := fmt.Sscanf(r.Bridge, bridgePattern, &r.Index); err != nil {
-			return nil, fmt.Errorf("the link %s is marked as a local cluster's bridge, but has an unexpected name", r.Bridge)
+			return nil, fmt.Errorf("the network interface %s is marked as a local cluster's bridge, but has an unexpected name", r.Bridge)
 		}
 	}
 	if r.Index < 0 {

@@ -74,7 +74,7 @@ func addIPv6(add func(netlink.Link, *netlink.Addr) error, link netlink.Link, hos
 			return fmt.Errorf("IPv6 is disabled on this machine: set net.ipv6.conf.default.disable_ipv6=0, or use --ip-family ipv4: %w", err)
 		}
 		if err != nil {
-			return fmt.Errorf("giving %s the address %s: %w", link.Attrs().Name, ip, err)
+			return fmt.Errorf("configuring %s with the address %s: %w", link.Attrs().Name, ip, err)
 		}
 	}
 	return nil

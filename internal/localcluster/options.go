@@ -90,7 +90,7 @@ func (o Options) complete() (Options, error) {
 		return o, err
 	}
 	if o.Name == "pods" { // holt down would kill the pods of an agent on this machine
-		return o, errors.New("the name pods is reserved, because this machine's own pods use a cgroup with that name; choose another name")
+		return o, errors.New("the name \"pods\" is reserved, because this machine's own pods use a cgroup with that name; choose another name")
 	}
 	if o.Servers < 1 || o.Servers > maxServers {
 		return o, fmt.Errorf("a local cluster can have from 1 to %d servers, not %d", maxServers, o.Servers)
@@ -99,7 +99,7 @@ func (o Options) complete() (Options, error) {
 		return o, fmt.Errorf("a local cluster can have from 0 to %d agents, not %d", maxAgents, o.Agents)
 	}
 	if o.LoadBalancers && o.Agents > maxAgentsWithBalancers {
-		return o, fmt.Errorf("--load-balancers leaves room for at most %d agents, not %d", maxAgentsWithBalancers, o.Agents)
+		return o, fmt.Errorf("with --load-balancers, a local cluster can have at most %d agents, not %d", maxAgentsWithBalancers, o.Agents)
 	}
 	if o.Timeout < 0 {
 		return o, fmt.Errorf("the timeout must be positive, not %s", o.Timeout)

@@ -59,7 +59,7 @@ func (s *Cluster) host(name string) (*host, error) {
 		}
 		names = append(names, h.Name)
 	}
-	return nil, fmt.Errorf("%w: %q; local cluster %s has %s", ErrUnknownHost, name, s.rec.Name, strings.Join(names, ", "))
+	return nil, fmt.Errorf("%w: %q; the hosts in local cluster %s are %s", ErrUnknownHost, name, s.rec.Name, strings.Join(names, ", "))
 }
 
 // Kill simulates a power cut. All processes of the host die at once without notifying their peers, and everything in memory

@@ -74,7 +74,7 @@ func checkSpace(dir string, size int64) error {
 		return err
 	}
 	if need := uint64(size + spareSpace); free < need {
-		return fmt.Errorf("%s has %d MiB free and needs %d MiB; free up some disk space", dir, free>>20, need>>20)
+		return fmt.Errorf("%s has %d MiB free, but the upgrade needs %d MiB; free up some disk space", dir, free>>20, need>>20)
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ func (p *Process) Handler(accept func(Description) error) http.Handler {
 		switch {
 		case err != nil, r.Method == http.MethodGet: // there is nothing to change
 		case p.cfg.OptOut:
-			err = errors.New("the machine has --remote-upgrade=false; run install.sh on it instead")
+			err = errors.New("the machine is running with --remote-upgrade=false; run install.sh on it instead")
 		case p.child:
 			err = errors.New("this agent is part of a server, so upgrade the server instead")
 		case os.Getpid() == 1: // if PID 1 exits, the watchdog is killed too
@@ -159,7 +159,7 @@ func (p *Process) keys() (Keys, error) {
 	}
 	keys, err := ReadKeys(p.keyFile)
 	if err != nil {
-		return nil, fmt.Errorf("no binary is accepted until root repairs or removes the key file: %w", err)
+		return nil, fmt.Errorf("upgrades are rejected until root repairs or removes the key file: %w", err)
 	}
 	return keys, nil
 }

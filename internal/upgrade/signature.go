@@ -67,11 +67,11 @@ func (r Required) Verifying(binary io.Reader, size int64, signature string) (io.
 		var cause string
 		switch {
 		case signature == "":
-			cause = "it has no signature: " + signAdvice + "; the holt command must be newer than v0.2.0"
+			cause = "it has no signature: " + signAdvice + "; to send the signature, your holt CLI must be newer than v0.2.0"
 		case malformed != nil:
 			cause = "its signature is malformed: " + signAdvice
 		case at < 0:
-			cause = fmt.Sprintf("it is signed by the key %s: sign it again, or have root add that key to %s there", keyID(s.KeyID), KeyFile)
+			cause = fmt.Sprintf("it is signed by the key %s: sign it again, or add that key to %s on that machine as root", keyID(s.KeyID), KeyFile)
 		case s.Algorithm != minisign.HashEdDSA:
 			cause = "its signature has the legacy format: sign it with minisign -S -H -m FILE"
 		default:
@@ -125,7 +125,7 @@ func (v *verifier) Read(b []byte) (int, error) {
 	}
 	for _, key := range v.keys {
 		if !v.content.Verify(key, v.signature) {
-			return 0, fmt.Errorf("%w: it does not match its signature by the key %s: fetch both files again, or sign the binary again",
+			return 0, fmt.Errorf("%w: it does not match its signature (key %s): download the binary and the signature again, or sign the binary again",
 				ErrRefused, keyID(key.ID()))
 		}
 	}

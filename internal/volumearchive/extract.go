@@ -98,7 +98,7 @@ func (x *extractor) open(dirs []string) (*os.File, error) {
 		above.Close()
 	}
 	if errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
-		return nil, errors.New("its path leads through a link or a file")
+		return nil, errors.New("its path goes through a link or a file instead of a directory")
 	}
 	return at, err
 }
@@ -191,7 +191,7 @@ func (x *extractor) create(ctx context.Context, h *tar.Header, name string, cont
 	case tar.TypeFifo:
 		return unix.Mknodat(parent, name, unix.S_IFIFO, 0)
 	}
-	return fmt.Errorf("tar's entry type %q is not supported; create a complete archive in a single file", h.Typeflag)
+	return fmt.Errorf("the tar entry type %q is not supported; create a complete archive in a single file", h.Typeflag)
 }
 
 func (x *extractor) link(target, name string) error {

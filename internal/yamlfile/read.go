@@ -13,7 +13,7 @@ import (
 )
 
 // ErrFurtherDocument means that the file has more than one document. The first document has been read.
-var ErrFurtherDocument = errors.New("a second document begins here, and only one is read: remove the ---, or use another file")
+var ErrFurtherDocument = errors.New("a second document begins here, but only one is supported: remove the --- line, or split the file")
 
 // Unmarshal reads YAML or JSON, in UTF-8 or UTF-16, into a pointer to a type with JSON tags. An empty interface gets a
 // number or a boolean only if that prints as it was typed.
@@ -82,7 +82,7 @@ var advice = []struct{ phrase, text string }{
 	{"alphabetic or numeric", `a key or a value begins with * or &: put it in quotes, as in "*"`},
 	{"cannot start any token", "indent with spaces instead of tabs, and put a value that begins with @, % or ` in quotes; remove lines of ```"},
 	{"tab character", "indent with spaces instead of tabs"},
-	{"mapping values are not allowed", "check the indentation and the space after each key's colon, and put a value with a colon in quotes"},
+	{"mapping values are not allowed", "check the indentation and the space after each key's colon, and quote any value that contains a colon"},
 	{"expected key", "check the indentation and the quotes, from this line on"},
 	{"expected '-' indicator", "check the indentation of the list, from this line on"},
 	{"expected ':'", "a key is missing its colon, or the space after the colon"},

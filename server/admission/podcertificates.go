@@ -51,7 +51,7 @@ func restrictedCertificateRequest(node string, a *Attributes) string {
 	case pod == nil || pod.Spec.NodeName != node || metav1.HasAnnotation(pod.ObjectMeta, corev1.MirrorPodAnnotationKey):
 		return "may only request certificates for pods that are bound to it, and not for mirror pods"
 	case pod.Spec.ServiceAccountName != s.ServiceAccountName || find("serviceaccounts", a.Namespace, s.ServiceAccountName, s.ServiceAccountUID) == nil:
-		return "must name the pod's service account and its UID"
+		return "must specify the pod's service account and its UID"
 	}
 	usesSigner := func(source corev1.VolumeProjection) bool {
 		return source.PodCertificate != nil && source.PodCertificate.SignerName == s.SignerName

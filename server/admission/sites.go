@@ -40,7 +40,7 @@ func checkSiteSettings(a *Attributes, c *corev1.ConfigMap) error {
 	requirements, _ := s.Nodes.Requirements()
 	for _, r := range requirements {
 		if nodeMayLabel(r.Key()) {
-			a.Warn("node-selector: a node can set its own label " + r.Key() + ", and would then receive the private keys of all Ingresses and Gateways; " +
+			a.Warn("node-selector: any node can give itself the label " + r.Key() + ", and would then receive the private keys of all Ingresses and Gateways; " +
 				"select by a label such as node-role.kubernetes.io/edge")
 		}
 	}

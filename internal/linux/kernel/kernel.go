@@ -38,7 +38,7 @@ func Check(log *slog.Logger) error {
 	}
 	table, _ := os.ReadFile("/proc/swaps") // a kernel without swap has no such file
 	if areas := swapAreas(string(table)); len(areas) > 0 {
-		log.Info("swap is on; containers do not use it, but before Linux 6.4 volumes with secrets can be swapped out", "swap", areas, "kernel", release())
+		log.Info("swap is on; containers do not use it, but kernels older than 6.4 can write Secret volumes to swap", "swap", areas, "kernel", release())
 	}
 	return nil
 }

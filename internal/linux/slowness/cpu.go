@@ -45,4 +45,4 @@ func CPUVerdict(delays Summary) string {
 }
 
 // CPUAdvice is what helps a starved process.
-const CPUAdvice = "take load off the machine, lift Holt's CPU limit, or use a machine with dedicated cores"
+const CPUAdvice = "reduce the machine's load, remove Holt's CPU limit, or use a machine with dedicated cores"

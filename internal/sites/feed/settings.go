@@ -75,7 +75,7 @@ func (s *Settings) set(key, value string) (err error) {
 		s.PrivateBackends, err = ParseRanges(value)
 	case "access-log":
 		if !slices.Contains([]string{"", "combined", "common", "ingress-nginx", "json"}, value) {
-			return fmt.Errorf("%q is not combined, common, ingress-nginx or json", value)
+			return fmt.Errorf(`%q is not a log format; use "combined", "common", "ingress-nginx" or "json"`, value)
 		}
 		s.AccessLog = value
 	case "compress":

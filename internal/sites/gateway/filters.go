@@ -45,7 +45,7 @@ func (b *ruleBuilder) filter(to *routing.Filters, f v1.HTTPRouteFilter) bool {
 			MaxAge:           time.Duration(c.MaxAge) * time.Second,
 		}
 	default:
-		b.report(problemf(v1.RouteReasonInvalidKind, "The filter %s is not supported here, so matching requests return 500: remove it.", f.Type))
+		b.report(problemf(v1.RouteReasonInvalidKind, "The filter %s is not supported here, so matching requests return 500: remove the filter.", f.Type))
 		return false
 	}
 	return true

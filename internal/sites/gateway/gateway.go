@@ -79,7 +79,7 @@ func (g *gateway) status() v1.GatewayStatus {
 			unresolved = cmp.Or(unresolved, problemf(v1.GatewayReasonListenersNotResolved, "Listener %s: %s", l.Name, p.message))
 		}
 		if auth := l.entry.ClientAuth; auth != nil && auth.Optional {
-			insecure = problemf(v1.GatewayReasonConfigurationChanged, "Port %d also serves clients without a valid certificate.", l.Port)
+			insecure = problemf(v1.GatewayReasonConfigurationChanged, "Port %d accepts clients even if they have no valid certificate.", l.Port)
 		}
 	}
 	c := conditions{generation: g.Generation}
@@ -95,7 +95,7 @@ func (g *gateway) status() v1.GatewayStatus {
 			s.Addresses = append(s.Addresses, v1.GatewayStatusAddress{Type: ptr.To(v1.IPAddressType), Value: a.String()})
 		}
 	} else {
-		c.addUnless(programmed, problemf(v1.GatewayReasonInvalid, "No listener can be served: see the conditions Accepted and ResolvedRefs."))
+		c.addUnless(programmed, problemf(v1.GatewayReasonInvalid, "No listener can be served: see the Accepted and ResolvedRefs conditions."))
 	}
 	c.addUnless(resolvedRefs, unresolved)
 	c.addIfProblem(string(v1.GatewayConditionInsecureFrontendValidationMode), insecure)

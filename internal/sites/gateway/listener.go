@@ -90,7 +90,7 @@ func (l *listener) allowKinds(supported ...v1.Kind) {
 	}
 	for _, k := range l.AllowedRoutes.Kinds {
 		if ptr.Deref(k.Group, v1.GroupName) != v1.GroupName || !slices.Contains(supported, k.Kind) {
-			l.unresolved = problemf(v1.ListenerReasonInvalidRouteKinds, "The protocol %s accepts only the kinds %v of %s: remove %s from allowedRoutes.",
+			l.unresolved = problemf(v1.ListenerReasonInvalidRouteKinds, "The protocol %s accepts only the route kinds %v (API group %s): remove %s from allowedRoutes.",
 				l.Protocol, supported, v1.GroupName, k.Kind)
 		} else if !slices.Contains(l.kinds, k.Kind) {
 			l.kinds = append(l.kinds, k.Kind)
@@ -131,7 +131,7 @@ func (l *listener) resolveClientAuth(refs *references) {
 	l.unresolved = cmp.Or(l.unresolved, p)
 	l.entry.ClientAuth = auth
 	if auth.CAs == "" {
-		l.noAuthority = problemf(v1.ListenerReasonNoValidCACertificate, "There is no usable CA certificate for verifying clients: see the condition ResolvedRefs.")
+		l.noAuthority = problemf(v1.ListenerReasonNoValidCACertificate, "There is no usable CA certificate for verifying clients: see the ResolvedRefs condition.")
 	}
 }
 
@@ -140,7 +140,7 @@ func (l *listener) conflictWith(other *listener) *problem {
 	switch {
 	case l.Port != other.Port:
 	case l.plain() != other.plain():
-		return problemf(v1.ListenerReasonProtocolConflict, "The listener %s of the Gateway %s uses port %d for %s: use another port.",
+		return problemf(v1.ListenerReasonProtocolConflict, "The listener %s of the Gateway %s already uses port %d for %s: choose another port.",
 			other.Name, nameOf(other.gateway), l.Port, other.Protocol)
 	case l.entry.Hostname == other.entry.Hostname:
 		return problemf(v1.ListenerReasonHostnameConflict, "The listener %s of the Gateway %s has the same port and hostname: change one of them.",

@@ -51,7 +51,7 @@ func Follow(lookup Lookup) func(*v1.Gateway) Placement {
 		}
 		for _, l := range g.Spec.Listeners {
 			if p.Shared && SystemPort(l.Port) { // the status may be older than an edit
-				p.Refused[l.Port] = "The port is reserved for the machine's own programs."
+				p.Refused[l.Port] = "The port is reserved for system services on the nodes."
 			}
 		}
 		for _, status := range g.Status.Listeners {

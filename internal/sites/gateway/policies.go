@@ -71,9 +71,9 @@ func (ps *policies) use(name types.NamespacedName, service *corev1.Service, g *g
 		case service == nil:
 			p = problemf(v1.PolicyReasonTargetNotFound, "The Service %s does not exist: create it.", name)
 		case t.port != "" && !slices.ContainsFunc(service.Spec.Ports, func(p corev1.ServicePort) bool { return p.Name == t.port }):
-			p = problemf(v1.PolicyReasonTargetNotFound, "The Service %s has no port named %s: correct sectionName.", name, t.port)
+			p = problemf(v1.PolicyReasonTargetNotFound, "The Service %s has no port named %s: fix the policy's sectionName.", name, t.port)
 		case winner != t.policy:
-			p = problemf(v1.PolicyReasonConflicted, "The older policy %s has the same target: delete one of them.", winner.Name)
+			p = problemf(v1.PolicyReasonConflicted, "The older policy %s applies to the same Service: delete one of the two policies.", winner.Name)
 		}
 		t.policy.ancestors[g] = cmp.Or(t.policy.ancestors[g], p)
 	}

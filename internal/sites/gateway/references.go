@@ -51,7 +51,7 @@ func (r *references) target(from referrer, kind v1.Kind, namespace *v1.Namespace
 	if to.Namespace == from.namespace || slices.ContainsFunc(r.grants[to.Namespace], allows) {
 		return to, nil
 	}
-	return to, problemf(v1.RouteReasonRefNotPermitted, "The %s %s is in another namespace: create a ReferenceGrant there that allows the kind %s from the namespace %s.",
+	return to, problemf(v1.RouteReasonRefNotPermitted, "The %s %s is in another namespace: in that namespace, create a ReferenceGrant that allows %s objects from the namespace %s.",
 		kind, to, from.kind, from.namespace)
 }
 
@@ -80,7 +80,7 @@ func (r *references) authorities(from referrer, refs []v1.ObjectReference, wrong
 		name, p := r.authority(from, ref, wrongKind)
 		if p == nil && size > 0 && size+len(r.pems[name]) > maxJoinedCAs {
 			p = problemf(v1.ListenerReasonInvalidCACertificateRef,
-				"Adding the ConfigMap %s would take the combined CA certificates over %d KiB: put them all into one ConfigMap, which has no such limit.", name, maxJoinedCAs>>10)
+				"Adding the ConfigMap %s would make the combined CA certificates larger than %d KiB: put them all into one ConfigMap, which has no such limit.", name, maxJoinedCAs>>10)
 		}
 		first = cmp.Or(first, p)
 		if p == nil {

@@ -108,7 +108,7 @@ func (p *parent) bind(g *gateway, lookup Lookup) *problem {
 		return problemf(v1.RouteReasonNotAllowedByListeners, "No listener accepts the kind %s from the namespace %s: check the listener's protocol and allowedRoutes.",
 			p.route.kind, p.route.Namespace)
 	case len(p.bindings) == 0:
-		return problemf(v1.RouteReasonNoMatchingListenerHostname, "No hostname of the route matches a listener: compare the route's hostnames with those of the Gateway's listeners.")
+		return problemf(v1.RouteReasonNoMatchingListenerHostname, "None of the route's hostnames matches a listener: compare the route's hostnames with those of the Gateway's listeners.")
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func claimsOf(gateways []*gateway, parents []*parent, shared bool) (claims []ing
 func shareHosts(gateways []*gateway, parents []*parent, claims ingress.Claims) {
 	taken := func(g *gateway, namespace, host string) *problem {
 		if first := claims.Conflict(namespace, host); g.placement.Shared && first != nil {
-			return problemf(v1.ListenerReasonHostnameConflict, "The host %s belongs to the older %s: choose another host, or give that object the annotation %s=%s.",
+			return problemf(v1.ListenerReasonHostnameConflict, "The host %s belongs to the older %s: choose another host, or share it by annotating the older object with %s=%s.",
 				host, first, ingress.ShareAnnotation, namespace)
 		}
 		return nil

@@ -45,7 +45,7 @@ func (s *site) readAccess(lookup Lookup) {
 	if s.passthrough {
 		s.requireExactHosts("ssl-passthrough")
 		if rule.Limits != nil {
-			a.ignore("limit-rps", "Holt cannot count requests when ssl-passthrough is on, so limit them in the backend")
+			a.ignore("limit-rps", "Holt cannot count requests when ssl-passthrough is on, so set the rate limit in the backend")
 		}
 		if restricts(rule) || s.clientAuth != nil {
 			a.closeRoutes("ssl-passthrough", "it would bypass the Ingress's other access checks, so move those checks into the backend")
@@ -167,7 +167,7 @@ func (s *site) readClientAuth(cas CAs) *routing.ClientAuth {
 	secret := s.secret(name)
 	mode := a.text("auth-tls-verify-client")
 	if a.text("auth-tls-verify-depth") != "" {
-		a.ignore("auth-tls-verify-depth", "Holt accepts a chain of any length that leads to the Secret's ca.crt")
+		a.ignore("auth-tls-verify-depth", "Holt verifies client certificates against the Secret's ca.crt, with no limit on the chain's length")
 	}
 	if mode == "off" || (mode == "" && secret == "") {
 		return nil
@@ -188,7 +188,7 @@ func (s *site) requireExactHosts(annotation string) {
 	s.exactHosts = true
 	rules := s.ingress.Spec.Rules
 	if len(rules) == 0 || slices.ContainsFunc(rules, func(r networkingv1.IngressRule) bool { return !isExact(r.Host) }) {
-		s.notes.closeRoutes(annotation, "give every rule a host without a wildcard")
+		s.notes.closeRoutes(annotation, "set a host in every rule, and do not use wildcards")
 	}
 }
 

@@ -106,7 +106,7 @@ func (a *annotations) template(name string) routing.Template {
 		a.problems = append(a.problems, Problem{
 			Reason: AnnotationIgnored,
 			Cause:  fmt.Sprintf("the variable %.80s in the annotation %s is not expanded", unknown, fullName(name)),
-			Next:   "Holt does not support it, so use another variable",
+			Next:   "Holt does not support this variable, so use another one",
 		})
 	}
 	return t
@@ -166,7 +166,7 @@ func (a *annotations) closeRoutes(name, advice string) {
 	a.closed = true
 	a.problems = append(a.problems, Problem{
 		Reason: RoutesClosed,
-		Cause:  fmt.Sprintf("all paths return 503, because the annotation %s may restrict access", fullName(name)),
+		Cause:  fmt.Sprintf("all paths return 503, because Holt cannot apply the annotation %s, which may restrict access", fullName(name)),
 		Next:   advice,
 	})
 }

@@ -36,10 +36,10 @@ func authServiceProblem(in *networkingv1.Ingress, lookup Lookup) string {
 	service := lookup.Service(name.Namespace, name.Name)
 	switch {
 	case service == nil || service.Annotations[AllowAuthAnnotation] == "":
-		return fmt.Sprintf("the Service %s is in another namespace, so it must exist and allow requests from this one: kubectl annotate service -n %s %s %s=%s",
+		return fmt.Sprintf("the Service %s is in another namespace, so it must exist and allow requests from the Ingress's namespace: kubectl annotate service -n %s %s %s=%s",
 			name, name.Namespace, name.Name, AllowAuthAnnotation, in.Namespace)
 	case !listsNamespace(service.Annotations[AllowAuthAnnotation], in.Namespace):
-		return fmt.Sprintf("the Service %s is in another namespace, so it must allow requests from this one: add %s to its annotation %s", name, in.Namespace, AllowAuthAnnotation)
+		return fmt.Sprintf("the Service %s is in another namespace, so it must allow requests from the Ingress's namespace: add %s to its annotation %s", name, in.Namespace, AllowAuthAnnotation)
 	case service.Spec.Type == corev1.ServiceTypeExternalName:
 		return fmt.Sprintf("the Service %s is an ExternalName, so put its external host name in the URL instead", name)
 	}

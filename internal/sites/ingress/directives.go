@@ -76,7 +76,7 @@ func (r *snippetReader) parse(text string) []nginxconf.Directive {
 		}
 	})
 	if r.steps > maxSteps {
-		r.fail("it has more than %d if, location, return and rewrite directives", maxSteps)
+		r.fail("it has more than %d directives of the types \"if\", \"location\", \"return\" and \"rewrite\"", maxSteps)
 	}
 	return directives
 }
@@ -178,7 +178,7 @@ func (r *snippetReader) answer(args []string, contentType string) *routing.Answe
 	}
 	status, err := strconv.Atoi(args[0])
 	if err != nil || status < 200 || status > 599 {
-		r.fail("return needs a status from 200 to 599, not %.40q", args[0])
+		r.fail(`the "return" directive needs a status from 200 to 599, not %.40q`, args[0])
 	}
 	a := &routing.Answer{Status: status, ContentType: cmp.Or(contentType, "text/html")}
 	text := strings.Join(args[1:], "")
@@ -281,7 +281,7 @@ func (r *snippetReader) editAnswers(s *routing.Snippet, d nginxconf.Directive) b
 	case rewrites && slices.Equal(args, []string{"off"}):
 	case rewrites && len(args) == 2:
 		if strings.HasPrefix(args[0], "~") {
-			r.fail("only plain text can be replaced in redirects and cookies")
+			r.fail("regular expressions are not supported for rewriting redirects and cookies")
 		}
 		s.Rewrites = append(s.Rewrites, routing.AnswerRewrite{Part: part, From: r.line(args[0]), To: r.line(args[1])})
 	default:

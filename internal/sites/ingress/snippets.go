@@ -128,7 +128,7 @@ func (s *site) location(r *snippetReader, d nginxconf.Directive, server *routing
 		block.Steps = append(block.Steps, routing.Step{Answer: &routing.Answer{Status: http.StatusForbidden}})
 	}
 	if !slices.ContainsFunc(block.Steps, func(step routing.Step) bool { return step.If == nil }) {
-		r.fail("the location %.80s has neither a return directive nor a deny all directive", text)
+		r.fail(`the location %.80s has neither a "return" nor a "deny all" directive`, text)
 	}
 	return path{text: text, site: s, location: true, beatsRegex: modifier == "^~",
 		rule: &routing.Rule{Source: s.template.Source, Match: m, Status: http.StatusNotFound, Snippets: []*routing.Snippet{server, block}}}

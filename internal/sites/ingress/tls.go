@@ -64,7 +64,7 @@ func (m *mergedHost) certificates(host string) []string {
 				m.problem(s, Problem{
 					Reason: SecretIgnored,
 					Cause:  fmt.Sprintf("the host %q has more than %d Secrets, so %s and the Secrets after it are not used", host, maxCertificates, name),
-					Next:   "give each entry of spec.tls its own hosts",
+					Next:   "list different hosts in each entry of spec.tls",
 				})
 				break
 			}

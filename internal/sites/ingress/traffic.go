@@ -32,7 +32,7 @@ func (s *site) readTraffic() {
 	}
 	rule.HashBy = a.template("upstream-hash-by")
 	if balance := a.text("load-balance"); balance != "" && balance != "round_robin" {
-		a.ignore("load-balance", "Holt balances by round robin, or by upstream-hash-by")
+		a.ignore("load-balance", "Holt always uses round robin unless upstream-hash-by is set")
 	}
 	s.readRewrites()
 	rule.RedirectToHTTPS = a.boolean("force-ssl-redirect", false)
@@ -272,7 +272,7 @@ func readRetry(a *annotations) *routing.Retry {
 		return retry
 	}
 	if len(retry.Codes) > 0 || slices.Contains(words, "off") {
-		a.ignore(name, "Holt always retries idempotent requests that get no response, and retries on a status code only with non_idempotent")
+		a.ignore(name, "Holt always retries idempotent requests that get no response, and retries on status codes only if you add non_idempotent")
 	}
 	return nil
 }

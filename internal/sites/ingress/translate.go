@@ -230,7 +230,7 @@ func (t *Translator) assignHosts(r *Result, others []Claim) []*hostState {
 				r.report(s, Problem{
 					Reason: HostTaken,
 					Cause:  fmt.Sprintf("the host %s is not served, because it belongs to the older %s", c.Host, first),
-					Next:   fmt.Sprintf("choose another host, or give that object the annotation %s=%s", ShareAnnotation, c.Namespace),
+					Next:   fmt.Sprintf("choose another host, or share it by annotating the older object with %s=%s", ShareAnnotation, c.Namespace),
 					Rival:  first.rival(),
 				})
 			} else {

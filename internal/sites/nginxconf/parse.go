@@ -83,7 +83,7 @@ func (p *parser) finish(words []string, depth int) (d Directive, err error) {
 	switch {
 	case end == ';':
 	case depth == maxDepth, strings.HasSuffix(d.Name, "_lua_block"): // Lua has another syntax
-		err = fmt.Errorf("the block of %.40q is not supported", d.Name)
+		err = fmt.Errorf("the %.40q block is not supported", d.Name)
 	default:
 		d.Block, err = p.block(depth + 1)
 	}
@@ -93,7 +93,7 @@ func (p *parser) finish(words []string, depth int) (d Directive, err error) {
 func withoutParentheses(args []string) ([]string, error) {
 	last := len(args) - 1
 	if last < 0 || !strings.HasPrefix(args[0], "(") || !strings.HasSuffix(args[last], ")") {
-		return nil, errors.New("the condition of an if must be in parentheses")
+		return nil, errors.New(`the condition of an "if" directive must be in parentheses`)
 	}
 	args[last] = strings.TrimSuffix(args[last], ")")
 	if args[last] == "" {
