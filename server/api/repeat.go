@@ -59,7 +59,7 @@ func parseAttempt(header string) (attempt, error) {
 	var a attempt
 	fields := strings.Fields(header)
 	if len(fields) != 3 {
-		return a, badRequest("%s %q does not have three fields", headerAttempt, header)
+		return a, badRequest("the %s header must have three fields, but is %q", headerAttempt, header)
 	}
 	invalid := func(err error) error { return badRequest("%s %q: %v", headerAttempt, header, err) }
 

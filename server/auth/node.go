@@ -44,20 +44,20 @@ func (z *Authorizer) node(node string, a Attributes) (allowed bool, reason strin
 		return z.ownRecord(node, a),
 			"a node may only read and update the VolumeCopies that have a copy on that node, and must select them by " + copies.NodeField + "=" + node
 	case "storage.k8s.io/volumeattachments":
-		return z.ownAttachment(node, a), "a node may only read its own attachments, by name"
+		return z.ownAttachment(node, a), "a node may only read its own VolumeAttachments, by name"
 	case "storage.k8s.io/csinodes":
 		return ownCSINode(node, a), "a node may only access the CSINode with its own name"
 	case "resource.k8s.io/resourceclaims":
 		return a.Verb == "get" && a.Subresource == "" && z.usesDevices(node, a), "no pod on node '" + node + "' uses the claim"
 	case "resource.k8s.io/resourceslices":
-		return z.ownSlice(node, a), "a node may only use its own slices, and must select them by spec.nodeName=" + node
+		return z.ownSlice(node, a), "a node may only use its own ResourceSlices, and must select them by spec.nodeName=" + node
 	case "/serviceaccounts":
 		return (a.Verb == "create" && a.Subresource == "token" || a.Verb == "get" && a.Subresource == "") && z.runsAs(node, a),
 			"no pod on node '" + node + "' runs as the service account"
 	case "certificates.k8s.io/podcertificaterequests":
-		return a.Subresource == "" && z.ownCertificateRequest(node, a), "a node may only create and read its own requests"
+		return a.Subresource == "" && z.ownCertificateRequest(node, a), "a node may only create and read its own CertificateSigningRequests"
 	case "authentication.k8s.io/tokenreviews", "authorization.k8s.io/subjectaccessreviews": // for scrapers of its metrics
-		return a.Verb == "create" && a.Subresource == "", "a node may only create reviews"
+		return a.Verb == "create" && a.Subresource == "", "a node may only create reviews, such as TokenReviews"
 	case "coordination.k8s.io/leases":
 		return ownLease(node, a), "a node may only use its own lease"
 	}

@@ -20,7 +20,7 @@ func gauges(target string, status func() *Status) []prometheus.Collector {
 	return []prometheus.Collector{
 		gauge("holt_backup_newest_timestamp_seconds", "Creation time of the target's newest scheduled backup, or 0 if no backup is known.",
 			func() float64 { return float64(max(0, status().Newest.Unix())) }),
-		gauge("holt_backup_failing", "1 if the last attempt at the target failed.", func() float64 {
+		gauge("holt_backup_failing", "1 if the last backup to the target failed.", func() float64 {
 			if status().Error != "" {
 				return 1
 			}

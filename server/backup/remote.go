@@ -55,7 +55,7 @@ func Fetch(ctx context.Context, store s3.Config, source string, progress Progres
 		if limited.N == 0 {
 			err = fmt.Errorf("%w: it is larger than any backup can be", ErrNotBackup)
 		} else if errors.Is(err, syscall.ENOSPC) {
-			err = fmt.Errorf("%w: set TMPDIR to a directory with room for the backup", err)
+			err = fmt.Errorf("%w: set TMPDIR to a directory with enough space for the backup", err)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", source, err)

@@ -34,10 +34,10 @@ var (
 	// ErrUnsuitable means that the state machine rejected the snapshot. The error includes the reason.
 	ErrUnsuitable = errors.New("the snapshot cannot be restored here")
 	// ErrTooLarge means that some server may not support a backup of this size. The error includes the next step.
-	ErrTooLarge = fmt.Errorf("a backup above %d MiB can only be restored while all servers are reachable and run a version that supports it",
+	ErrTooLarge = fmt.Errorf("a backup larger than %d MiB can only be restored while all servers are reachable and run a version that supports it",
 		fsm.MaxStaged>>20)
 	// ErrInterrupted means that a piece of the backup was not committed in time.
-	ErrInterrupted = errors.New("the servers did not confirm a piece of the backup in time, so nothing was restored")
+	ErrInterrupted = errors.New("the servers did not acknowledge part of the backup in time, so nothing was restored")
 )
 
 // Log is the replicated log, as its leader writes it.
@@ -121,7 +121,7 @@ func (h Header) checkVersion(kubernetes string) error {
 	newerMajor := theirs.Major() > ours.Major()
 	newerMinor := theirs.Major() == ours.Major() && theirs.Minor() > ours.Minor()
 	if newerMajor || newerMinor {
-		return fmt.Errorf("%w (the snapshot has %s, the cluster %s)", ErrNewer, h.Kubernetes, kubernetes)
+		return fmt.Errorf("%w (the snapshot is from %s, and the cluster serves %s)", ErrNewer, h.Kubernetes, kubernetes)
 	}
 	return nil
 }

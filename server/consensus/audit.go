@@ -107,7 +107,7 @@ func (a *auditor) compare(v raft.Server) (difference string, err error) {
 	if !ok || mine == theirs.Digest {
 		return "", nil
 	}
-	return fmt.Sprintf("after entry %d the digest is %s here and %s on %s", theirs.Index, mine, theirs.Digest, v.ID), nil
+	return fmt.Sprintf("after log entry %d, the state digest is %s on this server but %s on %s", theirs.Index, mine, theirs.Digest, v.ID), nil
 }
 
 // verdict sums up the answers of one round.

@@ -48,7 +48,7 @@ func (m *electionMeter) loop() {
 			stuckSince = time.Now()
 		case time.Since(stuckSince) > stuckElections*m.timers.current().Election:
 			stuckSince = time.Time{}
-			m.timers.raise(m.timers.level()+1, "elections keep failing although a majority is reachable")
+			m.timers.raise(m.timers.level()+1, "elections keep failing even though a majority of the servers is reachable")
 		}
 		if !sleep.OrWake(l.life.ctx, wait, changed) {
 			return

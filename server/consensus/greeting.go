@@ -28,7 +28,7 @@ func (g greeting) encode() ([]byte, error) {
 		return nil, err
 	}
 	if len(text) > maxGreeting {
-		return nil, fmt.Errorf("the greeting is too long: %d bytes", len(text))
+		return nil, fmt.Errorf("the handshake message is too long: %d bytes", len(text))
 	}
 	size := binary.BigEndian.AppendUint16(nil, uint16(len(text)))
 	return append(size, text...), nil
@@ -41,7 +41,7 @@ func readGreeting(from io.Reader) (g greeting, err error) {
 	}
 	n := binary.BigEndian.Uint16(size[:])
 	if n > maxGreeting {
-		return g, fmt.Errorf("the greeting is too long: %d bytes", n)
+		return g, fmt.Errorf("the handshake message is too long: %d bytes", n)
 	}
 	text := make([]byte, n)
 	if _, err := io.ReadFull(from, text); err != nil {

@@ -176,7 +176,7 @@ func (g *kindGate) checkLog(lacking []string) error {
 		}
 		c, err := fsm.DecodeCommand(entry.Data)
 		if err != nil { // all other commands belong to restores
-			return fmt.Errorf("%w: it does not support %s, and the cluster's log holds a restored backup that may contain that kind", ErrIncompatible, lacking[0])
+			return fmt.Errorf("%w: it does not support %s, and the cluster's log includes a restored backup that may contain that kind", ErrIncompatible, lacking[0])
 		}
 		for _, op := range c.Ops {
 			if slices.Contains(lacking, fsm.Family(op.Resource)) {

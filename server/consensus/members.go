@@ -131,7 +131,7 @@ func (m *membership) join(ctx context.Context, name, address string, admit func(
 		return err
 	}
 	for _, old := range replaced {
-		m.leadership.cfg.Log.Info("a joining server replaces an old member", "server", id, "replaces", old)
+		m.leadership.cfg.Log.Info("a joining server is replacing an old member", "server", id, "replaces", old)
 		if err := m.removeServer(ctx, old); err != nil {
 			return err
 		}
@@ -168,9 +168,9 @@ func (m *membership) checkJoiner(ctx context.Context, name, address string) (ans
 	case err != nil:
 		return a, fmt.Errorf("%w: %s at %s: %w", ErrUnreachable, name, address, err)
 	case nameOf(id) != name || a.Cluster != m.cluster:
-		return a, fmt.Errorf("%w: %s: server %q of cluster %q answers there", ErrUnreachable, address, nameOf(id), a.Cluster)
+		return a, fmt.Errorf("%w: %s is in use by server %q of cluster %q", ErrUnreachable, address, nameOf(id), a.Cluster)
 	case a.Lineage != "" && a.Lineage != m.leadership.self.currentLineage():
-		return a, fmt.Errorf("%w: its lineage is %s, and the cluster's is %s", ErrLeftBehind, a.Lineage, m.leadership.self.currentLineage())
+		return a, fmt.Errorf("%w: its Raft lineage is %s, and the cluster's is %s", ErrLeftBehind, a.Lineage, m.leadership.self.currentLineage())
 	}
 	return a, nil
 }
@@ -218,7 +218,7 @@ func (m *membership) removable(ctx context.Context, name string) error {
 	}
 	live := m.countAnswering(ctx, others)
 	if live < quorum(len(others)) {
-		return fmt.Errorf("%w: without %s, only %d of %d voters answer", ErrQuorumAtRisk, name, live, len(others))
+		return fmt.Errorf("%w: without %s, only %d of %d voters would be reachable", ErrQuorumAtRisk, name, live, len(others))
 	}
 	return nil
 }

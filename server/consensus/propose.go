@@ -100,7 +100,7 @@ func (p *proposer) submitRest(ctx context.Context, ops []fsm.Op, rejected map[in
 func (p *proposer) submit(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
 	pending := newProposal(ops)
 	if pending.size > MaxProposal {
-		return nil, fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrTooLarge, pending.size, MaxProposal)
+		return nil, fmt.Errorf("%w: it is %d bytes, and the limit is %d", ErrTooLarge, pending.size, MaxProposal)
 	}
 	ctx, cancel := p.life.bounded(ctx)
 	defer cancel()
@@ -205,7 +205,7 @@ func (p *proposer) command(ctx context.Context, c fsm.Encoder) (fsm.Result, erro
 	case err != nil:
 		return fsm.Result{}, err
 	case len(data) > MaxProposal:
-		return fsm.Result{}, fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrTooLarge, len(data), MaxProposal)
+		return fsm.Result{}, fmt.Errorf("%w: it is %d bytes, and the limit is %d", ErrTooLarge, len(data), MaxProposal)
 	case !p.leadership.leads():
 		return fsm.Result{}, p.leadership.notLeader()
 	}

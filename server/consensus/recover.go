@@ -148,7 +148,7 @@ func (s *Survivor) member() (Member, error) {
 			return m, nil
 		}
 	}
-	return Member{}, fmt.Errorf("%w: %s was removed before it was stopped", ErrNotMember, s.cfg.Name)
+	return Member{}, fmt.Errorf("%w: %s had already been removed when it was stopped", ErrNotMember, s.cfg.Name)
 }
 
 // Recover makes this server the only member of its cluster. It may be repeated, even after it was interrupted.

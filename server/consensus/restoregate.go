@@ -48,7 +48,7 @@ func (g *kindGate) admitAfterRestore(joiner *Capabilities) error {
 	}
 	// A read error stops the scan early. If nothing incompatible was found by then, that error keeps the joiner out.
 	if g.store.View().Staged() != "" || fsm.MayNeedObjectStaging(commands) {
-		return fmt.Errorf("%w: it cannot read a restore that is still in the cluster's log: use the cluster's version", ErrIncompatible)
+		return fmt.Errorf("%w: it cannot read a restore that is still in the cluster's log: install the version that the other servers run", ErrIncompatible)
 	}
 	return readErr
 }

@@ -130,7 +130,7 @@ func (i *serverID) adopt(lineage string) error {
 // lineage of the first server that connects to it under its ID.
 func (i *serverID) admit(g greeting) error {
 	if g.To != string(i.id) {
-		return fmt.Errorf("the connection is for server %s, but this is %s", g.To, i.id)
+		return fmt.Errorf("the connection was meant for server %s, but this is server %s", g.To, i.id)
 	}
 	return i.adopt(g.Lineage)
 }

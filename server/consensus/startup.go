@@ -50,7 +50,7 @@ func (s *startup) activity(r *reads) string {
 		return fmt.Sprintf("is replaying the log, at entry %d of %d", applied, commit)
 	}
 	if name, _, _ := r.leadership.leader(); name != "" {
-		return fmt.Sprintf("is waiting for entries from the leader %s, and has %d so far", name, r.raft.LastIndex())
+		return fmt.Sprintf("is waiting for entries from the leader (%s), and has received %d so far", name, r.raft.LastIndex())
 	}
 	return "is waiting for a leader, which needs a majority of the servers; run holt member list to see the servers"
 }

@@ -62,7 +62,7 @@ func (p *proxyIdentity) current(v fsm.View) (*tls.Certificate, error) {
 	data := o.Value.(*corev1.Secret).Data
 	ca, err := pki.LoadAuthority(data[keyCACert], data[keyCAKey])
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w; delete the Secret to get a new CA", AuthorityKey, err)
+		return nil, fmt.Errorf("%s: %w; delete the Secret to generate a new CA", AuthorityKey, err)
 	}
 	pair, err := ca.Issue(pki.Subject{User: ProxyName}, time.Now())
 	if err != nil {

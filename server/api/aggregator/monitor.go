@@ -124,7 +124,7 @@ func (m *monitor) fetchResources(ctx context.Context) error {
 func (m *monitor) fetchOpenAPI(ctx context.Context, path string, last *document.Document, extract func([]byte) ([]byte, error)) *document.Document {
 	body, etag, err := m.client.do(ctx, http.MethodGet, m.service, url.URL{Path: path}, m.etags[path])
 	if err != nil {
-		m.log.Debug("an API server has no OpenAPI document", "apiservice", m.service.Name, "error", err)
+		m.log.Debug("an aggregated API server has no OpenAPI document", "apiservice", m.service.Name, "error", err)
 		return last
 	}
 	if body == nil { // unchanged

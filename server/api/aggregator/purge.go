@@ -26,7 +26,7 @@ const (
 	purgeRetention = time.Minute
 )
 
-var errPurging = errors.New("other API servers are deleting their objects")
+var errPurging = errors.New("aggregated API servers are still deleting their objects")
 
 // Purger deletes the objects that other API servers have in terminating namespaces. It skips servers that are not
 // available: their pods may have gone with the namespace, which would then never finish terminating.
@@ -156,7 +156,7 @@ func (p *Purger) deletePage(ctx context.Context, s *apiregistrationv1.APIService
 		}
 	}
 	if len(list.Items) > 0 {
-		return fmt.Errorf("%s.%s has objects left, such as %s", resource, s.Spec.Group, list.Items[0].Name)
+		return fmt.Errorf("some %s.%s objects still exist, such as %q", resource, s.Spec.Group, list.Items[0].Name)
 	}
 	return nil
 }

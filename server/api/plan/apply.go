@@ -82,7 +82,7 @@ func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) planap
 	o := planapi.Object{Kind: u.GetKind(), Name: u.GetName(), Action: planapi.Refused}
 	k := a.kinds.ByKind(u.GroupVersionKind())
 	if k == nil {
-		o.Reason = fmt.Sprintf("the cluster does not store this kind in %s; put its CustomResourceDefinition earlier in the manifests", u.GetAPIVersion())
+		o.Reason = fmt.Sprintf("the cluster does not store this kind for apiVersion %q; put its CustomResourceDefinition earlier in the manifests", u.GetAPIVersion())
 		return o
 	}
 	if k.Namespaced {

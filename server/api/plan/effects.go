@@ -82,7 +82,7 @@ func newPod(pod *corev1.Pod) planapi.Pod {
 	}
 	if p.Node == "" {
 		p.Action = planapi.Wait
-		p.Reason = "scheduler " + pod.Spec.SchedulerName + " did not assign it to a node in the plan"
+		p.Reason = "scheduler \"" + pod.Spec.SchedulerName + "\" did not assign it to a node in the plan"
 		if c := podutil.Condition(pod, corev1.PodScheduled); c != nil {
 			p.Reason = c.Message
 		}

@@ -12,7 +12,7 @@ import (
 var ErrRedefined = errors.New("the resource's CRD has changed")
 
 // ErrConversion ends a watch whose objects cannot be converted. It is joined with the reason.
-var ErrConversion = errors.New("an object of the watch cannot be converted")
+var ErrConversion = errors.New("a watched object cannot be converted")
 
 // prefetch converts the candidates in batches if the selectors read their custom fields. The objects cache the result,
 // so matching them calls no webhook. A failed conversion is recorded in s.err.

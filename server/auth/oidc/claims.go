@@ -54,7 +54,7 @@ func (c claims) validate(audiences []string, now time.Time) error {
 	notBefore, isTime := c["nbf"].(float64)
 	switch {
 	case !slices.ContainsFunc(tokenAudiences, func(name string) bool { return slices.Contains(audiences, name) }):
-		return fmt.Errorf("the token's audience is not among %q", audiences)
+		return fmt.Errorf("the token's audience does not match any of %q", audiences)
 	case expires <= float64(now.Unix()):
 		return errors.New("the token has expired, or has no exp claim")
 	case c["nbf"] != nil && !isTime, notBefore > float64(now.Add(clockSkew).Unix()):

@@ -31,7 +31,7 @@ func (a *Authenticator) apply(source *apiserver.AuthenticationConfiguration) err
 	next := &configuration{source: source, issuers: map[string]*issuer{}}
 	for i, jwt := range source.JWT {
 		if jwt.Issuer.EgressSelectorType != "" {
-			return fmt.Errorf("jwt[%d].issuer.egressSelectorType: remove it, because servers connect directly or through HTTPS_PROXY", i)
+			return fmt.Errorf("jwt[%d].issuer.egressSelectorType: remove this field, because servers connect directly or through HTTPS_PROXY", i)
 		}
 		expressions, errs := validation.CompileAndValidateJWTAuthenticator(lazyCompiler{}, jwt, nil)
 		if len(errs) > 0 {

@@ -52,7 +52,7 @@ func (s keySource) fetch(ctx context.Context, timeout time.Duration, discovery *
 		return nil, err
 	}
 	if discovery.Issuer != s.url {
-		return nil, fmt.Errorf("%s reports the issuer %.200q: the configured URL must be exactly the same", url, discovery.Issuer)
+		return nil, fmt.Errorf("%s reports the issuer %.200q: the configured issuer URL must be exactly the same", url, discovery.Issuer)
 	}
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`

@@ -24,7 +24,7 @@ const (
 var SecretKey = fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}
 
 // ErrNoKeys means that the keys are not in the state yet, because the cluster is still being created.
-var ErrNoKeys = errors.New("the cluster has no keys for tokens yet")
+var ErrNoKeys = errors.New("the cluster has no token signing keys yet")
 
 // Secret returns the object that holds the keys.
 func (r Ring) Secret() (*corev1.Secret, error) {

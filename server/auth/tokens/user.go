@@ -105,7 +105,7 @@ func legacyUser(v fsm.View, c *claims, token string, now time.Time) (auth.User, 
 	}
 	secret := o.Value.(*corev1.Secret)
 	if secret.Type != corev1.SecretTypeServiceAccountToken {
-		return auth.User{}, errors.New("token is in a secret of another type")
+		return auth.User{}, errors.New("the token's Secret is not of type kubernetes.io/service-account-token")
 	}
 	if subtle.ConstantTimeCompare(secret.Data[corev1.ServiceAccountTokenKey], []byte(token)) != 1 {
 		return auth.User{}, staleError("token doesn't match server's copy")

@@ -48,7 +48,7 @@ func newPayload(content io.ReaderAt) (payload, error) {
 	checksum := md5.New() // buckets with Object Lock require it
 	size, err := io.Copy(io.MultiWriter(signed, checksum), io.NewSectionReader(content, 0, MaxObject+1))
 	if size > MaxObject {
-		err = errors.New("the file exceeds the 5 GiB limit for a single upload: copy it with your store's own tool")
+		err = errors.New("the file exceeds the 5 GiB limit for a single upload: copy it with your storage provider's own tool")
 	}
 	return payload{content, size, signed.Sum(nil), checksum.Sum(nil)}, err
 }

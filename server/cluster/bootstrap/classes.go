@@ -25,7 +25,7 @@ func (b *Bootstrapper) AddStorageClasses(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		b.cfg.Log.Debug("the sized and replicated storage classes have not been created yet", "error", err)
+		b.cfg.Log.Debug("the \"sized\" and \"replicated\" storage classes have not been created yet", "error", err)
 		sleep.For(ctx, classesRetryDelay)
 	}
 }

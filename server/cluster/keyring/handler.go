@@ -54,7 +54,7 @@ func (m *Manager) onLeader(do func(context.Context, *http.Request) (any, error))
 }
 
 var changeErrors = admin.Errors{
-	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "check holt keys list before you try again"},
+	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "check `holt keys list` before you try again"},
 	{Err: ErrNeeded, Code: http.StatusConflict},
 	{Err: ErrUnknown, Code: http.StatusNotFound},
 	{Err: ErrUnavailable, Code: http.StatusServiceUnavailable},

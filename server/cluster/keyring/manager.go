@@ -145,7 +145,7 @@ func (m *Manager) follow(ctx context.Context) error {
 		return err
 	}
 	if len(needed) > 1 {
-		return fmt.Errorf("the data on disk still needs more than one key: %v", needed)
+		return fmt.Errorf("the data on disk is still encrypted with more than one key: %v", needed)
 	}
 	m.appliedRevision = l.revision
 	return nil
@@ -173,7 +173,7 @@ func (m *Manager) relist(ctx context.Context, l listed, allAnswered bool) error 
 		return fmt.Errorf("no reachable server has the primary key; the listed keys are %v", l.IDs())
 	}
 	own := ListingOf(m.Keys.Ring())
-	m.Log.Warn("no server has the listed primary key; listing this server's keys instead", "listed", l.IDs(), "own", own.IDs())
+	m.Log.Warn("no server has the cluster's primary key; replacing the cluster's key list with this server's keys", "listed", l.IDs(), "own", own.IDs())
 	return m.propose(ctx, l, own)
 }
 

@@ -59,7 +59,7 @@ func (m *Manager) Drop(ctx context.Context, id string) error {
 		case s.Error != "":
 			reasons = append(reasons, fmt.Sprintf("server %s is unreachable or cannot report its keys (%s): start it, or remove it from the cluster", s.Name, s.Error))
 		case slices.Contains(s.Needed, id):
-			reasons = append(reasons, fmt.Sprintf("server %s is still re-encrypting data that uses it", s.Name))
+			reasons = append(reasons, fmt.Sprintf("server %s is still re-encrypting data that uses this key", s.Name))
 		case s.Primary != l.Listing[0].ID:
 			reasons = append(reasons, fmt.Sprintf("server %s has not switched to the primary key yet", s.Name))
 		}

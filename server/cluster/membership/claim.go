@@ -26,7 +26,7 @@ func (h *Handler) claim(v fsm.View, trust pki.Trust, req join.Request, from neti
 	}
 	for _, server := range h.servers() {
 		if server.Name == req.Name && peers.Host(server.Address) != address.String() && !proven {
-			return "", rejection{http.StatusConflict, fmt.Sprintf("%s is the name of the server at %s, and only an agent at that "+
+			return "", rejection{http.StatusConflict, fmt.Sprintf("%q is the name of the server at %s, and only an agent at that "+
 				"address can use that name: choose another with --name", req.Name, peers.Host(server.Address))}
 		}
 	}

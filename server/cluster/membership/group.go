@@ -79,7 +79,7 @@ func (g *Group) Handler(admit http.Handler) http.Handler {
 	mux.HandleFunc("POST "+join.PathMembers+"/transfer", g.transfer)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !g.allow(r) {
-			admin.WriteStatus(w, http.StatusForbidden, "only an administrator may ask about the servers")
+			admin.WriteStatus(w, http.StatusForbidden, "only an administrator may request information about the servers")
 			return
 		}
 		mux.ServeHTTP(w, r)
@@ -215,7 +215,7 @@ var groupErrors = admin.Errors{
 	{Err: consensus.ErrQuorumAtRisk, Code: http.StatusConflict,
 		Advice: "start the servers that do not answer, or remove those first; to remove this server anyway, use --force"},
 	{Err: errNeeded, Code: http.StatusConflict,
-		Advice: "wait until holt status shows that no server is missing images; to remove this server anyway, use --force"},
-	{Err: consensus.ErrNoTransferTarget, Code: http.StatusConflict, Advice: "holt member list shows which servers are voters and alive"},
-	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "check holt member list before you try again"},
+		Advice: "wait until `holt status` shows that no server is missing images; to remove this server anyway, use --force"},
+	{Err: consensus.ErrNoTransferTarget, Code: http.StatusConflict, Advice: "run `holt member list` to see which servers are voters and which are alive"},
+	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "check `holt member list` before you try again"},
 }

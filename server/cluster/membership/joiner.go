@@ -137,7 +137,7 @@ func (j *Joiner) awaitVote(deadline *time.Time) error {
 		*deadline = time.Now().Add(votingWait)
 	}
 	if time.Now().Before(*deadline) {
-		return errors.New("the leader has not made it a voter yet")
+		return errors.New("the leader has not promoted this server to voter yet")
 	}
 	j.Log.Warn("the server is ready, but does not vote yet; the leader makes it a voter once it has caught up")
 	return nil
@@ -197,7 +197,7 @@ func (j *Joiner) ensureMember(ctx context.Context) error {
 		targets = []string{"https://" + leader}
 	}
 	if len(targets) == 0 {
-		return errors.New("this server has a cluster's certificate, but is not a member: pass one of that cluster's servers with --join")
+		return errors.New("this server has a certificate from a cluster, but is not a member: pass one of that cluster's servers with --join")
 	}
 	return j.askInTurn(ctx, httpClient, targets)
 }

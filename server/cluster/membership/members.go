@@ -85,7 +85,7 @@ func Members(m Membership, removed func(ctx context.Context, id string) (reason 
 		case errors.Is(err, consensus.ErrLeftBehind):
 			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "the cluster was recovered from another server, and this " +
 				"server's data predates the recovery: move its data directory aside, and start it with --join and a token; keep the " +
-				"old directory, because it may contain writes that the cluster lacks"})
+				"old directory, because it may contain writes that are missing from the cluster"})
 		case errors.Is(err, consensus.ErrNameTaken):
 			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: err.Error() + ": stop one of the two servers permanently"})
 		case errors.Is(err, consensus.ErrIncompatible):

@@ -69,7 +69,7 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) {
 // RenewAdmin signs a new certificate for the administrator that presents a valid one.
 func (h *Handler) RenewAdmin(w http.ResponseWriter, r *http.Request) {
 	if user, _ := (auth.Certificates{}).Authenticate(r); !user.In(auth.AdminGroup) {
-		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "this needs an administrator's certificate: use a server's admin.kubeconfig"})
+		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "this request requires an administrator's certificate: use a server's admin.kubeconfig"})
 		return
 	}
 	h.renew(w, r, r.TLS.PeerCertificates[0])

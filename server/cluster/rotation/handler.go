@@ -84,7 +84,7 @@ func (h *Handler) post(w http.ResponseWriter, r *http.Request) {
 func checkKeys(keys []string) error {
 	unknown := func(key string) bool { return !slices.Contains(rotateapi.Keys, key) }
 	if len(keys) == 0 || slices.ContainsFunc(keys, unknown) {
-		return fmt.Errorf("the keys must be one or more of %q", rotateapi.Keys)
+		return fmt.Errorf("the keys to rotate must be one or more of %q", rotateapi.Keys)
 	}
 	return nil
 }
@@ -102,7 +102,7 @@ func (h *Handler) survivesDrop(w http.ResponseWriter, r *http.Request) bool {
 		admin.WriteStatus(w, http.StatusServiceUnavailable, err.Error())
 	case !cluster.Trust.IsCurrent(r.TLS.PeerCertificates[0]):
 		admin.WriteStatus(w, http.StatusForbidden,
-			"your certificate was signed by the old CA: to drop that CA, use the kubeconfig that holt rotate writes")
+			"your certificate was signed by the old CA: to drop that CA, use the new kubeconfig written by `holt rotate`")
 	default:
 		return true
 	}
@@ -166,7 +166,7 @@ func (h *Handler) begin(ctx context.Context, checked fsm.View, next rotateapi.St
 	for _, e := range edits(next) {
 		old, ok := v.Get(e.secret)
 		if !ok {
-			return fmt.Errorf("%s is missing: the leader creates it within 10 seconds", e.secret)
+			return fmt.Errorf("%s is missing: the leader will create it within 10 seconds", e.secret)
 		}
 		secret := old.Value.DeepCopyObject().(*corev1.Secret)
 		if err := e.change(secret.Data); err != nil {

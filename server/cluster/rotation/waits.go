@@ -176,7 +176,7 @@ func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.Pro
 			printable(err.Error()), node.Name), Optional: true}}
 	case progress.Behind != "":
 		return []rotateapi.Wait{{For: name,
-			Why: fmt.Sprintf("%s; if it is gone for good, run: kubectl delete node %s", printable(progress.Behind), node.Name), Optional: true}}
+			Why: fmt.Sprintf("%s; if the machine is gone for good, run: kubectl delete node %s", printable(progress.Behind), node.Name), Optional: true}}
 	}
 	for _, pod := range progress.Pods {
 		all = append(all, rotateapi.Wait{For: "pod/" + printable(pod),

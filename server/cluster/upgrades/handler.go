@@ -62,7 +62,7 @@ func Handler(cfg Config) http.Handler {
 				return err
 			}
 			if err := cfg.Raft.Group().CheckReplacement(&c); err != nil {
-				return fmt.Errorf("holt %s cannot replace %s: %w; choose an adjacent release", d.Version, cfg.Version, err)
+				return fmt.Errorf("holt %s cannot replace version %s: %w; choose an adjacent release", d.Version, cfg.Version, err)
 			}
 			return nil
 		})
@@ -113,7 +113,7 @@ func (cfg Config) address(role, name string) (string, error) {
 	}
 	node, ok := cfg.Store.View().Get(fsm.Key{Resource: "nodes", Name: name})
 	if !ok || role != "nodes" {
-		return "", fmt.Errorf("%s is not one of the cluster's %s", name, role)
+		return "", fmt.Errorf("%q is not one of the cluster's %s", name, role)
 	}
 	agent, _, err := cfg.Agents.Agent(node.Value.(*corev1.Node))
 	if err != nil {

@@ -29,7 +29,7 @@ func requireKeys(w http.ResponseWriter, r *http.Request, transport http.RoundTri
 		answers := askForKeys(r.Context(), transport, servers)
 		for i, s := range servers {
 			if err := answers[i].err; err != nil {
-				admin.WriteStatus(w, http.StatusBadGateway, fmt.Sprintf("cannot find out which signature server %s requires: %v", s.Name, err))
+				admin.WriteStatus(w, http.StatusBadGateway, fmt.Sprintf("cannot find out which signature is required by server %s: %v", s.Name, err))
 				return nil, false
 			}
 			required.Add("server "+s.Name, answers[i].keys)
@@ -63,7 +63,7 @@ func withAdvice(err error) error {
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH) {
 		return fmt.Errorf("%w: start it or, if its machine is gone for good, remove it with holt member remove", err)
 	}
-	return fmt.Errorf("%w: it may only be slow, so check holt status, and run the upgrade again once the server answers", err)
+	return fmt.Errorf("%w: it may only be slow, so check `holt status`, and run the upgrade again once the server answers", err)
 }
 
 func keysOf(ctx context.Context, transport http.RoundTripper, address string) (upgrade.Keys, error) {

@@ -115,7 +115,7 @@ func (a *Address) follow(c *contender, wasHolder bool) error {
 	if rival := c.conflict.Rival(); rival == (neighbor.MAC{}) {
 		a.rival.Store(nil)
 	} else if a.rival.Swap(&rival) == nil {
-		a.log.Warn("another machine also answers for the virtual IP; remove the address from it", "mac", rival.String())
+		a.log.Warn("another machine also answers for the virtual IP; remove the address from that machine", "mac", rival.String())
 	}
 	switch {
 	case wasHolder && !c.holds:
