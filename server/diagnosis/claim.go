@@ -13,10 +13,10 @@ import (
 
 // claimAdvice matches messages whose wording Kubernetes defines.
 var claimAdvice = []advice{
-	{"not found", "create the StorageClass, or recreate the PVC with a class that kubectl get storageclass lists"},
+	{"not found", "create the StorageClass, or recreate the PVC with a class that exists (see kubectl get storageclass)"},
 	{"no-provisioner", "create a PersistentVolume of that class, with the PVC's size and access modes"},
 	{"no storage class is set", "create a matching PersistentVolume, or recreate the PVC with a storageClassName"},
-	{"already bound", "create a new PVC for another volume, or remove the volume's claimRef if its data may be reused"},
+	{"already bound", "create a new PVC that uses another volume, or remove this volume's claimRef if it is safe to reuse its data"},
 	{"", "change the StorageClass or the volume as the message says, or recreate the PVC without the requirement that cannot be met"},
 }
 
@@ -71,7 +71,7 @@ func (v visit) provisioning(c *corev1.PersistentVolumeClaim, waiting string) {
 			Command: v.kubectl("describe"), ResolvesItself: true})
 	default:
 		v.add(slow, whyapi.Joined("no provisioner has responded", waiting),
-			"start that provisioner, or recreate the PVC with the StorageClass local", v.kubectl("describe"))
+			"start that provisioner, or recreate the PVC with the \"local\" StorageClass", v.kubectl("describe"))
 	}
 }
 

@@ -102,7 +102,7 @@ func describeExit(c *corev1.Container, verb string, end *corev1.ContainerStateTe
 func exitAdvice(c *corev1.Container, end *corev1.ContainerStateTerminated) string {
 	switch limit := c.Resources.Limits.Memory(); {
 	case end.Reason == "OOMKilled" && !limit.IsZero():
-		return "raise the container's memory limit of " + limit.String() + ", or make the program use less"
+		return "raise the container's memory limit of " + limit.String() + ", or make the program use less memory"
 	case end.Reason == "OOMKilled":
 		return "set a memory request that covers what the program needs, or free memory on the node"
 	case end.Reason == "Fenced", end.Reason == "ShimDied":

@@ -83,7 +83,7 @@ func (v visit) unhealthyDevices(c *corev1.Container, s *corev1.ContainerStatus) 
 		for _, device := range resource.Resources {
 			if device.Health == corev1.ResourceHealthStatusUnhealthy {
 				v.warn(whyapi.Joined("container "+c.Name+" uses the unhealthy device "+string(device.ResourceID), ptr.Deref(device.Message, "")),
-					"repair the device, or delete the pod so that its replacement gets a different one", v.kubectl("describe"))
+					"repair the device, or delete the pod so that its replacement gets a different device", v.kubectl("describe"))
 			}
 		}
 	}

@@ -157,7 +157,7 @@ func (v visit) fullness(pv *corev1.PersistentVolume, spec *copies.Spec) *uint64 
 			most = inodes
 		}
 		const next = "raise the PVC's spec.resources.requests.storage, or delete files"
-		switch cause := fmt.Sprintf("%d%% of the volume's %s are used", most, what); {
+		switch cause := fmt.Sprintf("%d%% of the volume's %s are in use", most, what); {
 		case most < fullVolumePercent:
 		case len(v.chain) == 0:
 			v.warn(cause, next, whyapi.InNamespace("kubectl edit pvc/"+ref.Name, ref.Namespace))

@@ -21,7 +21,7 @@ import (
 // conditionAdvice is looked up by the reason of a failed condition. The messages of Holt's controller have the details.
 var conditionAdvice = []advice{
 	{"BackendNotFound", "create the Service, or fix its name and port in backendRefs"},
-	{"RefNotPermitted", "create a ReferenceGrant in the namespace of the target"},
+	{"RefNotPermitted", "create a ReferenceGrant in the namespace of the referenced object"},
 	{"InvalidCertificateRef", "create the TLS Secret, fix certificateRefs, or turn ACME on"},
 	{"NotAllowedByListeners", "allow the route's namespace and kind in the listener's allowedRoutes"},
 	{"NoMatchingListenerHostname", "give the route a hostname that the listener's hostname covers"},
@@ -160,7 +160,7 @@ func (v visit) route(o *kinds.CustomObject, f gatewayFields) {
 		}
 	}
 	if len(f.Status.Parents) < len(f.Spec.ParentRefs) {
-		v.warn("no controller has accepted it for some of its parentRefs", "list only Gateways that exist and are accepted", v.kubectl("describe"))
+		v.warn("some of its parentRefs have not been accepted by any controller", "list only Gateways that exist and are accepted", v.kubectl("describe"))
 	}
 	if failed {
 		return

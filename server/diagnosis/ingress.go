@@ -96,7 +96,7 @@ func (v visit) backend(key routing.EndpointsKey, ofHolt bool) {
 	case s.Spec.Type != corev1.ServiceTypeExternalName:
 		v.endpoints(s, &port, ofHolt)
 	case ofHolt && strings.Contains(s.Spec.ExternalName+".", ".svc."):
-		v.fail("is an ExternalName that points inside the cluster", "move the Ingress or route to the namespace of its target", "")
+		v.fail("is an ExternalName that points inside the cluster", "move the Ingress or route to the namespace that the ExternalName points to", "")
 	default:
 		v.unchecked("whether %s responds", s.Spec.ExternalName)
 	}

@@ -73,7 +73,7 @@ func (l *Load) Percent(i int) int {
 
 func (v visit) node(n *corev1.Node) {
 	v.checked("the node's conditions", "the ports for Ingresses and Gateways")
-	v.unchecked("the machine itself: run holt check there")
+	v.unchecked("the machine itself: run holt check on it")
 	if len(v.PodRanges) > 0 && n.Spec.PodCIDR == "" {
 		v.state("has no pod subnet")
 		v.fail("has no pod subnet", "see its CIDRNotAvailable Event; if all subnets are in use, "+podranges.Advice, v.kubectl("describe"))

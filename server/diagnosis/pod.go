@@ -131,7 +131,7 @@ func (v visit) placement(pod *corev1.Pod, e whyapi.Explanation) {
 	v.d.Placement = &e
 	switch {
 	case len(pod.Spec.SchedulingGates) > 0:
-		v.warn(e.Status, "start the controller that removes the gates, or remove spec.schedulingGates", v.kubectl("edit"))
+		v.warn(e.Status, "start the controller that removes the scheduling gates, or remove spec.schedulingGates", v.kubectl("edit"))
 	case e.Nearest != "":
 		cause := e.Status + " The closest match is " + e.Nearest + "."
 		next := strings.Join(slices.Compact(slices.Clone(e.Help)), " ")
@@ -223,7 +223,7 @@ func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
 	}
 	switch {
 	case pod.Status.Reason != "":
-		v.fail(whyapi.Joined(pod.Status.Reason, pod.Status.Message), "change the pod so that it does not need what the node cannot provide", describe)
+		v.fail(whyapi.Joined(pod.Status.Reason, pod.Status.Message), "remove the requirement that the node cannot meet from the pod's spec", describe)
 	case ready.Reason == "NodeNotReady":
 		v.fail("the agent has not reported the pod's status since node "+pod.Spec.NodeName+" was lost",
 			"start the node; if the node is ready, look for a webhook that rejects the pod's status updates", "holt status")

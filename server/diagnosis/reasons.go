@@ -11,7 +11,7 @@ import (
 // reasonAdvice has the next step for each kind of problem that Holt's own code reports.
 var reasonAdvice = map[problem.Reason]string{
 	problem.ImageNotImported:      "fix the image name, upload the image with holt push, or import it on the node with holt image import",
-	problem.ImageInOtherNamespace: "upload the image to the pod's namespace with holt push, and use the name that it prints",
+	problem.ImageInOtherNamespace: "upload the image to the pod's namespace with holt push, and use the image name that the command prints",
 	problem.ImageNotPushed:        "upload the image with holt push, or fix the image name and tag",
 	problem.RegistryUnsupported:   "upgrade all servers, and then upload the image with holt push",
 	problem.RegistryDeniedNode:    "for a static pod, use holt image import; otherwise wait for the agent's next attempt",
@@ -22,14 +22,14 @@ var reasonAdvice = map[problem.Reason]string{
 	problem.VolumeKeyMissing:        "add the key to the object, or fix the volume's items",
 	problem.CSIDriverNotRegistered:  nextRegister,
 	problem.NFSClientMissing:        "install the nfs-common or nfs-utils package on the node",
-	problem.NFSAccessDenied:         "export the path to the node's address on the NFS server",
+	problem.NFSAccessDenied:         "export the path to the node's address in the NFS server's configuration",
 	problem.NFSMountFailed:          "start the NFS server, make sure that the node can reach it on port 2049, or fix the volume's server, path and mountOptions",
 	problem.VolumeAttachedElsewhere: "delete the pod that uses the volume on the other node; if that node is powered off, give it the out-of-service taint",
 	problem.AttacherTimedOut:        nextAttacher,
 
-	problem.AccessModeUnsupported: "recreate the PVC with ReadWriteOnce, which pods on the same node can share; " +
+	problem.AccessModeUnsupported: "recreate the PVC with ReadWriteOnce, which still lets pods on the same node share it; " +
 		"to share a volume across nodes, use a CSI driver's StorageClass or an NFS volume",
-	problem.NoNodeForVolume: "fix this on one node (a replicated volume needs two nodes); run holt check there to see what to install",
+	problem.NoNodeForVolume: "fix this on at least one node (two for a replicated volume); run holt check on the node to see what to install",
 
 	problem.NotEnoughDevices:         "check the device plugin's logs to see why devices are unhealthy, or delete the pod so that its replacement can go to another node",
 	problem.ResourceClaimNotReserved: "recreate the pod without nodeName, because only the scheduler allocates devices",

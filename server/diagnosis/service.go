@@ -88,7 +88,7 @@ func (v visit) loadBalancer(s *corev1.Service) {
 		cause = "is waiting for an address"
 	}
 	if s.Spec.LoadBalancerClass == nil {
-		next = "choose another port or address, free the one that is taken, or add an address range (docs/network/load-balancers.md)"
+		next = "choose another port or address, free up the one that is in use, or add an address range (docs/network/load-balancers.md)"
 	}
 	if c := meta.FindStatusCondition(s.Status.Conditions, loadbalancer.Condition); c != nil && c.Status == metav1.ConditionFalse {
 		cause = whyapi.Joined(cause, v.conditionMessage(c))
@@ -181,7 +181,7 @@ func (v visit) withoutEndpoints(s *corev1.Service, port *corev1.ServicePort) {
 		return
 	}
 	if !v.may(pods, s.Namespace, "") {
-		v.fail(noEndpoint, "start pods that match its selector and have its targetPort", "")
+		v.fail(noEndpoint, "start pods that match its selector and expose its targetPort", "")
 		return
 	}
 	selected, others := v.selected(s)

@@ -9,9 +9,9 @@ import (
 const (
 	nextRegister = "run the driver's DaemonSet on that node, and make sure that its registrar sidecar uses the node's kubelet directory; " +
 		"if the driver is already running there, check the registrar's logs"
-	nextAttacher    = "start the driver's attacher, or set attachRequired: false in its CSIDriver if the driver attaches nothing"
+	nextAttacher    = "start the driver's attacher, or set attachRequired: false in its CSIDriver if the driver does not need to attach volumes"
 	nextAttachError = "check the logs of the CSI driver's controller; its attacher retries automatically"
-	nextOneNode     = "delete the pod that uses the volume there, or run both pods on one node; in a Deployment, use the Recreate strategy so that the old pod stops first"
+	nextOneNode     = "delete the pod that uses the volume on that node, or run both pods on one node; in a Deployment, use the Recreate strategy so that the old pod stops first"
 	nextRetry       = "fix the cause; the agent retries automatically"
 )
 

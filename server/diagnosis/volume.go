@@ -176,6 +176,6 @@ func (v visit) resize(c *corev1.PersistentVolumeClaim) {
 		v.wait(cause+" is in progress", "wait, or "+readLog, v.kubectl("describe"))
 	default:
 		v.warn(cause+" is waiting for a resizer",
-			"start the CSI driver's resizer; only CSI volumes and those of the StorageClass local can be expanded", v.kubectl("describe"))
+			"start the CSI driver's resizer; only CSI volumes and volumes in the \"local\" StorageClass can be expanded", v.kubectl("describe"))
 	}
 }

@@ -132,7 +132,7 @@ func (v visit) statefulSet(s *appsv1.StatefulSet) {
 				return
 			case !podutil.Ready(pod):
 				if !v.plans(statefulset.New(), controllers.Delete) {
-					at.add(errorIf(r.ready == 0), "uses an old template, and the rollout is waiting for it to become ready",
+					at.add(errorIf(r.ready == 0), "uses an old template, and the rollout is waiting for this pod to become ready",
 						"if the new template fixes the pod's problem, delete the pod", at.change("delete"))
 				}
 				return

@@ -41,7 +41,7 @@ const (
 func checkPages(path string, stableKeys map[string]bool) error {
 	// bbolt has no distinct error for a file that is too short. If Stat fails, bbolt.Open reports the problem.
 	if info, err := os.Stat(path); err == nil && info.Size() < int64(2*os.Getpagesize()) {
-		return fmt.Errorf("%w: %s ends before its second page", ErrDamaged, path)
+		return fmt.Errorf("%w: %s is truncated: it ends before its second page", ErrDamaged, path)
 	}
 	// The shared lock keeps writers away.
 	db, err := bbolt.Open(path, 0, &bbolt.Options{Timeout: lockTimeout, ReadOnly: true})

@@ -81,7 +81,7 @@ func (h *Hub) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
 		admin.WriteStatus(w, http.StatusBadRequest, "the namespace parameter is invalid: specify one namespace, or leave it out")
 		return
 	}
-	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many consoles are open on this server: close some, or use another server")
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many consoles are open on this server: close some browser tabs, or use another server")
 	if !ok {
 		return
 	}

@@ -36,7 +36,7 @@ func CredentialOf(r *http.Request, user auth.User) (Credential, error) {
 	impersonated, err := impersonation.Wanted(r.Header)
 	switch {
 	case auth.IsFromConsole(r.Context()):
-		return Credential{}, gate.Errorf(http.StatusForbidden, "a console login cannot create links: run holt console --link")
+		return Credential{}, gate.Errorf(http.StatusForbidden, "you cannot create a login link from within the console: run holt console --link")
 	case err != nil, impersonated != nil, hasCertificate && sender.Name != user.Name:
 		return Credential{}, gate.Errorf(http.StatusForbidden, "links are not available with impersonation: run holt console without --link")
 	case strings.HasPrefix(user.Name, "system:"): // otherwise every pod could write Secrets

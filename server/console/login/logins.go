@@ -22,7 +22,7 @@ const (
 )
 
 var (
-	errLoggedOut = gate.Errorf(http.StatusUnauthorized, "the login has ended, or the token is wrong: log in again")
+	errLoggedOut = gate.Errorf(http.StatusUnauthorized, "your session has ended, or the token is invalid: log in again")
 	errUsed      = gate.Errorf(http.StatusUnauthorized, "the link has expired or was already used: get a new link with holt console --link")
 )
 
@@ -38,7 +38,7 @@ type Logins struct {
 // CatchUp waits until this server has every committed write. Its error is for a user who wants to log in.
 func (l *Logins) CatchUp(ctx context.Context) error {
 	if err := l.Linearize(ctx); err != nil {
-		return fmt.Errorf("a new login needs a leader (holt console without --link works even when there is no leader): %w", err)
+		return fmt.Errorf("logging in needs a leader (to use the console while the cluster has no leader, run holt console without --link): %w", err)
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func (l *Logins) Redeem(ctx context.Context, asked gate.Redemption) (gate.Grant,
 	case err != nil:
 		return gate.Grant{}, err
 	case r.Challenge != "" && r.Challenge != oauth2.S256ChallengeFromVerifier(asked.Verifier):
-		return gate.Grant{}, gate.Errorf(http.StatusUnauthorized, "this login began in another tab: log in again")
+		return gate.Grant{}, gate.Errorf(http.StatusUnauthorized, "this login was started in another tab: log in again")
 	}
 	r.Expires = r.Credential.expiry(lifetime)
 	token, err := l.write(ctx, key, asToken, t, r)

@@ -42,7 +42,7 @@ func (c certificate) warning(host string) string {
 	case time.Now().After(c.Leaf.NotAfter):
 		return "the certificate in --console-tls-secret has expired"
 	case c.Leaf.VerifyHostname(host) != nil:
-		return fmt.Sprintf("the certificate is not for %s; set --console-host on the servers to the certificate's name", host)
+		return fmt.Sprintf("the certificate is not valid for %s; set --console-host on the servers to a host name that it covers", host)
 	}
 	return ""
 }
@@ -80,7 +80,7 @@ func (c *certificates) load(key login.Key, secret *corev1.Secret) (loaded certif
 			return loaded, nil
 		}
 		// An unusable Secret is not an error. The port falls back to the self-signed certificate and records why.
-		loaded.whySelfSigned = fmt.Sprintf("the Secret %s has no matching tls.crt and tls.key", name)
+		loaded.whySelfSigned = fmt.Sprintf("the Secret %s does not contain a valid tls.crt and tls.key pair", name)
 	}
 	loaded.Certificate, err = selfSigned(key)
 	return loaded, err

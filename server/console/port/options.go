@@ -34,7 +34,7 @@ func (o Options) Validate() (errs error) {
 	secret := o.tlsSecret()
 	validSecret := isName(secret.Namespace) && isName(secret.Name) && !sitefeed.Reserved(secret)
 	if o.TLSSecret != "" && !validSecret {
-		errs = errors.Join(errs, fmt.Errorf("--console-tls-secret %q: it must be NAMESPACE/NAME, and not begin with kube-system/holt-", o.TLSSecret))
+		errs = errors.Join(errs, fmt.Errorf("--console-tls-secret %q: it must be NAMESPACE/NAME, and must not begin with \"kube-system/holt-\"", o.TLSSecret))
 	}
 	return errors.Join(errs, o.OIDC.Validate())
 }

@@ -27,7 +27,7 @@ const retryDelay = 5 * time.Second
 const minReconcileInterval = 250 * time.Millisecond
 
 var (
-	errOff    = errors.New("this server runs with --console-port=0: remove that flag, or run holt console without --link")
+	errOff    = errors.New("this server was started with --console-port=0: remove that flag, or run holt console without --link")
 	errClosed = errors.New("the console's port is closed in this cluster; to open it on all servers, run this command with a server's admin.kubeconfig: " +
 		"holt kubectl -n kube-system create configmap " + protected.ConsoleOpen.Name)
 )

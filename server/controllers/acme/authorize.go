@@ -102,7 +102,7 @@ func (a *attempt) validationFailed(authz acmez.Authorization, c acmez.Challenge)
 	a.failed = append(a.failed, authz.IdentifierValue())
 	advice := "Check that the DNS name points to the Ingress or Gateway, and that the CA can reach port 80 or 443."
 	if c.Type == acmez.ChallengeTypeDNS01 {
-		advice = "Check that the CA can see the zone that Holt writes to, and that it sees the same CNAME for _acme-challenge."
+		advice = "Check that the CA can query the DNS zone that Holt updates, and that it sees the same _acme-challenge CNAME as Holt."
 	} else {
 		a.record.FailedChallenge = c.Type
 	}

@@ -48,7 +48,7 @@ func reportWaiting(v fsm.View, r acmestate.Record) (p controllers.Plan) {
 	for _, key := range r.Owners {
 		if owner, ok := v.Get(key); ok {
 			p.Record(key.Resource, owner.Value, corev1.EventTypeWarning, "CertificateWaiting", fmt.Sprintf(
-				"Secret %s: The namespace has placed %d certificate orders and is limited to one every %s. "+
+				"Secret %s: The namespace has placed %d certificate orders and is now limited to one every %s. "+
 					"Wait, or use one Secret for several hosts.",
 				r.Secret, orderBurst, orderInterval))
 		}

@@ -92,7 +92,7 @@ func (i *issuer) register(ctx context.Context) (acmez.Account, error) {
 		return account, err
 	}
 	if account.PrivateKey, err = parseKey(string(data["key"])); err != nil {
-		return account, obstacle{"AccountRefused", fmt.Sprintf("The account is damaged: %v. Delete %s to get a new account.", err, i.accountKey())}
+		return account, obstacle{"AccountRefused", fmt.Sprintf("The stored ACME account is damaged: %v. Delete %s to get a new account.", err, i.accountKey())}
 	}
 	account.Location = string(data["url"])
 	switch {

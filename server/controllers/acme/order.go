@@ -158,12 +158,12 @@ func (a *attempt) download(ctx context.Context, order acmez.Order) error {
 	}
 	coversAllHosts := len(covered(pair.Leaf, a.hosts)) == len(a.hosts)
 	if !coversAllHosts || time.Now().After(pair.Leaf.NotAfter) {
-		return unusableCertificate("it does not cover every host, or has expired according to the leader's clock")
+		return unusableCertificate("either it does not cover every host, or it has expired according to the leader's clock")
 	}
 
 	old := a.issuer.secrets.get(a.wanted.secret)
 	if _, writable := readCertificate(old); !writable {
-		return obstacle{"NotStored", "Another client has written the Secret."}
+		return obstacle{"NotStored", "Something other than Holt changed the Secret, so the certificate was not saved."}
 	}
 	if err := a.issuer.secrets.put(ctx, tlsSecret(a.wanted.secret, old, chain, key, directory)); err != nil {
 		return err

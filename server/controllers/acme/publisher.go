@@ -62,7 +62,7 @@ func (p *publisher) publish(ctx context.Context, name string, challenges []acmec
 	}
 	stored := p.secrets.get(acmestate.SystemKey(acmechallenge.SecretName))
 	if stored == nil {
-		return obstacle{"NotStored", "Another client has deleted the challenges."}
+		return obstacle{"NotStored", "Something other than Holt deleted the Secret that stores the ACME challenges."}
 	}
 	return p.awaitNodes(ctx, stored.Revision)
 }
@@ -137,7 +137,7 @@ func (p *publisher) awaitNodes(ctx context.Context, revision uint64) error {
 				defer cancel()
 				if err := p.confirm(ctx, node, revision); err != nil {
 					return obstacle{"NodeUnreachable", fmt.Sprintf("The node %s did not confirm the challenge: %s. "+
-						"Check that the servers can reach its agent's port.", node.Name, describe(err))}
+						"Check that the servers can reach the agent's port on that node.", node.Name, describe(err))}
 				}
 				confirmed.Store(node.Name, true)
 				return nil

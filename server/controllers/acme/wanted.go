@@ -111,7 +111,7 @@ func (w *wanted) add(r acmestate.Request, s acmestate.Settings, domains map[stri
 			exclude("Wildcard", "%s needs the DNS-01 challenge. Add its domain to the Secret kube-system/%s, or list the hosts by name.", host, acmestate.DNSName)
 		case byDNS && !domains[domain].Allows(w.secret.Namespace, host):
 			exclude("DomainNotAllowed", "This namespace is not allowed to get a certificate for %s. "+
-				"An administrator can allow the namespace for the domain %s in the Secret kube-system/%s.",
+				"An administrator can add it to the allowed namespaces for %s in the Secret kube-system/%s.",
 				host, domain, acmestate.DNSName)
 		case taken(host):
 			exclude("HostClaimed", "%s belongs to an older Ingress or Gateway in another namespace. "+

@@ -20,7 +20,7 @@ func Admission(_ context.Context, a *admission.Attributes) error {
 		return nil
 	}
 	if a.Operation == admission.Delete {
-		return a.Forbid(fmt.Errorf("the nodes need this ConfigMap; to drop hosts, remove their lines from the key %s", external.KeptKey))
+		return a.Forbid(fmt.Errorf("the nodes need this ConfigMap; to remove a host, delete its line under the key %q", external.KeptKey))
 	}
 	c := a.Object.(*corev1.ConfigMap)
 	if c.Immutable != nil && *c.Immutable {

@@ -66,7 +66,7 @@ func (l *lookup) Certificate(name types.NamespacedName) error {
 	case l.checked == nil:
 		return nil
 	case s == nil:
-		return errors.New("it does not exist, or is a credential of the cluster")
+		return errors.New("it does not exist, or is reserved for the cluster's own credentials")
 	}
 	err, known := l.lastChecked[s]
 	if !known {

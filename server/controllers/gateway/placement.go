@@ -81,7 +81,7 @@ func (p *placer) place(g *v1.Gateway) gateway.Placement {
 }
 
 func (p *placer) onNodes(g *v1.Gateway) gateway.Placement {
-	const advice = "Use another port, or give the Gateway an address from a range."
+	const advice = "Use another port, or give the Gateway an address from a load balancer range."
 	out := gateway.Placement{Shared: true, Refused: map[int32]string{}, Closed: map[int32]string{}}
 	var open []uint16
 	for _, l := range g.Spec.Listeners {

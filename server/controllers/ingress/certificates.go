@@ -47,7 +47,7 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 				e.add(ofSite, cause, "replace it")
 			}
 		case entry.SecretName == "":
-			e.add(Finding{Topic: ofSite.Topic, Partial: true}, "an entry of spec.tls gets a self-signed certificate", "give it a secretName")
+			e.add(Finding{Topic: ofSite.Topic, Partial: true}, "an entry in spec.tls is using a self-signed certificate", "give it a secretName")
 		case optOut != "":
 			cause := fmt.Sprintf("the Secret %s does not exist, and the annotation %s says that another issuer creates it", entry.SecretName, optOut)
 			e.add(notIssued, cause, "check that issuer, or remove the annotation to use Holt's ACME")

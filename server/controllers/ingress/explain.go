@@ -124,7 +124,7 @@ func (x *Examiner) Explain(in *networkingv1.Ingress, now time.Time) Explanation 
 	for _, t := range x.unresolved[fsm.Key{Namespace: in.Namespace, Name: in.Name}] {
 		next := "correct the name, or add it to the DNS that the nodes use"
 		if t.Kind == external.AuthURL {
-			next += "; for a Service, write NAME.NAMESPACE.svc.cluster.local"
+			next += "; for a Service, use NAME.NAMESPACE.svc.cluster.local"
 		}
 		e.add(Finding{Topic: "endpoints"}, fmt.Sprintf("the %s %s does not resolve on the nodes", t.Kind, t.Host), next)
 	}
@@ -142,7 +142,7 @@ func (x *Examiner) Explain(in *networkingv1.Ingress, now time.Time) Explanation 
 
 func classProblem(classes ingress.Classes, name string) string {
 	if name == "" {
-		return "the Ingress has no class, and holt is not the only default class"
+		return "the Ingress has no class, and \"holt\" is not the only default class"
 	}
 	for _, c := range classes {
 		if c.Name == name {
@@ -187,7 +187,7 @@ func explainNodes(v fsm.View, sitePort uint16) *Explanation {
 	nodes := sitefeed.Selected(v)
 	if len(nodes) == 0 {
 		e.add(Finding{Topic: "nodes"}, "no ready node serves sites",
-			"run kubectl get nodes, and check that a ready node matches node-selector in the ConfigMap "+feed.SettingsNamespace+"/"+feed.SettingsName)
+			"run kubectl get nodes, and check that a ready node matches the node-selector setting in the ConfigMap "+feed.SettingsNamespace+"/"+feed.SettingsName)
 	}
 	for _, n := range nodes {
 		report := feed.ReportOf(n)

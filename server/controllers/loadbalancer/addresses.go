@@ -152,7 +152,7 @@ func (p *addressPool) choose(svc *corev1.Service, family corev1.IPFamily, old, r
 	case !request.IsValid():
 		// The caller uses the failure only if the address is zero.
 		a = cmp.Or(p.shareable(svc, ranges), p.firstFree(ranges))
-		return a, rejection("RangeFull", "The Service's ranges have no free %s address. Add a range or delete a Service.", family)
+		return a, rejection("RangeFull", "The Service's address ranges have no free %s address. Add a range or delete a Service.", family)
 	case !inRange:
 		return a, rejection("AddressNotInRange", "%s is outside the ranges that the Service may use. Ask for another address or add a range.", request)
 	case p.machines().Has(request):

@@ -123,7 +123,7 @@ func (c Config) plan(v fsm.View, _ fsm.Key, now time.Time) (p controllers.Plan) 
 		default:
 			d = ports.assign(svc, claimedSince(svc, now))
 			if lb.RequestedRange(svc) != lb.NodesRange && cmp.Or(lb.RequestedAddresses(svc), lb.RequestedRange(svc)) != "" {
-				d.warning = fmt.Sprintf(" MetalLB's annotations have no effect until the ConfigMap kube-system/%s has a range.", lb.RangesConfigMap)
+				d.warning = fmt.Sprintf(" MetalLB's annotations have no effect until you add an address range to the ConfigMap kube-system/%s.", lb.RangesConfigMap)
 			}
 		}
 		d.write(&p, svc, now)

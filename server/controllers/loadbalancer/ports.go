@@ -54,7 +54,7 @@ func (p portPool) assign(svc *corev1.Service, since time.Time) decision {
 	}
 	addresses := p.addresses(svc, len(held) > 0)
 	if len(addresses) == 0 {
-		return rejection("NoNodes", "No node can serve this Service. A node must be ready, not have the label %s, and have an address in the IP families %v.",
+		return rejection("NoNodes", "No node can serve this Service. A node must be ready, must not have the label %s, and must have an address in the IP families %v.",
 			corev1.LabelNodeExcludeBalancers, svc.Spec.IPFamilies)
 	}
 	for _, port := range free {

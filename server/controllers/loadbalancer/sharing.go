@@ -31,7 +31,7 @@ func (h *holders) obstacle(svc *corev1.Service) string {
 	case h == nil || h.services[svc]:
 		return ""
 	case h.key == "" || h.key != lb.SharingKey(svc):
-		return fmt.Sprintf("belongs to %s. Ask for another address, or give both Services the same metallb.io/allow-shared-ip.",
+		return fmt.Sprintf("belongs to %s. Ask for another address, or give both Services the same metallb.io/allow-shared-ip annotation.",
 			asRival(h.first))
 	}
 	for _, p := range svc.Spec.Ports {

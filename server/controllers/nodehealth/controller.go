@@ -164,7 +164,7 @@ func (h planner) reportGossip(p *controllers.Plan, node *corev1.Node, now time.T
 func (h planner) gossipBlocked(at metav1.Time) corev1.NodeCondition {
 	return corev1.NodeCondition{
 		Type: gossipUnavailable, Status: corev1.ConditionTrue, Reason: "GossipBlocked", LastTransitionTime: at, LastHeartbeatTime: at,
-		Message: fmt.Sprintf("The agent reaches the API, but gossip does not get through. Open TCP and UDP port %d "+
+		Message: fmt.Sprintf("The agent can reach the API server, but gossip traffic does not get through. Open TCP and UDP port %d "+
 			"between all machines. Also open port %d on machines that run both a server and an agent.", h.gossipPort, h.gossipPort+1),
 	}
 }

@@ -62,7 +62,7 @@ func plan(v fsm.View, first dualstack.Prefixes) (p controllers.Plan) {
 	advice := podranges.Advice
 	if added != "" && older != "" {
 		ranges = first
-		advice = "added ranges are not used until the agent of node " + older + " is upgraded"
+		advice = "additional pod ranges cannot be used until the agent of node " + older + " is upgraded"
 	}
 	pools := make([]*pool, len(first))
 	for i, r := range first {
@@ -71,7 +71,7 @@ func plan(v fsm.View, first dualstack.Prefixes) (p controllers.Plan) {
 	warn := newWarner(v, &p)
 	for _, node := range unassigned {
 		if added != "" && podranges.Unsupported(node) {
-			warn(node, "The node has no pod subnet because its agent does not support added pod ranges: upgrade the agent")
+			warn(node, "The node has no pod subnet because its agent does not support additional pod ranges: upgrade the agent")
 			continue
 		}
 		subnets, err := takeEach(pools)

@@ -142,7 +142,7 @@ func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, no
 		} else if !loss.reported {
 			loss.reported = true
 			p.Record("nodes", node, corev1.EventTypeWarning, "LossNotConfirmed", "StatefulSet pods on this node may still be running and are not "+
-				"replaced, because too few other nodes answer. If the machine is off, taint the node with "+corev1.TaintNodeOutOfService+":NoExecute")
+				"replaced, because too few other nodes are responding. If the machine is off, taint the node with "+corev1.TaintNodeOutOfService+":NoExecute")
 		}
 		l.evict(v, p, pod, node, loss.noticed.Add(fence.Term(pod)), now)
 		return
@@ -158,7 +158,7 @@ func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, no
 		// the node still lost after the deletion has begun, and no agent starts a pod that is being deleted.
 		p.Delete("pods", pod)
 		p.Report("pods", pod, corev1.EventTypeNormal, "TaintManagerEviction",
-			"Deleting pod from node "+node.Name+", which has already stopped it")
+			"Deleting pod from node "+node.Name+", where it has already stopped running")
 	case ptr.Deref(pod.DeletionGracePeriodSeconds, 0) > 0: // otherwise only finalizers hold the pod
 		releaseVolumes(v, p, pod)
 		p.ForceDelete("pods", pod)

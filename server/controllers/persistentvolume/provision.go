@@ -116,7 +116,7 @@ func (p provisioner) reselect(c *corev1.PersistentVolumeClaim, why string) {
 func unsupported(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) error {
 	switch {
 	case c.Annotations[selectednode.Annotation] == "":
-		return fmt.Errorf("class %q binds immediately, but a local directory needs a node first: use a class with volumeBindingMode WaitForFirstConsumer", class.Name)
+		return fmt.Errorf("class %q binds immediately, but a local volume cannot be created until its pod is scheduled: use a class with volumeBindingMode WaitForFirstConsumer", class.Name)
 	case !volumeutil.SingleWriter(c):
 		return problem.Errorf(problem.AccessModeUnsupported,
 			"a local volume is a directory on one node and cannot be shared, so it supports only ReadWriteOnce and ReadWriteOncePod")

@@ -26,7 +26,7 @@ func (v volume) evictMisplaced() {
 		if !podutil.Active(pod) || !v.ready(node) || peer == nil {
 			continue
 		}
-		why := "the volume has no Current copy on node " + node
+		why := "the volume has no up-to-date copy on node " + node
 		switch {
 		case own == nil || own.State != copies.Current:
 			if !v.usable(s.Mirror.Primary) {

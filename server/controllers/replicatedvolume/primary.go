@@ -50,7 +50,7 @@ func (v volume) switchPrimary() bool {
 	case primary.Failed:
 		why = "the copy on node " + primary.Node + " has failed"
 	case neededOnPeer && !neededOnPrimary:
-		why = "a pod needs the volume there"
+		why = "a pod on that node needs the volume"
 	case primary.Waiting:
 		why = "the copy on node " + primary.Node + " is waiting for its peer and cannot reach it"
 		waitForTimeout = true

@@ -118,7 +118,7 @@ func (v volume) whyNoThirdNode() string {
 	var all []string
 	for o := range v.view.List("nodes", "") {
 		if v.record.Spec.On(o.Name) == nil && len(all) < 3 {
-			all = append(all, "node "+o.Name+" "+cmp.Or(v.whyUnfit(o.Name), "is cordoned, or outside the class's topologies"))
+			all = append(all, "node "+o.Name+" "+cmp.Or(v.whyUnfit(o.Name), "is cordoned, or is outside the StorageClass's allowedTopologies"))
 		}
 	}
 	return cmp.Or(strings.Join(all, "; "), "there is no third node; add one")

@@ -54,7 +54,7 @@ func Ready(cidr *networkingv1.ServiceCIDR, now time.Time) metav1.Condition {
 	if cidr.DeletionTimestamp != nil {
 		c.Status = metav1.ConditionFalse
 		c.Reason = networkingv1.ServiceCIDRReasonTerminating
-		c.Message = "Services still use this range. It is removed once they are deleted or another ServiceCIDR covers their addresses; see kubectl get ipaddresses"
+		c.Message = "Services still use this range. It will be removed once they are deleted or another ServiceCIDR covers their addresses; see kubectl get ipaddresses"
 	}
 	return c
 }

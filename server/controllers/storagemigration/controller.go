@@ -71,7 +71,7 @@ func plan(registry *kinds.Registry, v fsm.View, key fsm.Key, now time.Time) (p c
 		case busy:
 			report(&p, v, m, running, "The objects are being rewritten", now)
 		case builtin || defined:
-			report(&p, v, m, succeeded, "All objects are in the storage version", now)
+			report(&p, v, m, succeeded, "All objects are stored in the current storage version", now)
 		case now.Before(end):
 			p.At(end)
 		default:
@@ -113,7 +113,7 @@ func planDefinition(p *controllers.Plan, v fsm.View, d *apiextensionsv1.CustomRe
 		c.Message = "The objects are being rewritten"
 	default:
 		c.Reason = "MigrationSucceeded"
-		c.Message = "All objects are in the storage version"
+		c.Message = "All objects are stored in the current storage version"
 		next.Status.StoredVersions = []string{version}
 	}
 	if migrating != (c.Status == apiextensionsv1.ConditionTrue) || !slices.Equal(next.Status.StoredVersions, d.Status.StoredVersions) {

@@ -102,7 +102,7 @@ func (p *planner) createContent(s *snapshot) error {
 	if s.Spec.VolumeSnapshotClassName == nil {
 		names := p.defaultClasses()
 		if len(names) > 1 {
-			return fmt.Errorf("the driver has several default classes: %s; specify one, or keep only one default", strings.Join(names, ", "))
+			return fmt.Errorf("the driver has several default classes: %s; set volumeSnapshotClassName, or mark only one class as the default", strings.Join(names, ", "))
 		}
 		if len(names) == 1 {
 			p.setField(p.key, names[0], "spec", "volumeSnapshotClassName")

@@ -48,5 +48,5 @@ func (c *Client) change(ctx context.Context, r Record, add bool) error {
 	case zone.Cloudflare != nil:
 		return c.callCloudflare(ctx, zone.Cloudflare, r, add)
 	}
-	return fmt.Errorf("the zone %s is not in the settings", r.Zone)
+	return fmt.Errorf("the zone %s is not in the DNS-01 settings", r.Zone)
 }

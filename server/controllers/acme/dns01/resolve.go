@@ -104,7 +104,7 @@ func (c *Client) nameservers(ctx context.Context, zone string) (map[string][]str
 		}
 	}
 	if len(servers) == 0 {
-		return nil, fmt.Errorf("the resolvers returned no NS record for %s: check the zone's name, or set resolvers or nameservers", zone)
+		return nil, fmt.Errorf("the resolvers returned no NS record for %s: check the zone's name, or set \"resolvers\" or \"nameservers\"", zone)
 	}
 	return servers, nil
 }

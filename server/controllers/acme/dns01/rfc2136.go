@@ -36,7 +36,7 @@ func (c *Client) update(ctx context.Context, s *acmestate.RFC2136, r Record, add
 	case signature == nil || signature.Error == dns.RcodeSuccess:
 	case signature.Error == dns.RcodeBadTime:
 		code = dns.RcodeBadTime
-		advice = "its clock differs from the leader's"
+		advice = "the name server's clock is out of sync with the cluster leader's clock"
 	default:
 		code = int(signature.Error)
 		advice = "check key-name, key-algorithm and key-secret"
