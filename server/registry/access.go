@@ -28,7 +28,7 @@ func (g *Registry) admit(ctx context.Context, c *call) error {
 	case !found:
 		return newError(http.StatusNotFound, "NAME_UNKNOWN", "namespace %s does not exist; run: kubectl create namespace %[1]s", namespace)
 	case c.verb == "create" && ns.Value.GetDeletionTimestamp() != nil:
-		return newError(http.StatusForbidden, "DENIED", "namespace %s is being deleted: wait, and create it again", namespace)
+		return newError(http.StatusForbidden, "DENIED", "namespace %s is being deleted: wait until it is gone, then create it again", namespace)
 	}
 	c.space = string(ns.Value.GetUID())
 	return nil

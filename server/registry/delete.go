@@ -22,7 +22,7 @@ func (g *Registry) deleteManifest(c *call) error {
 	byDigest := c.ref.Tag == ""
 	for index := range c.view.ByIndex(images.ManifestStore, kinds.ByManifest, id) {
 		if byDigest {
-			return newError(http.StatusConflict, "DENIED", "the index %s contains the manifest: delete the index first", index.Name)
+			return newError(http.StatusConflict, "DENIED", "this manifest is part of the image index %s: delete the index first", index.Name)
 		}
 	}
 	for tag := range c.view.ByIndex(images.TagStore, kinds.ByManifest, id) {

@@ -34,7 +34,7 @@ func (g *Registry) listTags(c *call) error {
 	query := c.URL.Query()
 	limit, err := strconv.ParseUint(cmp.Or(query.Get("n"), "10000"), 10, 31)
 	if err != nil {
-		return newError(http.StatusBadRequest, "UNSUPPORTED", "the parameter n must be a number: the maximum number of tags to list")
+		return newError(http.StatusBadRequest, "UNSUPPORTED", "the \"n\" parameter (how many tags to list) must be a number")
 	}
 	tags := []string{}
 	after := c.ref

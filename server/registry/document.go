@@ -72,11 +72,11 @@ func (d *document) spec(self images.Blob, contentType string) (images.ManifestSp
 	case d.Layers[maxParts].descriptor != nil || d.Manifests[maxParts].descriptor != nil:
 		return s, fmt.Errorf("it has more than %d layers or manifests", maxParts)
 	case kind.IsImage() && (d.Config == nil || len(members) > 0), kind.IsIndex() && len(content) > 0:
-		return s, errors.New("an image must have a config and no manifests, and an index must have only manifests")
+		return s, errors.New("an image must have \"config\" but not \"manifests\", and an index must not have \"config\" or \"layers\"")
 	}
 	for _, p := range slices.Concat(content, members, present(slot{d.Subject})) {
 		if !images.IsDigest(p.Digest) || p.Size < 0 {
-			return s, fmt.Errorf("%.80q with %d bytes is not a valid descriptor", p.Digest, p.Size)
+			return s, fmt.Errorf("invalid descriptor with digest %.80q and size %d", p.Digest, p.Size)
 		}
 	}
 	for _, p := range content {

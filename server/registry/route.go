@@ -46,7 +46,7 @@ type target struct {
 func parseTarget(method, path string) (t target, err error) {
 	m := paths.FindStringSubmatch(path)
 	if m == nil || (m[2] == "tags" && m[3] != "list") {
-		return t, newError(http.StatusNotFound, "UNSUPPORTED", "the registry has no such path; kubectl get imagetags -A lists the images")
+		return t, newError(http.StatusNotFound, "UNSUPPORTED", "the registry has no such path; to list the images, run kubectl get imagetags -A")
 	}
 	endpoint := m[2]
 	last := m[3]

@@ -186,9 +186,9 @@ func deviceHelp(reason string) string {
 			"start the devices' DRA driver on the node, or fix the claims. " +
 			"kubectl get resourceslices,devicetaintrules -o yaml shows the devices and their taints."
 	case reason == dra.Unavailable:
-		return "A ResourceClaim of the pod is allocated on another node: make room there, or give the pod its own claim."
+		return "One of the pod's ResourceClaims is allocated on another node: make room on that node, or give the pod its own claim."
 	case reason == dra.Unsearched, strings.HasPrefix(reason, "timed out"):
-		return "The search for devices takes too long: give the claims fewer constraints and simpler selectors."
+		return "The search for devices takes too long: use fewer constraints and simpler selectors in the ResourceClaims."
 	case strings.HasPrefix(reason, "device binding"), strings.Contains(reason, "pool"):
 		return "Check the logs of the device driver (" + reason + ")."
 	}
@@ -228,7 +228,7 @@ func lacks(cache *clusterCache, slot int, pod *corev1.Pod) []string {
 		case capacity.IsZero():
 			help = append(help, fmt.Sprintf("The node does not offer %s: run its device plugin there, create a DeviceClass for it, or fix the resource's name.", name))
 		case capacity.Cmp(allocatable) > 0:
-			help = append(help, fmt.Sprintf("Only %s of the node's %s %s devices are healthy: check the logs of their device plugin, or start it.",
+			help = append(help, fmt.Sprintf("Only %s of the node's %s %s devices are healthy: make sure that their device plugin is running, and check its logs.",
 				&allocatable, &capacity, name))
 			help = append(help, freeUpHelp(name, want, n.more[name]))
 		default:

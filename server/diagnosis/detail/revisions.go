@@ -48,7 +48,7 @@ func (b *builder) addRevisions() map[string]int64 {
 	}
 	for _, o := range all[:min(len(all), maxRevisions)] {
 		if r, err := revisionOf(b.app.Value, o.Value); err != nil {
-			b.out.Diagnosis.Unchecked = append(b.out.Diagnosis.Unchecked, diagnosis.Label(o.Key)+", which holds no valid template")
+			b.out.Diagnosis.Unchecked = append(b.out.Diagnosis.Unchecked, diagnosis.Label(o.Key)+", whose template is missing or invalid")
 		} else {
 			b.out.Revisions = append(b.out.Revisions, r)
 		}

@@ -44,7 +44,7 @@ func NewDiagnoses(state raftlog.State, cfg diagnosis.Config, authz admission.Aut
 
 // Serve answers the request of an authenticated user.
 func (h *Diagnoses) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
-	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many holt why requests are in progress; try again in a moment")
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many \"holt why\" requests are in progress; try again in a moment")
 	if !ok {
 		return
 	}
@@ -74,7 +74,7 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 	may := rights.Of(ctx, h.authz, user)
 	resource := whyapi.GroupResource(key.Resource)
 	if !may("get", key) {
-		return failure(apierrors.NewForbidden(resource, key.Name, fmt.Errorf("holt why needs permission to get it, which user %q does not have", user.Name)))
+		return failure(apierrors.NewForbidden(resource, key.Name, fmt.Errorf("holt why needs permission to read this object, and user %q does not have it", user.Name)))
 	}
 	v := h.state.View()
 	o, ok := v.Get(key)

@@ -16,7 +16,7 @@ func checkNamespaces(r *Result, in Input) {
 			used := in.View.Sum(ns.Name, l.Name)
 			limit := l.In(ns.Annotations)
 			if used > 0 && used >= limit-limit/10 {
-				r.add(whyapi.Warning, "", "namespace/"+ns.Name, fmt.Sprintf("uses %d of %d allowed by its %s limit: %s", used, limit, l.Name, l.Advice),
+				r.add(whyapi.Warning, "", "namespace/"+ns.Name, fmt.Sprintf("is using %d of the %d allowed by its %q limit: %s", used, limit, l.Name, l.Advice),
 					fmt.Sprintf("kubectl annotate --overwrite namespace %s %s%s=%d", ns.Name, limits.Prefix, l.Name, 2*max(used, limit)))
 			}
 		}

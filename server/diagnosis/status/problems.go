@@ -52,7 +52,7 @@ func virtualIPProblems(holder *virtualip.Address, ip netip.Addr) []statusapi.Own
 // of the files of holt snapshot save, so that the warning appears once.
 func backupProblems(v fsm.View, uploads, leads bool) []statusapi.OwnProblem {
 	for i, key := range keyring.Listed(v) {
-		where := "holt snapshot save has written backups"
+		where := "backups from \"holt snapshot save\" are encrypted"
 		switch {
 		case key.Exported:
 			continue

@@ -32,7 +32,7 @@ func (s *Set) WithClientCertificates(next http.Handler) http.Handler {
 	})
 }
 
-var certificateExpiry = desc("holt_certificate_expiry_timestamp_seconds", "When this server's certificate, or the cluster's CA, expires.", "certificate")
+var certificateExpiry = desc("holt_certificate_expiry_timestamp_seconds", "Expiration time of this server's certificate or of the cluster's CA.", "certificate")
 
 // Certificates shows when the server's certificate and its CA expire. The CA's series is left out if its certificate
 // cannot be parsed.

@@ -25,7 +25,7 @@ func newScheduler(r *prometheus.Registry) *Scheduler {
 			Name: "scheduler_scheduling_algorithm_duration_seconds", Help: "Time taken to find a node for a pod, in seconds.", Buckets: short,
 		}),
 		attempts: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "scheduler_schedule_attempts_total", Help: "Attempts to schedule a pod. A result of error means that the binding failed.",
+			Name: "scheduler_schedule_attempts_total", Help: "Attempts to schedule a pod. The result \"error\" means that the binding failed.",
 		}, outcome),
 		attemptTimes: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "scheduler_scheduling_attempt_duration_seconds", Help: "Duration of a scheduling attempt, including the binding, in seconds.", Buckets: short,

@@ -27,12 +27,12 @@ type Set struct {
 func New(version string) *Set {
 	s := &Set{registry: prometheus.NewRegistry(), commits: prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "holt_raft_commit_duration_seconds",
-		Help: "Time taken for a write proposed by this server's API to be applied on this server or to fail, in seconds.",
+		Help: "Time from when this server's API proposes a write until the write is applied locally or fails, in seconds.",
 		// From a write to a fast disk up to an election.
 		Buckets: []float64{0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10},
 	})}
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "holt_build_info", Help: "Always 1; the label says which version runs.",
+		Name: "holt_build_info", Help: "Always 1; the label shows the running version.",
 		ConstLabels: prometheus.Labels{"version": version},
 	})
 	build.Set(1)

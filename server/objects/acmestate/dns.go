@@ -169,7 +169,7 @@ func (d Domain) check() error {
 func (z Zone) complete() error {
 	switch {
 	case (z.RFC2136 == nil) == (z.Cloudflare == nil):
-		return errors.New("it needs either rfc2136 or cloudflare")
+		return errors.New("set either \"rfc2136\" or \"cloudflare\", but not both")
 	case z.RFC2136 != nil:
 		if err := z.RFC2136.complete(); err != nil {
 			return fmt.Errorf("rfc2136: %w", err)

@@ -86,19 +86,19 @@ func (s Settings) validate() error {
 		return errors.New("email must be one address, such as ops@example.com")
 	}
 	if u, err := url.Parse(s.Directory); err != nil || u.Scheme != "https" || u.Hostname() == "" || u.User != nil {
-		return errors.New("directory must be an https URL without a user name; leave the key out to use Let's Encrypt")
+		return errors.New("directory must be an https URL without a user name; omit it to use Let's Encrypt")
 	}
 	if s.CA != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CA)) {
 		return errors.New("ca.crt must contain a PEM certificate")
 	}
 	if (s.KeyID == "") != (s.MACKey == "") {
-		return errors.New("eab-key-id and eab-hmac-key must be given together")
+		return errors.New("eab-key-id and eab-hmac-key must be set together")
 	}
 	if _, err := base64.RawURLEncoding.DecodeString(s.MACKey); err != nil {
 		return errors.New("eab-hmac-key must be base64, as the CA shows it")
 	}
 	if !slices.Contains([]string{"", acmechallenge.HTTP, acmechallenge.ALPN}, s.Challenge) {
-		return errors.New("challenge must be http-01 or tls-alpn-01; leave the key out to allow both, or use the Secret " + DNSName + " for dns-01")
+		return errors.New("challenge must be http-01 or tls-alpn-01; omit it to allow both, or use the Secret " + DNSName + " for dns-01")
 	}
 	return nil
 }

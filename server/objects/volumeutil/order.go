@@ -88,7 +88,7 @@ func (o *Order) set(key, value string) error {
 	case "mayPause": // AsSource reads it
 		allowed = []string{"true", "false"}
 	default:
-		return fmt.Errorf("the parameter %q is unknown; %s supports copies, fsType and mayPause", key, copies.Driver)
+		return fmt.Errorf("the parameter %q is unknown; %s supports \"copies\", \"fsType\" and \"mayPause\"", key, copies.Driver)
 	}
 	if !slices.Contains(allowed, value) {
 		return fmt.Errorf("the parameter %s is %q, and must be %q or %q", key, value, allowed[0], allowed[1])

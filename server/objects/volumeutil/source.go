@@ -72,7 +72,7 @@ func ClaimRecord(v fsm.View, namespace, name string) (*copies.VolumeCopies, erro
 		return nil, fmt.Errorf("claim %q has no volume yet; it gets a volume when a pod uses it", name)
 	}
 	if !IsDiskImage(pv) {
-		return nil, fmt.Errorf("claim %q has the class %q; only volumes of the classes sized and replicated have snapshots and clones. "+
+		return nil, fmt.Errorf("claim %q uses the storage class %q; only volumes of the classes sized and replicated have snapshots and clones. "+
 			"Copy its files into such a volume", name, ClassName(c))
 	}
 	record := RecordOf(v, pv)
@@ -102,7 +102,7 @@ func AsSource(v fsm.View, record *copies.VolumeCopies) (*Source, error) {
 			return &Source{Record: record, Node: c.Node, mayPause: mayPause}, nil
 		}
 	}
-	return nil, fmt.Errorf("the source %s has no usable copy; see holt volume list", record.Name)
+	return nil, fmt.Errorf("the source volume %s has no usable copy; see holt volume list", record.Name)
 }
 
 // Size is the smallest Request of a record that can hold the source.

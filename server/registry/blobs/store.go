@@ -125,7 +125,7 @@ func (s *Store) fits(more int64) error {
 		return fmt.Errorf("measure the free space of %s: %w", s.cfg.Dir, err)
 	}
 	if more > int64(free)-s.cfg.Reserve {
-		return fmt.Errorf("%w: the disk is too full: it has %d MiB free, and --image-reserve keeps %d MiB for the cluster's state",
+		return fmt.Errorf("%w: the disk is too full: it has %d MiB free, and --image-reserve sets aside %d MiB for the cluster's state",
 			ErrNoRoom, free>>20, s.cfg.Reserve>>20)
 	}
 	return nil

@@ -110,7 +110,7 @@ func (c *Client) forEach(ctx context.Context, transfer func(path string, b image
 		ref := images.Reference{Namespace: m.Namespace, Name: m.Spec.Repository, Digest: m.Spec.Digest}
 		for _, b := range m.Spec.Blobs {
 			if !images.IsDigest(b.Digest) { // it becomes a file's name
-				return r, fmt.Errorf("the server lists the invalid digest %.80q", b.Digest)
+				return r, fmt.Errorf("the server returned an invalid digest %.80q", b.Digest)
 			}
 			copied, err := transfer(images.Path+ref.Repository()+"/blobs/", b)
 			if ctx.Err() != nil {

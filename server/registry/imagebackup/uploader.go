@@ -138,7 +138,7 @@ func (u *Uploader) upload(ctx context.Context, v fsm.View, files map[string]int6
 				continue
 			}
 			if b.Size > s3.MaxObject {
-				lost = fmt.Errorf("%s in namespace %s has a layer above %d GiB: split the layer", m.Name, m.Namespace, s3.MaxObject>>30)
+				lost = fmt.Errorf("%s in namespace %s has a layer larger than %d GiB: split the layer", m.Name, m.Namespace, s3.MaxObject>>30)
 				continue
 			}
 			content, err := u.replica.Open(ctx, space, b)

@@ -41,7 +41,7 @@ func (r *Replica) serveHold(w http.ResponseWriter, req *http.Request, space stri
 	validSpace := len(validation.IsDNS1123Label(space)) == 0
 	invalidDigest := func(b images.Blob) bool { return !images.IsDigest(b.Digest) }
 	if err != nil || !validSpace || slices.ContainsFunc(list, invalidDigest) {
-		http.Error(w, "this route takes the UID of a namespace, and a list of digests and sizes", http.StatusBadRequest)
+		http.Error(w, "the request must include a namespace UID and a list of digests and sizes", http.StatusBadRequest)
 		return
 	}
 	err = r.obtain(req.Context(), space, list, r.Blobs.Hold)

@@ -62,7 +62,7 @@ func (f Forwarder) OnLeader(w http.ResponseWriter, r *http.Request, content io.R
 			WriteStatus(w, notLeaderCode(r), err.Error())
 			return
 		case !b.rewind():
-			WriteStatus(w, http.StatusServiceUnavailable, "the leader was lost during the upload, so nothing has changed and it is safe to try again")
+			WriteStatus(w, http.StatusServiceUnavailable, "the leader was lost during the upload; nothing has changed, so it is safe to try again")
 			return
 		}
 		// Give up if the wait for a leader has taken too long or the client has left, and report the error of the last
@@ -76,7 +76,7 @@ func (f Forwarder) OnLeader(w http.ResponseWriter, r *http.Request, content io.R
 
 // noLeaderMessage explains the error of a request's last attempt to reach a leader.
 func noLeaderMessage(err error) string {
-	const nextStep = "holt status shows which servers are down"
+	const nextStep = "run holt status to see which servers are down"
 	if unreachable, ok := errors.AsType[*unreachableLeaderError](err); ok {
 		return unreachable.Error() + "; " + nextStep
 	}

@@ -28,14 +28,14 @@ func ignoreNewConnections(listener *net.TCPListener) error {
 
 	socket, err := listener.SyscallConn()
 	if err != nil {
-		return fmt.Errorf("ignore new connections to %s: %w", listener.Addr(), err)
+		return fmt.Errorf("install the filter that drops new connections to %s: %w", listener.Addr(), err)
 	}
 	var attachErr error
 	controlErr := socket.Control(func(fd uintptr) {
 		attachErr = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &program)
 	})
 	if err := errors.Join(controlErr, attachErr); err != nil {
-		return fmt.Errorf("ignore new connections to %s: %w", listener.Addr(), err)
+		return fmt.Errorf("install the filter that drops new connections to %s: %w", listener.Addr(), err)
 	}
 	return nil
 }

@@ -156,7 +156,7 @@ func (d directory) prepare() error {
 	}
 	// If the free space is unknown, go ahead, because a write to a full disk reports its own error.
 	if free, size, err := datadir.Space(d.dir); err == nil && size > 0 && free < minFree {
-		return fmt.Errorf("the disk of %s has less than %d MiB free", d.dir, minFree>>20)
+		return fmt.Errorf("the disk that contains %s has less than %d MiB free", d.dir, minFree>>20)
 	}
 	return nil
 }

@@ -102,7 +102,7 @@ func (q *query) resolveKind(reg *kinds.Registry) error {
 	k := kindNamed(reg, strings.ToLower(q.kind))
 	switch {
 	case q.Resource != "":
-		return errors.New("specify either kind or resource, not both")
+		return errors.New("specify either \"kind\" or \"resource\", not both")
 	case k == nil && strings.Count(q.kind, ".") < 2:
 		return fmt.Errorf("the cluster has no kind %q: see kubectl api-resources; if its CRD was deleted, use PLURAL.GROUP", q.kind)
 	case k == nil:
@@ -111,7 +111,7 @@ func (q *query) resolveKind(reg *kinds.Registry) error {
 	case slices.Contains(unrecorded, k.StoredAs()):
 		return fmt.Errorf("the history does not record %s, because they change all the time: use kubectl get --watch", k.Resource)
 	case k.StoredAs() == events:
-		return errors.New("the history lists each Event under the object it is about: ask for that object, or filter by the type event")
+		return errors.New("the history lists each Event under the object it is about: query that object, or filter by the type \"event\"")
 	case !k.Namespaced:
 		q.Namespace = ""
 	case q.Namespace == "" && q.Name != "":

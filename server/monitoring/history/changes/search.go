@@ -72,7 +72,7 @@ func (h *History) lines(file *segment, since time.Time) []string {
 		lost := gap{file.stream, file.oldest, file.newest, reasonDamage}
 		_, current := h.journal.sources(file.newest)
 		if slices.Contains(current, file) && !slices.ContainsFunc(h.journal.position().Gaps, lost.within) {
-			h.cfg.Log.Warn("a file of the history of changes is unreadable", "file", h.directory.path(file.number), "error", err)
+			h.cfg.Log.Warn("cannot read a file in the history of changes", "file", h.directory.path(file.number), "error", err)
 			h.journal.addGap(lost)
 		}
 	}

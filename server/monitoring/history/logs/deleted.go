@@ -35,7 +35,7 @@ func (s *stream) findDeleted(ctx context.Context) {
 			return err
 		}, func(err error) {
 			if errors.Is(err, errOldAgent) {
-				s.out.note("%s keeps no logs of deleted pods until it is upgraded", s.nodeName(name))
+				s.out.note("%s will not keep the logs of deleted pods until it is upgraded", s.nodeName(name))
 			} else if err != nil {
 				s.noteSilence(name, err)
 			}

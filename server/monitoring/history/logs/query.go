@@ -46,7 +46,7 @@ func parseQuery(values url.Values) (query, error) {
 	case q.app.Name == "":
 		return q, errors.New("the app parameter is required, in the form NAMESPACE/KIND/NAME")
 	case !q.until.IsZero() && (q.follow || q.until.Before(q.since)):
-		return q, errors.New("the until parameter cannot be combined with follow, and must not be earlier than since")
+		return q, errors.New("the \"until\" parameter cannot be combined with \"follow\", and must not be earlier than \"since\"")
 	}
 	return q, nil
 }

@@ -79,12 +79,12 @@ func parseQuery(raw string) (over table.Range, names []string, err error) {
 	}
 	for key := range query {
 		if key != "range" && key != "subject" {
-			return over, nil, fmt.Errorf("unknown parameter %.40q; use range or subject", key)
+			return over, nil, fmt.Errorf("unknown parameter %.40q; use \"range\" or \"subject\"", key)
 		}
 	}
 	over, known := ranges[cmp.Or(query.Get("range"), "hour")]
 	if !known {
-		return over, nil, fmt.Errorf("unknown range %.40q; use hour or day", query.Get("range"))
+		return over, nil, fmt.Errorf("unknown range %.40q; use \"hour\" or \"day\"", query.Get("range"))
 	}
 	names = query["subject"]
 	if len(names) > maxSubjects {
@@ -122,7 +122,7 @@ func notes(last *outcome, full, traffic bool) (all []string) {
 			"Charts of pods and deleted objects are dropped first, followed by those in the largest namespace.", table.MaxBytes>>20))
 	}
 	if period := restingPeriod(last.nodes); period > time.Minute {
-		all = append(all, fmt.Sprintf("A cluster of this size is measured every %d minutes.", period/time.Minute))
+		all = append(all, fmt.Sprintf("In a cluster of this size, metrics are collected every %d minutes.", period/time.Minute))
 	}
 	if traffic && last.uncounted > 0 && !last.first {
 		all = append(all, "Traffic from some nodes is missing, because their agents are not responding or need an upgrade.")
