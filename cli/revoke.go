@@ -76,7 +76,7 @@ func parseRevoked(arg string) (user, note string, err error) {
 			"If the machine was stolen, then also run: holt rotate gossip\n"
 		return usernames.NodePrefix + name, note, nil
 	case kind != "user" || name == "":
-		return "", "", errors.New("the argument is not node/NAME or user/NAME; for a join token, use holt token revoke")
+		return "", "", errors.New("the argument must be node/NAME or user/NAME; for a join token, use holt token revoke")
 	case strings.HasPrefix(name, "system:"):
 		return "", "", fmt.Errorf("%q is reserved for the cluster and cannot be revoked as a user; see SECURITY.md", name)
 	case name == usernames.AdminUser:

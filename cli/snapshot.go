@@ -100,7 +100,7 @@ With --plain the file is not encrypted, and anyone who has it can read all Secre
 					err = printJSON(cmd, header)
 					return errors.Join(err, saveImages(cmd, cmd.ErrOrStderr(), c, store, images))
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds %d objects at revision %d, %s\n",
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s contains %d objects at revision %d, %s\n",
 					args[0], header.Objects, header.Revision, describeEncryption(header))
 				return errors.Join(err, saveImages(cmd, cmd.OutOrStdout(), c, store, images))
 			})

@@ -103,8 +103,8 @@ func TestMachineCommands(t *testing.T) {
 	awaitMembers(t, c, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true")
 
 	// Other topics depend on the machine that runs the test.
-	if out := one.await(true, "holt check -o json 2>/dev/null || true", "the agent runs as process", "no other program has Holt's ports",
-		"no conflict of addresses or routes"); !json.Valid([]byte(out)) {
+	if out := one.await(true, "holt check -o json 2>/dev/null || true", "the agent is running as process", "no other program is using Holt's ports",
+		"no conflicting addresses or routes"); !json.Valid([]byte(out)) {
 		t.Errorf("not JSON:\n%s", out)
 	}
 	secrets.checkBundle(one, "", "cluster/status.txt", "holt_raft_term", `"name":"leaky"`, `"reason":"Unhealthy"`, "the node is registered",
@@ -137,7 +137,7 @@ func TestMachineCommands(t *testing.T) {
 	secrets.checkConfiguration(one, c)
 	testkit.Must(t, c.Local.Stop(within(t, 2*bound), "server-1"))
 	secrets.checkBundle(one, "--server-data-dir "+c.Local.DataDir("server-1")+" --log "+c.Local.LogFile("server-1"),
-		"the cluster is left out", "the server is not running", "the server is ready")
+		"no cluster data was collected", "the server is not running", "the server is ready")
 	one.await(true, one.resetCommand(c)+" --force", "may have the last copy", "backups need these keys")
 	keys, _ := filepath.Glob(c.Local.DataDir("server-1") + "/keyring-*.json")
 	if len(keys) != 1 {

@@ -330,7 +330,7 @@ func TestBadRegistrations(t *testing.T) {
 func TestFaultyPluginDelaysOnlyItsPods(t *testing.T) {
 	n := newNode(t)
 	pod := newPod("pod", needing("main", gpu, 1))
-	for answer, want := range map[any]string{grpc.Empty{}: "no container response", text{"\xff\xff"}: "Allocate of the device plugin"} {
+	for answer, want := range map[any]string{grpc.Empty{}: "no container response", text{"\xff\xff"}: "calling Allocate on the device plugin"} {
 		garbage := newPlugin(gpu, pluginOptions{}, "a")
 		garbage.methods["/v1beta1.DevicePlugin/Allocate"] = grpc.Unary(func(context.Context, *grpc.Empty) (any, error) { return answer, nil })
 		n.plug(garbage, "gpu.sock", "1/1")

@@ -317,7 +317,7 @@ func parseEndpoint(text string) (*url.URL, error) {
 		return nil, errors.New("it must begin with https:// or http://")
 	}
 	if u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		return nil, errors.New("it must be a URL with a host and an optional path; credentials belong in configs")
+		return nil, errors.New(`it must be a URL with a host and an optional path; put credentials in the "configs" section`)
 	}
 	if _, err := name.NewRegistry(u.Host); err != nil {
 		return nil, err

@@ -40,7 +40,7 @@ func TestWhatIsWrongWithRegistriesIsNamed(t *testing.T) {
 		"configs: {a.b: {auth: {password: !x }}}":                             `in quotes`,
 		"mirrors: {'https://a.b': {}}":                                        `https://a.b`,
 		"mirrors: {a.b: {endpoint: ['ftp://x']}}":                             `ftp://x`,
-		"mirrors: {a.b: {endpoint: ['https://user:pw@x']}}":                   `credentials belong in configs`,
+		"mirrors: {a.b: {endpoint: ['https://user:pw@x']}}":                   `put credentials in the "configs" section`,
 		"mirrors: {a.b: {rewrite: {'(': x}}}":                                 `rewrite`,
 		"configs: {a.b: {auth: {auth: '%%%'}}}":                               `base64`,
 		"configs: {a.b: {tls: {cert_file: /x}}}":                              `key_file`,

@@ -277,7 +277,7 @@ func TestAFolderIsNoBlockDevice(t *testing.T) {
 		p.Spec.EphemeralContainers = []corev1.EphemeralContainer{{EphemeralContainerCommon: corev1.EphemeralContainerCommon{
 			Name: "debug", Image: testImage, Args: []string{"sleep"}, VolumeDevices: []corev1.VolumeDevice{{Name: "v", DevicePath: "/dev/disk"}}}}}
 	})
-	n.awaitEvent("its claim does not have volumeMode Block")
+	n.awaitEvent("its PVC does not have volumeMode Block")
 }
 
 func TestAPodFailsAtTheLimitOfAttachments(t *testing.T) {

@@ -36,7 +36,7 @@ func (p *podFiles) volumeMounts(ctx context.Context, pod *corev1.Pod, c *corev1.
 			return nil, fmt.Errorf("volume %q is not defined in the pod", m.Name)
 		}
 		if volume.IsDevice(source) {
-			return nil, fmt.Errorf("volume %q is in volumeMounts, but its claim has volumeMode Block", m.Name)
+			return nil, fmt.Errorf("volume %q is in volumeMounts, but its PVC has volumeMode Block", m.Name)
 		}
 		// An earlier release may have stored such a pod.
 		wantsRecursive := m.RecursiveReadOnly != nil && *m.RecursiveReadOnly != corev1.RecursiveReadOnlyDisabled

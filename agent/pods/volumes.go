@@ -38,7 +38,7 @@ func blockDevices(pod *corev1.Pod, c *corev1.Container, places map[string]string
 	for _, d := range c.VolumeDevices {
 		// If the volume were a directory, the container would get every device node that the pod has created in it.
 		if !volume.IsDevice(places[d.Name]) {
-			return nil, fmt.Errorf("volume %q is in volumeDevices, but its claim does not have volumeMode Block", d.Name)
+			return nil, fmt.Errorf("volume %q is in volumeDevices, but its PVC does not have volumeMode Block", d.Name)
 		}
 		node := oci.DeviceNode{HostPath: places[d.Name], Path: d.DevicePath}
 		if readOnlyVolume(pod, d.Name) {

@@ -118,7 +118,7 @@ func (a *Authorizer) review(ctx context.Context, token, subresource string) (den
 	}
 	if !access.Status.Allowed {
 		return apierrors.NewForbidden(schema.GroupResource{Resource: "nodes"}, a.node,
-			fmt.Errorf("user %.200q needs the verb get on nodes/%s", user.Username, subresource)), nil
+			fmt.Errorf("user %.200q needs permission to get nodes/%s", user.Username, subresource)), nil
 	}
 	return nil, nil
 }

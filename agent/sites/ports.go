@@ -123,7 +123,7 @@ func (p *portSockets) ensure(port uint16) error {
 	for service, held := range p.held {
 		if slices.Contains(held, loadbalancer.Port{Protocol: corev1.ProtocolTCP, Number: int32(port)}) {
 			rival := problem.Rival{Kind: "Service", Namespace: service.Namespace, Name: service.Name}
-			return fmt.Errorf("the %s has the port; delete the Service, or give it an address of its own", rival)
+			return fmt.Errorf("the %s is using the port; delete the Service, or give it an address of its own", rival)
 		}
 	}
 	if p.open[port] {

@@ -31,7 +31,7 @@ func Decode(manifests []json.RawMessage) ([]*unstructured.Unstructured, error) {
 			return nil, fmt.Errorf("%s: %w; put quotes around string values", Name(u), err)
 		}
 		if u.GetName() == "" {
-			return nil, fmt.Errorf("an object of the kind %q has no metadata.name: give it a name", u.GetKind())
+			return nil, fmt.Errorf("an object of kind %q has no metadata.name: give it a name", u.GetKind())
 		}
 		for _, field := range []string{"uid", "resourceVersion", "generation", "creationTimestamp", "managedFields"} {
 			unstructured.RemoveNestedField(u.Object, "metadata", field)

@@ -156,7 +156,7 @@ func TestMissingProgramsOfVolumesAreNoFailure(t *testing.T) {
 	c := &checker{}
 	sizedVolumes(c)
 	optional(checkXFS)(c)
-	const want = "[{ warning the StorageClasses sized and replicated do not work on this machine: mkfs.ext4 is missing install the package e2fsprogs} " +
+	const want = "[{ warning the \"sized\" and \"replicated\" storage classes do not work on this machine: mkfs.ext4 is missing install the package e2fsprogs} " +
 		"{ ok this optional volume type does not work on this machine: mkfs.xfs is missing install the package xfsprogs}]"
 	if got := fmt.Sprint(c.findings); got != want {
 		t.Error(got)

@@ -58,7 +58,7 @@ func wellFormed[T any](c *checker, r machine.Role, parse func(string) (T, error)
 func processes(c *checker) {
 	for _, r := range c.machine.Roles() {
 		if r.PID != 0 {
-			c.add(OK, fmt.Sprintf("the %s runs as process %d", r.Name, r.PID), "")
+			c.add(OK, fmt.Sprintf("the %s is running as process %d", r.Name, r.PID), "")
 		} else {
 			c.add(Warning, "the "+r.Name+" is not running", "start its systemd unit; to see why it stopped, run: journalctl -u 'holt@*'")
 		}

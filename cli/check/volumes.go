@@ -18,7 +18,7 @@ func sizedVolumes(c *checker) {
 	}
 	if err != nil {
 		cause, nextStep := splitNextStep(err)
-		c.add(Warning, "the StorageClasses sized and replicated do not work on this machine: "+cause, nextStep)
+		c.add(Warning, `the "sized" and "replicated" storage classes do not work on this machine: `+cause, nextStep)
 	}
 }
 

@@ -101,7 +101,7 @@ func TestMistakes(t *testing.T) {
 		"    healthcheck:\n      interval: soon # refusal: soon",
 		"    command: echo 'open # refusal: command",
 		"    extends: {file: lost.yaml, service: a} # refusal: cannot read lost.yaml",
-		"include: [oci://example.test/a] # refusal: no remote",
+		"include: [oci://example.test/a] # refusal: does not read remote",
 		"-- compose.override.yaml --\nservices: # refusal: empty services",
 		"    env_file: old.env # refusal: not in UTF-8\n-- old.env --\nA=gr\xfcn",
 		"name: kube-system # refusal: another name",

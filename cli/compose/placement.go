@@ -14,7 +14,7 @@ const volumesLabel = "holt.dev/volume-group"
 
 func (s *service) placement() {
 	if system, rest, _ := strings.Cut(s.Platform, "/"); system != "" && system != "linux" {
-		s.at("platform").reject("nodes run only images for Linux: use linux/amd64 or linux/arm64")
+		s.at("platform").reject("nodes can only run Linux images: use linux/amd64 or linux/arm64")
 	} else if name, _, _ := strings.Cut(rest, "/"); name != "" {
 		s.pod.NodeSelector = map[string]string{corev1.LabelArchStable: architecture(name)}
 	}

@@ -114,7 +114,7 @@ func parseYAML(text string) (documents []*yaml.Node, err error) {
 // localFile is pathIn, but rejects a URL.
 func (r *report) localFile(s *source, name *yaml.Node) string {
 	if isRemote(r.text(name)) {
-		r.rejectAt(position{s.path, name.Line}, "Holt reads no remote Compose files: download the file, and use its path")
+		r.rejectAt(position{s.path, name.Line}, "Holt does not read remote Compose files: download the file, and use its path")
 		return ""
 	}
 	return r.pathIn(s, name)
@@ -166,7 +166,7 @@ func (r *report) checkSpelling(s *source, n *yaml.Node, pattern tree.Path) {
 		} else if hasKeys(pattern) && !strings.HasPrefix(e.key.Value, "x-") {
 			advice := "check its spelling and its indentation"
 			if pattern == "" && cmp.Or(child(e.value, "image"), child(e.value, "build")) != nil { // Compose's first format
-				advice = "put the service below the key services"
+				advice = `put the service under a top-level "services" key`
 			}
 			r.rejectAt(position{s.path, e.key.Line}, "Compose has no key %.80q here: %s", e.key.Value, advice)
 		}

@@ -83,7 +83,7 @@ func (s *service) namedVolume(at key, v types.ServiceVolumeConfig) {
 	given := settings(top.at(extension), config.Extensions, "size", "class", "fill")
 	if config.External {
 		s.mountClaim(at, externalName(name), v)
-		top.note("the namespace must have the claim %s already, because Holt does not create or change it", externalName(name))
+		top.note("the PVC %s must already exist in the namespace, because Holt does not create or change it", externalName(name))
 		return
 	}
 	if name == s.t.in.Name+"_"+v.Source { // compose-go's default
@@ -108,7 +108,7 @@ func (s *service) anonymousVolume(at key, v types.ServiceVolumeConfig) {
 	if path.Base(v.Target) == "node_modules" || slices.ContainsFunc(s.Volumes, func(outer types.ServiceVolumeConfig) bool {
 		return outer.Type == types.VolumeTypeBind && isBelow(v.Target, outer.Target)
 	}) {
-		at.note("%s keeps the image's files, and changes are lost when the container exits: name the volume if it holds data", v.Target)
+		at.note("%s contains the image's files, and changes to them are lost when the container exits: use a named volume if it holds data", v.Target)
 		return
 	}
 	name := label(s.w.name + v.Target)

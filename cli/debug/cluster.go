@@ -29,7 +29,7 @@ func addCluster(ctx context.Context, b *bundle, o Options) {
 	if !b.add(ctx, "cluster/version.json", func(ctx context.Context, w io.Writer) error {
 		var version any
 		if err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: "/version"}, &version); err != nil {
-			return fmt.Errorf("the cluster is left out: %w", err)
+			return fmt.Errorf("no cluster data was collected: %w", err)
 		}
 		return writeJSON(w, parseFields("gitVersion goVersion platform").project(b.filter, "", version))
 	}) {

@@ -138,7 +138,7 @@ func (r *run) checkOutage(pods []planapi.Pod) error {
 			})
 		}
 		if isRecreated(u) && would(planapi.End) && would(planapi.Wait) && !would(planapi.Create) {
-			return fmt.Errorf("%s would stop running after this deploy, because no node can run its new pod: fix the problem above, or scale the workload to 0 first", apply.Name(u))
+			return fmt.Errorf("this deploy would take %s down, because no node can run its new pod: fix the problem above, or scale the workload to 0 first", apply.Name(u))
 		}
 	}
 	return nil

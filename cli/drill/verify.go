@@ -83,7 +83,7 @@ func (r *Report) Print(out io.Writer) error {
 		read += r.Read[resource]
 	}
 	fmt.Fprintf(w, "\nThe backup taken at %s (revision %d) was restored in %.1f s.\n", r.Backup.Created.Format(time.RFC3339), r.Backup.Revision, r.RestoreSeconds)
-	fmt.Fprintf(w, "%d of %d objects were read back. %d are the old cluster's identity, which a restore leaves out.\n", read, r.Backup.Objects, r.Identity)
+	fmt.Fprintf(w, "%d of %d objects were read back. %d belong to the old cluster's identity, so a restore skips them.\n", read, r.Backup.Objects, r.Identity)
 	if r.Unserved > 0 {
 		fmt.Fprintf(w, "%d custom objects were decoded but not read back, because their API version is not served.\n", r.Unserved)
 	}

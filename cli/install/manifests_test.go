@@ -35,7 +35,7 @@ func TestMistakesInManifestsNeedNoCluster(t *testing.T) {
 		configMap + "dta: {}":       `: configmap/c: unknown field "dta"`,
 		configMap + "data: {a: 1}":  ": configmap/c: json: cannot unmarshal number",
 		configMap + "data: {a: b}":  ": configmap/c differs from the object of that name in ",
-		"apiVersion: v1\nkind: Pod": `: an object of the kind "Pod" has no metadata.name`,
+		"apiVersion: v1\nkind: Pod": `: an object of kind "Pod" has no metadata.name`,
 
 		"apiVersion: v1\nkind: Deployment\nmetadata: {name: d}":                ": deployment/d: there is no kind",
 		"apiVersion: networking.k8s.io/v0\nkind: Ingress\nmetadata: {name: i}": ": ingress/i: there is no kind",

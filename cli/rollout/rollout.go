@@ -214,7 +214,7 @@ func (r *rollout) restart(ctx context.Context, m *member) error {
 		return fmt.Errorf("%s has not reported that it is ready; it may only be slow, so check holt status and its log: %w", m, err)
 	}
 	if m.Running != b.Sum {
-		return fmt.Errorf("%s went back to %s, because %s; its log has the details", m, m.Version, m.Failure)
+		return fmt.Errorf("%s rolled back to %s, because %s; its log has the details", m, m.Version, m.Failure)
 	}
 	r.out.Printf("%s: upgraded from %s to %s", m, from, m.Version)
 	return nil

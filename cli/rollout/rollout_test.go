@@ -126,8 +126,8 @@ func TestOrderAndRefusals(t *testing.T) {
 		}, "bc>axz", "done"},
 		{func(c *cluster, _ *Options) { c.released = "y" }, "", "node y cannot be upgraded remotely"},
 		{func(c *cluster, _ *Options) { c.full = "z" }, "", "node z: make room"},
-		{func(c *cluster, _ *Options) { c.broken = "b" }, "b", "server b went back to v1, because it crashed"},
-		{func(c *cluster, _ *Options) { c.broken = "x" }, "bc>ax", "node x went back"},
+		{func(c *cluster, _ *Options) { c.broken = "b" }, "b", "server b rolled back to v1, because it crashed"},
+		{func(c *cluster, _ *Options) { c.broken = "x" }, "bc>ax", "node x rolled back"},
 		{func(c *cluster, _ *Options) { c.failsLater = "x" }, "bc>axy", "node x is not ready"},
 		{func(c *cluster, _ *Options) {
 			c.members["x"].Child = true

@@ -41,7 +41,7 @@ func (p *plugin) call(ctx context.Context, method string, request, answer any) e
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if err := p.client.Call(ctx, service+method, request, answer); err != nil {
-		return fmt.Errorf("%s of the device plugin for %s: %w", method, p.resource, err)
+		return fmt.Errorf("calling %s on the device plugin for %s: %w", method, p.resource, err)
 	}
 	return nil
 }

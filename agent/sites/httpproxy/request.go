@@ -385,5 +385,5 @@ func statusForError(err error) (status int, reason string) {
 	case isTimeout(err):
 		return http.StatusGatewayTimeout, "The backend did not answer in time."
 	}
-	return http.StatusBadGateway, "The backend gave no valid answer."
+	return http.StatusBadGateway, "The backend did not send a valid response."
 }

@@ -103,7 +103,7 @@ func (o *output) copyLog(from io.Reader) {
 		if count < maxLogLines {
 			logLine(log, line)
 		} else if count == maxLogLines {
-			log.Warn("the site process logs too much; dropping its lines for a second")
+			log.Warn("the site process is logging too fast; dropping its lines for a second")
 		}
 	}
 }

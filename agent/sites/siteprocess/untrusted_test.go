@@ -78,7 +78,7 @@ func TestTheLogOfAChildIsQuotedAndBounded(t *testing.T) {
 	o := output{log: slog.New(slog.NewTextHandler(&log, nil))}
 	const flood = 100 * maxLogLines
 	o.copyLog(strings.NewReader(`{"level":"WARN","msg":"a\nb","key":1}` + "\npanic: \x1b\n" + strings.Repeat("x\n", flood)))
-	for _, want := range []string{`level=WARN msg="a\nb" process=sites key=1`, `process=sites line="panic: \x1b"`, "logs too much"} {
+	for _, want := range []string{`level=WARN msg="a\nb" process=sites key=1`, `process=sites line="panic: \x1b"`, "is logging too fast"} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("the log lacks %s", want)
 		}

@@ -101,7 +101,7 @@ func (h *holder) begin(v *volume, kind holdKind) (err error) {
 		case v.aborted:
 			err = ErrAborted
 		case v.podCount() > 0:
-			err = errors.New("a pod uses the volume; stop the pod first")
+			err = errors.New("a pod is using the volume; stop the pod first")
 		case v.holds > 0 && (kind != holdToRead || v.holdKind != holdToRead):
 			err = errHeld
 		default:

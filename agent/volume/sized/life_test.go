@@ -170,9 +170,9 @@ func TestTheOfferLeavesTheEvictionThresholdFree(t *testing.T) {
 	}
 	n.make("all", copies.Spec{Request: offer.Bytes, FSType: "ext4"})
 	n.Create("more", copies.Spec{Request: 16 * mib, FSType: "ext4"})
-	n.awaitProblem("more", "no room for 16 MiB")
+	n.awaitProblem("more", "cannot allocate another 16 MiB")
 	n.resize("all", offer.Bytes+16*mib)
-	n.awaitProblem("all", "no room for 16 MiB")
+	n.awaitProblem("all", "cannot allocate another 16 MiB")
 	if now := n.Offer(); now != offer {
 		t.Errorf("an image has changed the offer to %+v", now)
 	}
@@ -216,7 +216,7 @@ func TestHoldersAndPodsExcludeEachOther(t *testing.T) {
 	testkit.Must(t, errors.Join(release(), release()))
 	n.wantText(n.use("a", "v"), "imported")
 	_, _, err = n.HoldImage(t.Context(), "v")
-	n.wantError(err, "a pod uses the volume")
+	n.wantError(err, "a pod is using the volume")
 	n.release("a", "v")
 
 	// A move, whose target has a larger Request.

@@ -47,7 +47,7 @@ func (m *Manager) checkRoom(total, unreserved int64) error {
 		return err
 	}
 	if room < unreserved {
-		return fmt.Errorf("the node has no room for %d MiB more without crossing its eviction threshold; free up space in %s", total>>20, m.cfg.Dir)
+		return fmt.Errorf("the node cannot allocate another %d MiB without crossing its eviction threshold; free up space in %s", total>>20, m.cfg.Dir)
 	}
 	return nil
 }

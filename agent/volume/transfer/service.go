@@ -77,7 +77,7 @@ func (s *Service) Holds(pv *corev1.PersistentVolume) bool {
 // Admit returns an error unless a pod may mount the volume now. The caller has just read both objects from the API.
 func (s *Service) Admit(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) error {
 	if purpose, held := s.held.Load(pv.Name); held {
-		return fmt.Errorf("a holt volume command holds claim %s for %s; the pod starts when that command has finished", claim.Name, purpose)
+		return fmt.Errorf("a holt volume command has locked PVC %s for %s; the pod starts when that command has finished", claim.Name, purpose)
 	}
 	if claim.Annotations[transfer.IncompleteAnnotation] != "" {
 		return fmt.Errorf("an import into claim %s has not finished; run holt volume import again", claim.Name)
