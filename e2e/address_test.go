@@ -230,7 +230,7 @@ func TestSoleServerAndAgentChangeAddresses(t *testing.T) {
 	args := []string{"netns", "exec", before.NetNS, programs.Holt, "agent", "--name", "agent-1", "--data-dir", copied, "--run-dir", t.TempDir(),
 		"--join", l.hosts["server-1"].Address}
 	out, err := exec.CommandContext(within(t, bound), "ip", args...).CombinedOutput()
-	checkRefused(t, args, out, err, []string{"still runs at " + l.hosts["agent-1"].Address})
+	checkRefused(t, args, out, err, []string{"is still running at " + l.hosts["agent-1"].Address})
 	l.checkWhole()
 }
 

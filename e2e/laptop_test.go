@@ -31,7 +31,7 @@ func TestLaptopPage(t *testing.T) {
 		`holt kubeconfig --user eve --role edti 2>&1 | grep 'get clusterroles'`,
 		`holt kubeconfig --user eve --role edit -n absent 2>&1 | grep 'create namespace absent'`,
 		`holt create rolebinding holt-kubeconfig:eve:view -n laptop --clusterrole view --user other`,
-		`holt kubeconfig --user eve --role view -n laptop 2>&1 | grep 'another user or role'`,
+		`holt kubeconfig --user eve --role view -n laptop 2>&1 | grep 'a different user or role'`,
 		`holt kubeconfig --user laptop-ann --server https://$SERVER >strict && holt status --kubeconfig strict 2>&1 | grep 'certificate is valid for'`,
 		// The file has all servers by default. Nothing listens on port 1 of a server.
 		`ssh server holt kubeconfig --user laptop-ann >all && holt get nodes --kubeconfig all --context holt-3`,

@@ -60,7 +60,7 @@ func TestAddedPodRanges(t *testing.T) {
 	}
 	wantTraffic()
 	n.testPolicy(t, "web")
-	n.awaitOutput(t, "node "+late.Name+" has the subnet", "delete", "configmap", "-n", "kube-system", "holt-pod-ranges")
+	n.awaitOutput(t, "node "+late.Name+" is using the subnet", "delete", "configmap", "-n", "kube-system", "holt-pod-ranges")
 
 	backup := filepath.Join(t.TempDir(), "backup")
 	holt(t, "snapshot", "save", backup, "--kubeconfig", c.Local.Kubeconfig())

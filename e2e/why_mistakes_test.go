@@ -216,13 +216,13 @@ func extensionMistakes() []mistake {
 	}
 	const (
 		configuration = "validatingwebhookconfiguration/NS"
-		uninstalled   = "delete the object if its program is uninstalled"
+		uninstalled   = "delete the object if you uninstalled that server"
 	)
 	const schema = "served: true, schema: {openAPIV3Schema: {type: object}}"
 	return []mistake{
 		{"webhook-pods", steps(webhook("name: gone"), goodApp), "deployment/app", `failed calling webhook "guard.example.com"`, "remove the webhook",
 			steps("delete " + configuration), whyAndStatus},
-		{"webhook-gone", steps(webhook("name: gone")), configuration, `guard.example.com cannot be reached, so the writes that it applies to fail: service "gone" not found`,
+		{"webhook-gone", steps(webhook("name: gone")), configuration, `guard.example.com cannot be reached, so writes that match its rules will fail: service "gone" not found`,
 			uninstalled, steps("delete " + configuration), onlyStatus},
 		{"webhook-tls", steps(goodApp, goodService, "rollout status deployment/app", webhook("name: app, port: 80")), configuration, "cannot be reached.*tls: ",
 			"holt why service/app -n NS", steps("delete " + configuration), onlyStatus},

@@ -113,7 +113,7 @@ func TestSoleServerMoves(t *testing.T) {
 		t.Fatal(err)
 	}
 	stop = run(t, c)
-	endsWith(t, start(t, copied), "still runs at "+c.Bind.String())
+	endsWith(t, start(t, copied), "is still running at "+c.Bind.String())
 	stop()
 
 	c = moved(t, c)

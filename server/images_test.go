@@ -93,7 +93,7 @@ func checkBadImages(t *testing.T, c server.Config, admin apiCaller) {
 		{400, "schema version 1", "PUT", tag, strings.Replace(good, "2", "1", 1)},
 		{400, "MANIFEST_BLOB_UNKNOWN", "PUT", tag, manifestOf("never sent")},
 		{400, "MANIFEST_BLOB_UNKNOWN", "PUT", tag, indexOf("code")},
-		{400, "with 5 bytes; it has 4", "PUT", tag, strings.Replace(good, `"size": 4`, `"size": 5`, 1)},
+		{400, "with a size of 5 bytes; the stored blob is 4 bytes", "PUT", tag, strings.Replace(good, `"size": 4`, `"size": 5`, 1)},
 		{400, "not a valid tag", "PUT", webImage + "manifests/-x", good},
 		{400, "NAMESPACE/NAME", "GET", "/v2/web/manifests/1", ""},
 		{404, "kubectl create namespace absent", "PUT", "/v2/absent/web/manifests/1", good},
@@ -204,11 +204,11 @@ func TestImagesNeedAMajority(t *testing.T) {
 	run(t, full)
 	eventually(t, func() bool { return members(t, api(t, first))["s2"].Role == "voter" })
 	admin.await(t, statusPath, "is missing 1 of the pushed images, such as holt.local/default/web:1: no room for images: the disk is too full")
-	admin.getsStatus(t, 507, "2 of the 2 servers must store an image; server s2: no room", "POST", uploadPath(webImage, "new"), "new")
+	admin.getsStatus(t, 507, "the image must be stored on at least 2 of the 2 servers; server s2: no room", "POST", uploadPath(webImage, "new"), "new")
 	admin.getsStatus(t, 507, "--image-reserve", "PUT", webImage+"manifests/2", manifestOf("new"))
 	admin.getsStatus(t, 404, "", "GET", webImage+"manifests/2", "")
 	adminOf(t, full).with("Range", "bytes=2-").getsStatus(t, 206, "de", "GET", webImage+"blobs/"+digestOf("code"), "")
-	admin.getsStatus(t, 409, "only s1 has some of the pushed images", "DELETE", "/holt/v1/members/s1", "")
+	admin.getsStatus(t, 409, "some pushed images are stored only on s1", "DELETE", "/holt/v1/members/s1", "")
 
 	third := joining(t, first, "s3")
 	stopThird := run(t, third)

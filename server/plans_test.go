@@ -133,7 +133,7 @@ func TestAPlanIsBounded(t *testing.T) {
 	c := config(t, "s1")
 	run(t, c)
 	r, err := awaitPlan(t, api(t, c), newWorkload(1e9, strings.Repeat("x", 200<<10)))
-	if err != nil || !strings.Contains(r.Incomplete, "plan fewer") || r.Succeeds() {
+	if err != nil || !strings.Contains(r.Incomplete, "try again with fewer") || r.Succeeds() {
 		t.Errorf("%+v, %v", r, err)
 	}
 	if _, err := awaitPlan(t, api(t, c), strings.Repeat(`{"apiVersion":"v1","kind":"Pod"}`, 5001)); !apierrors.IsBadRequest(err) {

@@ -111,7 +111,8 @@ func validateRangeFlag(flag string, ranges dualstack.Prefixes, bitsIPv6 int, bin
 		badIPv6 := a.Is6() && (r.Bits() > bitsIPv6 || a.Is4In6() || !a.IsGlobalUnicast())
 		switch {
 		case !r.IsValid() || badIPv4 || badIPv6:
-			return fmt.Errorf("%s %s: must be an IPv4 range of at least /24, or a routable IPv6 range of at least /%d", flag, r, bitsIPv6)
+			return fmt.Errorf("%s %s: must be an IPv4 range with a prefix of /24 or shorter, "+
+				"or a routable IPv6 range with a prefix of /%d or shorter", flag, r, bitsIPv6)
 		case a.Is6() && r != r.Masked():
 			return fmt.Errorf("%s %s: the address is not the first in its range; write %s, or use a longer prefix", flag, r, r.Masked())
 		case r.Contains(bind):

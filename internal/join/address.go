@@ -57,7 +57,7 @@ func CheckOriginal(ctx context.Context, id pki.Identity, dataDir string, other n
 	name := own.Subject.CommonName
 	peer := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
 	if peer.Subject.CommonName == name {
-		return fmt.Errorf("%s still runs at %s, so one of the two data directories is a copy: shut the other machine down permanently, "+
+		return fmt.Errorf("%s is still running at %s, so one of the two data directories is a copy: shut the other machine down permanently, "+
 			"or move %s aside and join with a different --name", name, other.Addr(), dataDir)
 	}
 	return nil

@@ -62,7 +62,7 @@ func (g Grant) Bind(ctx context.Context, c *client.Client, user string) (string,
 		var existing rbacv1.RoleBinding
 		err = c.Get(ctx, bindings, g.Namespace, name, &existing)
 		if err == nil && (existing.RoleRef != role || !slices.Contains(existing.Subjects, subject)) {
-			err = fmt.Errorf("the %s %s already exists with another user or role; delete it, or choose another name with --user", kind, name)
+			err = fmt.Errorf("the %s %s already exists, but for a different user or role; delete it, or choose another name with --user", kind, name)
 		}
 	}
 	return kind + "/" + name, err

@@ -49,7 +49,7 @@ func (u User) Validate() error {
 		}
 	}
 	if u.Lifetime < minLifetime || u.Lifetime > maxLifetime {
-		return fmt.Errorf("--ttl must be from 10m to 365d, not %s", u.Lifetime)
+		return fmt.Errorf("--ttl must be between 10m and 365d, but you passed %s", u.Lifetime)
 	}
 	return nil
 }

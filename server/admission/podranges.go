@@ -85,7 +85,7 @@ func (p PodRanges) checkChange(v fsm.View, added dualstack.Prefixes) error {
 	for o := range v.List("nodes", "") {
 		for _, subnet := range dualstack.PodSubnets(o.Value.(*corev1.Node)) {
 			if before.Covers(subnet) && !after.Covers(subnet) {
-				return fmt.Errorf("node %s has the subnet %s: keep the range that contains this subnet, or remove the node first", o.Name, subnet)
+				return fmt.Errorf("node %s is using the subnet %s: keep the range that contains this subnet, or remove the node first", o.Name, subnet)
 			}
 		}
 	}

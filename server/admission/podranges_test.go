@@ -56,11 +56,11 @@ func TestPodRanges(t *testing.T) {
 		"10.44.0.0/16 198.51.100.0/24": "the address 198.51.100.2",
 		"10.44.0.0/16 192.0.2.0/24":    "the address 192.0.2.1",
 		"10.44.0.0/16 203.0.113.0/24":  "load balancers",
-		"10.44.0.0/22":                 "node a has the subnet 10.44.7.0/24",
+		"10.44.0.0/22":                 "node a is using the subnet 10.44.7.0/24",
 	} {
 		want(problem, admission.Update, ranges(podranges.ConfigMap, text), stored)
 	}
-	want("node a has the subnet", admission.Delete, nil, stored)
+	want("node a is using the subnet", admission.Delete, nil, stored)
 	want("does not contain the addresses of pods", admission.Create, serviceCIDR("a", "10.50.1.0/24"), nil)
 	want("overlaps the cluster's range 10.50.0.0/16", admission.Create, ranges(loadbalancer.RangesConfigMap, "10.50.0.9"), nil)
 }

@@ -61,7 +61,7 @@ var (
 
 // ErrDiverged means that the same log has produced a different state on this server than on the others. From then on, Open
 // fails with it too.
-var ErrDiverged = errors.New("the state of this server has diverged from that of the others: move its data directory " +
+var ErrDiverged = errors.New("this server's state has diverged from the rest of the cluster: move its data directory " +
 	"aside, and start it with --join and a token; keep that directory until the cluster is healthy")
 
 // NotLeaderError is ErrNotLeader with the leader, if it is known.

@@ -116,7 +116,7 @@ func (g *Registry) checkBlobs(ctx context.Context, c *call, list []images.Blob) 
 			return err
 		}
 		if size != b.Size {
-			return fmt.Errorf("%w %s with %d bytes; it has %d", replica.ErrUnknown, b.Digest, b.Size, size)
+			return fmt.Errorf("%w %s with a size of %d bytes; the stored blob is %d bytes", replica.ErrUnknown, b.Digest, b.Size, size)
 		}
 	}
 	return nil

@@ -184,7 +184,7 @@ func (s *Spec) awaiting(best, other Copy, ready func(string) bool) Verdict {
 		return v
 	}
 	v.Promote = best.Node
-	v.Next += "holt volume promote --accept-loss uses the copy on node " + best.Node + ", and loses each write that only node " + other.Node + " has"
+	v.Next += "holt volume promote --accept-loss uses the copy on node " + best.Node + ", and discards any writes that exist only on node " + other.Node
 	if best.State == Joining {
 		v.Next += "; that copy is only partly resynced and may hold a broken file system, so prefer a backup"
 	}

@@ -52,7 +52,7 @@ func TestHealth(t *testing.T) {
 		"standby away":         {replicated(a, on("b", Stale)), "b", Degraded, "its copy is Stale", "10 minutes", ""},
 		"disk failed":          {replicated(failed(a), b), "", Degraded, "node a has failed", "disk of node a", ""},
 		"split brain":          {replicated(a, saying(on("b", Stale))), "", Degraded, "is Stale and reports: no luck", "what the node reports", ""},
-		"last copy away":       {replicated(a, on("b", Stale)), "a", Unavailable, "node b is Stale", "only node a has", "b"},
+		"last copy away":       {replicated(a, on("b", Stale)), "a", Unavailable, "node b is Stale", "exist only on node a", "b"},
 		"last copy failed":     {replicated(failed(a), on("b", Joining)), "", Unavailable, "has failed", "broken file system", "b"},
 		"peer never filled":    {replicated(a, Copy{Node: "b", State: Stale}), "a", Unavailable, "not Ready", "backup", ""},
 		"both away":            {replicated(a, b), "ab", Unavailable, "node b is not Ready", "start node a, and start node b", ""},

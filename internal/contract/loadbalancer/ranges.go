@@ -60,7 +60,7 @@ func ParseRange(text string) (Range, error) {
 		r.First, r.Last = hosts(p)
 	}
 	if !unicast(r.First) || !unicast(r.Last) || r.First.Is4() != r.Last.Is4() || r.Last.Less(r.First) {
-		return Range{}, fmt.Errorf("%q: write unicast addresses of one family, as in 192.0.2.10-192.0.2.20 or 192.0.2.16/28", text)
+		return Range{}, fmt.Errorf("%q: expected unicast addresses of the same IP family, such as 192.0.2.10-192.0.2.20 or 192.0.2.16/28", text)
 	}
 	return r, nil
 }

@@ -17,12 +17,12 @@ func TestParseRange(t *testing.T) {
 		"192.0.2.200/24":          "not the start",
 		"nodes=192.0.2.5":         "the name",
 		"=192.0.2.5":              "the name",
-		"":                        "write unicast",
-		"192.0.2.5-9":             "write unicast",
-		"192.0.2.9-192.0.2.5":     "write unicast",
-		"192.0.2.5-2001:db8::1":   "write unicast",
-		"127.0.0.0/8":             "write unicast",
-		"::ffff:192.0.2.5":        "write unicast",
+		"":                        "expected unicast",
+		"192.0.2.5-9":             "expected unicast",
+		"192.0.2.9-192.0.2.5":     "expected unicast",
+		"192.0.2.5-2001:db8::1":   "expected unicast",
+		"127.0.0.0/8":             "expected unicast",
+		"::ffff:192.0.2.5":        "expected unicast",
 	} {
 		if got := fmt.Sprint(ParseRange(text)); !strings.Contains(got, want) {
 			t.Errorf("%q: %s, want %s", text, got, want)

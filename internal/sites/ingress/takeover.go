@@ -58,7 +58,7 @@ func CheckTakeover(writer string, before, after []Claim) error {
 	takes := func(c, holder *Claim) bool {
 		return c != nil && holder != nil && holder.Namespace != writer && oldestAfter[holder.key()] != nil && compareClaims(c, holder) < 0
 	}
-	const format = "it would take the host %s from the %s: choose another host"
+	const format = "this change would take over the host %s from the %s: choose another host"
 	for _, host := range slices.Sorted(maps.Keys(gained)) {
 		if holder := held.Conflict(gained[host].Namespace, host); takes(gained[host], holder) {
 			return fmt.Errorf(format, host, holder)

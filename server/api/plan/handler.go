@@ -25,8 +25,8 @@ const (
 )
 
 var (
-	errTooLarge = fmt.Errorf("the plan stopped at %d writes or %d MiB; plan fewer objects or replicas", maxWrites, maxBytes>>20)
-	errTooSlow  = fmt.Errorf("the plan stopped after %s; plan fewer objects or replicas, and look for slow webhooks", timeLimit)
+	errTooLarge = fmt.Errorf("the plan stopped at %d writes or %d MiB; try again with fewer objects or replicas", maxWrites, maxBytes>>20)
+	errTooSlow  = fmt.Errorf("the plan stopped after %s; try again with fewer objects or replicas, and look for slow webhooks", timeLimit)
 )
 
 // Handler serves plans. Any server can answer.

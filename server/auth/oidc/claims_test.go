@@ -104,8 +104,8 @@ func TestFlags(t *testing.T) {
 		{claims{"email": "a@b", "hd": "b", "groups": "a"}, "{a@b  [staff:a "},
 		{claims{"email": "a@b", "hd": "b", "email_verified": true}, "{a@b "},
 		{claims{"email": "a@b", "hd": "b", "email_verified": false}, "not verified"},
-		{claims{"email": "a@b", "hd": []string{"b"}}, "claim hd"},
-		{claims{"email": "a@b"}, "claim hd"},
+		{claims{"email": "a@b", "hd": []string{"b"}}, `claim "hd"`},
+		{claims{"email": "a@b"}, `claim "hd"`},
 	} {
 		expect(t, a, i.Token(t, e.claims), e.want)
 	}

@@ -52,7 +52,7 @@ func (s keySource) fetch(ctx context.Context, timeout time.Duration, discovery *
 		return nil, err
 	}
 	if discovery.Issuer != s.url {
-		return nil, fmt.Errorf("%s reports the issuer %.200q: the configured issuer URL must be exactly the same", url, discovery.Issuer)
+		return nil, fmt.Errorf("%s reports the issuer %.200q, which must exactly match the configured issuer URL", url, discovery.Issuer)
 	}
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
@@ -61,7 +61,7 @@ func (s keySource) fetch(ctx context.Context, timeout time.Duration, discovery *
 		return nil, err
 	}
 	if set.Keys == nil || len(set.Keys) > maxKeys {
-		return nil, fmt.Errorf("%s is not a set of at most %d keys", discovery.Keys, maxKeys)
+		return nil, fmt.Errorf("%s did not return a key set, or returned more than %d keys", discovery.Keys, maxKeys)
 	}
 	var keys []jose.JSONWebKey
 	for _, raw := range set.Keys { // RFC 7517 says to ignore keys of unknown types, and malformed ones

@@ -55,11 +55,11 @@ func TestBrokenIssuerKeepsItsKeys(t *testing.T) {
 	expect(t, a, old, "{ann ")
 	const discovery = `{"issuer": %q, "jwks_uri": %q}`
 	for want, body := range map[string]string{
-		"invalid character": "<html>",
-		"larger than":       strings.Repeat(" ", maxDocument+1),
-		"exactly the same":  fmt.Sprintf(discovery, i.URL+"/", i.URL),
-		"over HTTPS":        fmt.Sprintf(discovery, i.URL, strings.Replace(i.URL, "https", "http", 1)),
-		"not a set":         fmt.Sprintf(discovery, i.URL, i.URL),
+		"invalid character":    "<html>",
+		"larger than":          strings.Repeat(" ", maxDocument+1),
+		"must exactly match":   fmt.Sprintf(discovery, i.URL+"/", i.URL),
+		"over HTTPS":           fmt.Sprintf(discovery, i.URL, strings.Replace(i.URL, "https", "http", 1)),
+		"not return a key set": fmt.Sprintf(discovery, i.URL, i.URL),
 	} {
 		i.Fault.Store(new(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) })))
 		await(t, a, unknown, want)

@@ -88,7 +88,7 @@ func (m *mapping) checkClaims(ctx context.Context, c claims) error {
 	}
 	for _, rule := range m.rules {
 		if rule.Claim != "" && c[rule.Claim] != rule.RequiredValue {
-			return fmt.Errorf("the claim %s must be %q", rule.Claim, rule.RequiredValue)
+			return fmt.Errorf("the claim %q must be %q", rule.Claim, rule.RequiredValue)
 		}
 	}
 	if rules := m.expressions.ClaimValidationRules; rules != nil {

@@ -32,7 +32,8 @@ func (b *Bootstrapper) AddStorageClasses(ctx context.Context) {
 
 func addStorageClasses(ctx context.Context, o systemObjects, allKnow func(context.Context, consensus.Feature) error) error {
 	marker := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: "holt-storage-classes"},
-		Data: map[string]string{"note": "Holt has created the storage classes sized and replicated. Without this ConfigMap, the next leader creates them again."}}
+		Data: map[string]string{"note": "Holt has created the \"sized\" and \"replicated\" storage classes. " +
+			"If you delete this ConfigMap, the next leader creates them again."}}
 	if _, done := o.view().Get(o.key(marker)); done {
 		return nil
 	}

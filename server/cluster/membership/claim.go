@@ -38,7 +38,7 @@ func (h *Handler) claim(v fsm.View, trust pki.Trust, req join.Request, from neti
 	}
 	other := nodesAt(v, address, req.Name)
 	if len(other) > 0 && from != address {
-		return "", rejection{http.StatusConflict, fmt.Sprintf("%s is the address of the node %s, and the request came from %s: "+
+		return "", rejection{http.StatusConflict, fmt.Sprintf("%s is the address of the node %s, but the request came from %s: "+
 			"if that node's machine is gone for good, run: kubectl delete node %[2]s", address, other[0], from)}
 	}
 	if machine == "" {

@@ -218,7 +218,7 @@ func checkToken(v fsm.View, req join.Request, now time.Time) error {
 		return rejection{http.StatusUnauthorized, "the token has expired: create a new one with: holt token create --role " + req.Role}
 	}
 	if role := string(s.Data[jointoken.KeyRole]); role != req.Role {
-		return rejection{http.StatusForbidden, fmt.Sprintf("the token is for the role %s, not %s", role, req.Role)}
+		return rejection{http.StatusForbidden, fmt.Sprintf("the token is for the role %q, but this machine is joining as %q", role, req.Role)}
 	}
 	return nil
 }
@@ -268,7 +268,7 @@ func (h *Handler) nodeAddress(text string) (netip.Addr, error) {
 	primary := dualstack.Family(h.cluster.ClusterCIDR.Addr())
 	if dualstack.Family(address) != primary {
 		return address, rejection{http.StatusBadRequest,
-			fmt.Sprintf("the cluster's nodes reach each other by %s: put an %[1]s address first in --node-ip or --bind, instead of %[2]s", primary, address)}
+			fmt.Sprintf("the cluster's nodes reach each other over %s: put an %[1]s address first in --node-ip or --bind, instead of %[2]s", primary, address)}
 	}
 	return address, nil
 }

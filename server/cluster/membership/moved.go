@@ -36,7 +36,7 @@ func (h *Handler) movedAddress(r *http.Request, name string) (netip.Addr, error)
 		case h.alive(ctx, pki.RoleAgent, node):
 			return address, fmt.Errorf("%s is the address of the live node %s: give each machine its own address", address, node)
 		case from != address:
-			return address, fmt.Errorf("%s is the address of the node %s, and the request came from %s: start that node at its "+
+			return address, fmt.Errorf("%s is the address of the node %s, but the request came from %s: start that node at its "+
 				"new address first", address, node, from)
 		}
 	}
@@ -53,7 +53,7 @@ func (h *Handler) checkAPIAddress(address, from netip.Addr) error {
 	})
 	switch {
 	case isServerAddress && from != address:
-		return fmt.Errorf("%s is a server's address, and the request came from %s: only an agent on that server's machine can use the address, "+
+		return fmt.Errorf("%s is a server's address, but the request came from %s: only an agent on that server's machine can use the address, "+
 			"and the agent must list it first in --join", address, from)
 	case isTLSSAN && !isServerAddress:
 		return rejection{http.StatusBadRequest, fmt.Sprintf("%s is listed in --tls-san as an API address: give the machine a different address", address)}

@@ -41,7 +41,7 @@ func openLink(ip, own netip.Addr) (*link, error) {
 		}
 	}
 	if home == nil {
-		return nil, fmt.Errorf("no interface has this server's address %s", own)
+		return nil, fmt.Errorf("this server's address %s is not assigned to any network interface", own)
 	}
 	isBroadcast := home.Broadcast.Equal(ip.AsSlice())
 	isNetworkAddress := home.IP.Mask(home.Mask).Equal(ip.AsSlice())

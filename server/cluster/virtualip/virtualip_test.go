@@ -22,7 +22,7 @@ func TestAddressesThatCannotWork(t *testing.T) {
 		{"192.0.3.9", "192.0.2.1", "192.0.2.1/24"},
 		{"192.0.2.0", "192.0.2.1", "host address"},
 		{"192.0.2.255", "192.0.2.1", "host address"},
-		{"192.0.2.9", "192.0.2.2", "no interface has"},
+		{"192.0.2.9", "192.0.2.2", "not assigned to any network interface"},
 		{"127.0.0.9", "127.0.0.1", "--tls-san"},
 	} {
 		err := ns.Do(func() error {

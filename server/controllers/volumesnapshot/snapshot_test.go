@@ -138,7 +138,7 @@ func TestMistakesAreExplained(t *testing.T) {
 	f.write(controllers.Create, volumeutil.SnapshotClasses, "other", "{driver: other, deletionPolicy: Delete}")
 	f.write(controllers.Create, volumeutil.SnapshotClasses, "odd", "{driver: volumes.holt.dev, deletionPolicy: Delete, parameters: {pause: a}}")
 	for i, c := range []struct{ claim, class, want string }{
-		{"folder", "holt", "only volumes of the classes sized and replicated"},
+		{"folder", "holt", `only the "sized" and "replicated" classes support snapshots`},
 		{"pending", "holt", "has no volume yet"},
 		{"missing", "holt", `claim "missing" does not exist`},
 		{"data", "missing", `VolumeSnapshotClass "missing" does not exist`},

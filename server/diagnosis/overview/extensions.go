@@ -51,7 +51,7 @@ func admissionWebhooks(v fsm.View) (all []webhook) {
 		for o := range v.List(kind+"s."+registrationv1.GroupName, "") {
 			for _, h := range kinds.AdmissionWebhooks(o.Value) {
 				c := h.ClientConfig
-				w := webhook{kind + "/" + o.Name, "the webhook " + h.Name, "the writes that it applies to fail", whyapi.Error,
+				w := webhook{kind + "/" + o.Name, "the webhook " + h.Name, "writes that match its rules will fail", whyapi.Error,
 					webhookServer{url: ptr.Deref(c.URL, ""), caBundle: string(c.CABundle)}}
 				if s := c.Service; s != nil {
 					w.server.service = serviceclient.Service{Namespace: s.Namespace, Name: s.Name, Port: ptr.Deref(s.Port, 0)}
@@ -152,5 +152,5 @@ func serverCommand(v fsm.View, object, namespace, service string) string {
 	if get[*corev1.Service](v, "services", namespace, service) != nil {
 		return whyapi.InNamespace("holt why service/"+service, namespace)
 	}
-	return "kubectl describe " + object + "   # start its server, or delete the object if its program is uninstalled"
+	return "kubectl describe " + object + "   # start its server, or delete the object if you uninstalled that server"
 }

@@ -228,7 +228,7 @@ func TestWebhooks(t *testing.T) {
 	in.Webhooks = webhookAnswers{"up": nil, "down": errors.New("refused")}
 	const object = " mutatingwebhookconfiguration/m: the webhook "
 	synctest.Test(t, func(t *testing.T) {
-		wantProblems(t, in, "error"+object+"down cannot be reached, so the writes that it applies to fail: refused $ holt why service/down -n default",
+		wantProblems(t, in, "error"+object+"down cannot be reached, so writes that match its rules will fail: refused $ holt why service/down -n default",
 			"warning"+object+"down cannot be reached, so writes skip it", "warning"+object+"slow did not respond within 3s")
 	})
 }

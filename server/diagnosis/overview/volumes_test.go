@@ -75,7 +75,7 @@ func TestWhyExplainsVolumes(t *testing.T) {
 		{"persistentvolumeclaims", "fine", "is bound to the volume fine; Healthy, 1.0 GiB (10 MiB used)\n"},
 		{"persistentvolumeclaims", "half", "Next: start node gone; after 10 minutes"},
 		{"persistentvolumeclaims", "half", "note: the latest Event says: no third node"},
-		{"persistentvolumes", "stale", "holt volume promote --accept-loss uses the copy on node n1, and loses each write that only node gone has"},
+		{"persistentvolumes", "stale", "holt volume promote --accept-loss uses the copy on node n1, and discards any writes that exist only on node gone"},
 		{"pods", "stale", "error: persistentvolumeclaim/stale: the volume is Unavailable"},
 		{"pods", "half", "note: persistentvolumeclaim/half: the volume is Degraded"},
 		{"pods", "busy", "warning: persistentvolumeclaim/busy: is in use on node n2"},

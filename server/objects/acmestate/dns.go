@@ -113,10 +113,10 @@ func ParseDNS(data map[string][]byte) (DNS, error) {
 // complete validates the settings and fills in their defaults. On error, the caller must discard d.
 func (d *DNS) complete() (err error) {
 	if len(d.Zones) == 0 {
-		return errors.New("zones must list a DNS zone in which Holt may write records")
+		return errors.New(`"zones" must list at least one DNS zone in which Holt may write records`)
 	}
 	if len(d.Domains) == 0 {
-		return errors.New("domains must list a domain and the namespaces that may get certificates for it")
+		return errors.New(`"domains" must list at least one domain, with the namespaces that may get certificates for it`)
 	}
 	if d.Zones, err = byName(d.Zones, Zone.complete); err != nil {
 		return fmt.Errorf("zones: %w", err)

@@ -51,9 +51,9 @@ func TestWrongDNSSettingsNameTheKey(t *testing.T) {
 		{"  a.test:", "  '*.a.test':", "without *"},
 		{"[007]", "[]", "must list a namespace"},
 		{"[007]", "[team-*]", "name of a namespace"},
-		{"  a.test: {namespaces: [007]}", "", "domains must"},
+		{"  a.test: {namespaces: [007]}", "", `"domains" must`},
 		{"5353", "0", "resolvers[1]"},
-		{someDNS, "", "zones must"},
+		{someDNS, "", `"zones" must`},
 	} {
 		_, err := parseText(strings.Replace(someDNS, c[0], c[1], 1))
 		if text := fmt.Sprint(err); !strings.Contains(text, c[2]) || strings.Contains(text, "hidden") {

@@ -72,7 +72,7 @@ func ClaimRecord(v fsm.View, namespace, name string) (*copies.VolumeCopies, erro
 		return nil, fmt.Errorf("claim %q has no volume yet; it gets a volume when a pod uses it", name)
 	}
 	if !IsDiskImage(pv) {
-		return nil, fmt.Errorf("claim %q uses the storage class %q; only volumes of the classes sized and replicated have snapshots and clones. "+
+		return nil, fmt.Errorf("claim %q uses the storage class %q; only the \"sized\" and \"replicated\" classes support snapshots and clones. "+
 			"Copy its files into such a volume", name, ClassName(c))
 	}
 	record := RecordOf(v, pv)

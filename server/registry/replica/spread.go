@@ -30,7 +30,7 @@ func (r *Replica) Spread(ctx context.Context, space string, list ...images.Blob)
 		}()
 	}
 	majority := len(voters)/2 + 1
-	failure := fmt.Errorf("%d of the %d servers must store an image", majority, len(voters))
+	failure := fmt.Errorf("the image must be stored on at least %d of the %d servers", majority, len(voters))
 	held := 0
 	possible := len(voters) // the servers that have not failed
 	for possible >= majority {
@@ -88,7 +88,7 @@ func (r *Replica) CheckRemoval(ctx context.Context, name string) error {
 		// No other server is known to have the blob, so the removal is safe only if the named server lacks it too.
 		// If that server does not answer, assume that it has the blob.
 		if r.ask(ctx, servers[i], k).err != ErrUnknown {
-			return fmt.Errorf("only %s has some of the pushed images", name)
+			return fmt.Errorf("some pushed images are stored only on %s", name)
 		}
 	}
 	return ctx.Err()
