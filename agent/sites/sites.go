@@ -188,7 +188,8 @@ func (s *Sites) update(ctx context.Context) bool {
 		add(in, table)
 	}
 	s.externals.configure(in, table)
-	if s.dataPath == nil && len(table.Listeners) > 0 && !s.start(ctx) {
+	needsStart := s.dataPath == nil && len(table.Listeners) > 0
+	if needsStart && !s.start(ctx) { // start fails only if ctx is done
 		return false
 	}
 	if s.dataPath != nil {

@@ -273,7 +273,8 @@ func await(ctx context.Context, limit time.Duration, try func(context.Context) e
 	}
 }
 
-// change updates a record, and retries after a conflict or a lost response. edit may therefore see its own earlier change.
+// change updates a record. It retries after a conflict or a lost response, so edit may see its own earlier change. It fails
+// immediately after an error from edit, and after Forbidden, Invalid or NotFound.
 func (c Cluster) change(ctx context.Context, name string, edit func(*copies.Spec) error) error {
 	return await(ctx, stepTimeout, func(ctx context.Context) error {
 		record, err := c.record(ctx, name)

@@ -159,7 +159,7 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 			return []string{"The CSI driver reports no capacity for the PVC on this node: request less, or add storage. " +
 				"If kubectl get csistoragecapacities -A lists nothing for the class, start its provisioner with --enable-capacity."}
 		}
-		return []string{"Give the pod PVCs that this node can use (" + strings.Join(c.why(slot), ", ") +
+		return []string{"Change the pod to use PVCs that are available on this node (" + strings.Join(c.why(slot), ", ") +
 			"): create a matching volume, or free up the PVC or its node."}
 	case "VolumeCopies":
 		return []string{"The pod can run only on a node that can open its volumes (" + c.why(slot)[0] + "); see holt volume list."}

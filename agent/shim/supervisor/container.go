@@ -130,7 +130,7 @@ func (s *Supervisor) startContainer(c *container) error {
 		return nil
 	}
 	if next.Status != protocol.Created {
-		return protocol.Errorf(protocol.CodeState, "container %s exited before it was started", c.id())
+		return protocol.Errorf(protocol.CodeState, "cannot start container %s: its process exited during setup", c.id())
 	}
 	next.StartedAt = time.Now().UTC()
 	next.Status = protocol.Running

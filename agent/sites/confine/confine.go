@@ -73,7 +73,7 @@ func changeUser() error {
 		return fmt.Errorf("capget: %w", err)
 	}
 	if sets[0].Permitted|sets[1].Permitted != 0 {
-		return errors.New("the process could not drop its capabilities; start holt without the SecureBits setting")
+		return errors.New("the site process could not drop its Linux capabilities; remove SecureBits= from holt's systemd unit")
 	}
 	return nil
 }

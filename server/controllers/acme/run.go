@@ -208,14 +208,14 @@ func rank(d *decision) int {
 // loadSettings reloads the settings if their Secrets have changed. Invalid settings are logged, and turn ACME off.
 func (l *loop) loadSettings() {
 	v := l.cfg.Store.View()
-	o, _ := v.Get(acmestate.SystemKey(acmestate.SettingsName))
+	o, _ := v.Get(acmestate.SystemKey(acmestate.SettingsName)) // a missing Secret is nil
 	dns, _ := v.Get(acmestate.SystemKey(acmestate.DNSName))
 	if l.settingsObjects == [...]*fsm.Object{o, dns} {
 		return
 	}
 	l.settingsObjects = [...]*fsm.Object{o, dns}
 	settings, on, err := acmestate.LoadSettings(v)
-	if err != nil {
+	if err != nil { // o exists, settings is empty and on is false, so the code below closes the issuer
 		l.cfg.Log.Warn("ACME is off until its settings are fixed", "key", o.Key.String(), "error", err)
 	}
 	if settings == l.settings {
