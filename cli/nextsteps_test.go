@@ -112,7 +112,7 @@ func TestChangesAreReportedAsJSON(t *testing.T) {
 }
 
 func TestJSONEscapesControlCharacters(t *testing.T) {
-	const text = controlText + "\\\x7f\u0080\u009f\u00a0é"
+	const text = controlText + "\\\x7f\u0080\u009f\u00a0é\u202e"
 	useHandler(t, func(w http.ResponseWriter, r *http.Request) {
 		var answer any = whyapi.Diagnosis{State: text}
 		if r.URL.Path == logsapi.Path {
@@ -125,7 +125,7 @@ func TestJSONEscapesControlCharacters(t *testing.T) {
 		testkit.Must(t, err)
 		var report map[string]any
 		testkit.Must(t, json.Unmarshal([]byte(out), &report))
-		if strings.ContainsAny(out, "\x1b\x7f\u0080\u009b\u009f") || report[key] != text {
+		if strings.ContainsAny(out, "\x1b\x7f\u0080\u009b\u009f\u202e") || report[key] != text {
 			t.Errorf("holt %s -o json: %q", line, out)
 		}
 	}

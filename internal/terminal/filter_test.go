@@ -15,6 +15,7 @@ func TestFilter(t *testing.T) {
 		"colors":             {[]string{"\x1b[31mred\x1b[0m\r\n"}, "red\n"},
 		"a window title":     {[]string{"\x1b]0;title\a"}, "\uFFFD]0;title\uFFFD"},
 		"a redrawn line":     {[]string{"bad\rgood"}, "bad\uFFFDgood"},
+		"reversed text":      {[]string{"a\u202eb\u2066 שלום"}, "a\uFFFDb\uFFFD שלום"},
 		"a split sequence":   {[]string{"\x1b", "[2J"}, "\uFFFD[2J"},
 		"a split character":  {[]string{"\xe2", "\x82", "\xac"}, "€"},
 		"a split control":    {[]string{"\xc2", "\x9b2J"}, "\uFFFD2J"},
