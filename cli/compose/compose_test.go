@@ -96,6 +96,8 @@ func TestMistakes(t *testing.T) {
 		"    image: y # refusal: already defined",
 		"    ports: 80 # refusal: must be a",
 		"    user: ${WHO:?say who} # refusal: say who...set it",
+		"    user: ${WHO}${WHO:?say who} # refusal: say who...set it",
+		"    user: ${WHOM}${WHO:?say who} # refusal: say who # refusal: WHOM is not set",
 		"    user: hunter2${ # refusal: write $$",
 		"    mem_limit: much # refusal: much",
 		"    healthcheck:\n      interval: soon # refusal: soon",

@@ -1,8 +1,10 @@
 package compose
 
 import (
+	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -46,8 +48,19 @@ func (r *report) Fire(e *logrus.Entry) error {
 			at = position{path, line}
 		}
 	}
-	r.noteAt(at, "the variable %s is not set, so it is treated as empty: set it in .env, or write $$ for a literal $", name)
+	r.noteAt(at, unsetVariableNote, name)
 	return nil
+}
+
+const unsetVariableNote = "the variable %s is not set, so it is treated as empty: set it in .env, or write $$ for a literal $"
+
+// dropUnsetNote removes the note that a variable is treated as empty, if an error from compose-go says that the variable
+// is required. Both are reported when the files use the variable as ${NAME:?} in one place and as ${NAME} in another.
+func (r *report) dropUnsetNote(errorText string) {
+	_, rest, _ := strings.Cut(errorText, "required variable ")
+	name, _, _ := strings.Cut(rest, " ")
+	note := fmt.Sprintf(unsetVariableNote, name)
+	r.notes = slices.DeleteFunc(r.notes, func(m message) bool { return m.text == note })
 }
 
 func (s *source) lineOfVariable(name string) int {
@@ -74,6 +87,7 @@ func (r *report) explain(err error) {
 		advice = "write $$ for a $"
 	case strings.Contains(text, "required variable"):
 		advice = "set it in .env or in the shell"
+		r.dropUnsetNote(text)
 	case strings.Contains(text, "project name"):
 		advice = "give the project a name, such as \"name: shop\""
 	}
