@@ -132,7 +132,7 @@ func checkEmpty(c *Config) error {
 	for _, name := range names {
 		if _, err := os.Lstat(c.path(name)); err == nil {
 			return fmt.Errorf("%s already contains data, and may hold the last copy of a cluster's state: move it aside, or choose another "+
-				"--data-dir; to restore into a running cluster, use holt snapshot restore", c.DataDir)
+				"--data-dir; to restore into a running cluster, use holt snapshot restore FILE", c.DataDir)
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -171,7 +171,7 @@ func (r *restore) load(ctx context.Context, f *backup.File, keys encryption.Ring
 		return err
 	}
 	if r.cluster, err = clusterkeys.Load(r.store.View()); err != nil {
-		return fmt.Errorf("the backup has no usable CA (%w): start a new cluster, and use holt snapshot restore", err)
+		return fmt.Errorf("the backup has no usable CA (%w): start a new cluster, and use holt snapshot restore FILE", err)
 	}
 	pair, err := r.cluster.Authority.Issue(r.cfg.subject(), time.Now())
 	if err != nil {
@@ -208,7 +208,7 @@ func (r *restore) checkGone(ctx context.Context, addresses []string) error {
 		// Any failure to connect, including a timeout or a failed handshake, counts as a server that is gone.
 		if conn, err := dialer.DialContext(ctx, "tcp", address); err == nil {
 			_ = conn.Close() // nothing was sent
-			return fmt.Errorf("a server of this cluster is still running at %s and may have newer state: use holt snapshot restore, "+
+			return fmt.Errorf("a server of this cluster is still running at %s and may have newer state: use holt snapshot restore FILE, "+
 				"use holt server recover if the cluster has lost its majority, or stop that server", address)
 		}
 	}

@@ -162,6 +162,9 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, method string) b
 	return false
 }
 
+// SealedAdvice is the next step after ErrSealed.
+const SealedAdvice = "pass --keyring with a file from holt keys export that contains the key"
+
 var handlerErrors = admin.Errors{
 	{Err: ErrTooLarge, Code: http.StatusRequestEntityTooLarge},
 	{Err: ErrInterrupted, Code: http.StatusServiceUnavailable, Advice: "if this happens again, check the servers with holt status"},
@@ -170,7 +173,7 @@ var handlerErrors = admin.Errors{
 	{Err: ErrNotBackup, Code: http.StatusUnprocessableEntity},
 	{Err: ErrVersion, Code: http.StatusUnprocessableEntity},
 	{Err: ErrDamaged, Code: http.StatusUnprocessableEntity},
-	{Err: ErrSealed, Code: http.StatusUnprocessableEntity},
+	{Err: ErrSealed, Code: http.StatusUnprocessableEntity, Advice: SealedAdvice},
 	{Err: ErrOtherRanges, Code: http.StatusUnprocessableEntity},
 	{Err: ErrNewer, Code: http.StatusUnprocessableEntity},
 	{Err: ErrUnsuitable, Code: http.StatusUnprocessableEntity},

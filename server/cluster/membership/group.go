@@ -169,6 +169,9 @@ func (g *Group) transfer(w http.ResponseWriter, r *http.Request) {
 // leader removes it. force overrides ErrQuorumAtRisk and skips the Needed check.
 func (g *Group) remove(ctx context.Context, name string, force bool) error {
 	err := g.change.Removable(ctx, name)
+	if errors.Is(err, consensus.ErrLastVoter) {
+		return fmt.Errorf("cannot remove %s because %w", name, consensus.ErrLastVoter)
+	}
 	if force && errors.Is(err, consensus.ErrQuorumAtRisk) {
 		g.log.Warn("removing a server by force", "server", name, "error", err)
 		err = nil

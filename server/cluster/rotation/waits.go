@@ -34,7 +34,7 @@ const (
 	maxBody = 1 << 20
 )
 
-var errTooOld = errors.New("its version does not support key rotation: upgrade it with holt upgrade")
+var errTooOld = errors.New("its version does not support key rotation: upgrade it with holt upgrade --to FILE")
 
 // answers remembers each node's last answer in a phase, because one round may be too short for a large cluster.
 type answers struct {

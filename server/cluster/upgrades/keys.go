@@ -61,7 +61,7 @@ func askForKeys(ctx context.Context, transport http.RoundTripper, servers []cons
 // so only a refused connection or an unreachable host leads to advice about removal.
 func withAdvice(err error) error {
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH) {
-		return fmt.Errorf("%w: start it or, if its machine is gone for good, remove it with holt member remove", err)
+		return fmt.Errorf("%w: start it or, if its machine is gone for good, remove it with holt member remove NAME", err)
 	}
 	return fmt.Errorf("%w: it may only be slow, so check `holt status`, and run the upgrade again once the server answers", err)
 }

@@ -89,13 +89,22 @@ func (q *query) set(name, value string) (err error) {
 		for t := range strings.SplitSeq(value, ",") {
 			q.types |= setOf(historyapi.Type(t))
 			if !q.types.has(historyapi.Type(t)) {
-				return fmt.Errorf("unknown type; use one of %v", allTypes)
+				return fmt.Errorf("expected one or more of these types: %s", typeNames())
 			}
 		}
 	default:
 		return errors.New("unknown parameter; use namespace, app, node, resource, kind, name, type, since, until, id, limit or fields")
 	}
 	return nil
+}
+
+// typeNames lists all types for a message.
+func typeNames() string {
+	var names []string
+	for _, t := range allTypes {
+		names = append(names, string(t))
+	}
+	return strings.Join(names, ", ")
 }
 
 func (q *query) resolveKind(reg *kinds.Registry) error {

@@ -3,6 +3,7 @@ package changes_test
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -66,6 +67,9 @@ func TestQueriesSelectAcrossFilesAndMemory(t *testing.T) {
 		}
 		s.expect(admin, "id="+p.Changes[2].ID, "created 3: created")
 		s.expect(admin, "limit=2&until="+at, "created 2: created", "created 3: created")
+		if w := s.ask(admin, "type=x"); !strings.Contains(w.Body.String(), "created, edited, deleted") {
+			t.Errorf("the types are not listed: %s", w.Body)
+		}
 		for _, query := range []string{"limit=0", "limit=2001", "since=today", "type=created,x", "app=shop", "id=x", "fields=x", "x=1", "name=a&name=b",
 			"kind=x", "kind=lease", "kind=events", "kind=pod&name=a", "kind=pod&resource=pods", "%"} {
 			if w := s.ask(admin, query); w.Code != http.StatusBadRequest {

@@ -25,6 +25,7 @@ const (
 
 var (
 	errOldAgent = errors.New("the agent runs an older release")
+	errNoNode   = errors.New("the cluster has no such node")
 	errInvalid  = errors.New("the agent sent an invalid response")
 )
 
@@ -37,7 +38,7 @@ type agent struct {
 func (c *Config) agentOf(name string) (a agent, err error) {
 	o, ok := c.Store.View().Get(fsm.Key{Resource: "nodes", Name: name})
 	if !ok {
-		return a, errors.New("the cluster has no such node")
+		return a, errNoNode
 	}
 	node := o.Value.(*corev1.Node)
 	if fence.Lost(node) {

@@ -94,10 +94,14 @@ func (c *calls) awaited() (names []string) {
 }
 
 func (s *stream) noteSilence(node string, err error) {
-	if name := s.nodeName(node); name == node {
-		s.out.note("%s is not responding: %v", name, err)
-	} else { // omit the error, which would reveal the node's address
+	name := s.nodeName(node)
+	switch {
+	case name != node: // omit the error, which would reveal the node's address, or whether it exists
 		s.out.note("%s is not responding, so deleted pods may be missing", name)
+	case errors.Is(err, errNoNode):
+		s.out.note("the cluster has no node named %q", name)
+	default:
+		s.out.note("%s is not responding: %v", name, err)
 	}
 }
 

@@ -34,6 +34,7 @@ func TestTheBacklogIsMergedByTime(t *testing.T) {
 				c.Errorf("%s ends with %+v", query, got)
 			}
 		}
+		c.open(shop+"&node=typo").want("", `the cluster has no node named "typo"`, "found no logs")
 		c.open(shop+"&container=typo").want("", `container named "typo"`)
 		c.cfg.NoHistory = true
 		c.open(shop).want("a b restarted side")
