@@ -73,7 +73,7 @@ func printLink(ctx context.Context, cmd *cobra.Command, c *client.Client) error 
 	// An older server does not know the path, so it answers 404, or 403 if the user may not access arbitrary paths.
 	pathIsForbidden := apierrors.IsForbidden(err) && strings.Contains(err.Error(), gate.PathLink)
 	if apierrors.IsNotFound(err) || pathIsForbidden {
-		return fmt.Errorf("the server is too old to have a console; run holt upgrade first: %w", err)
+		return fmt.Errorf("the server is too old to have a console; run holt upgrade --to FILE first: %w", err)
 	}
 	if err != nil {
 		return err

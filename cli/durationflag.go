@@ -65,6 +65,9 @@ func daysToHours(list string) string {
 
 var (
 	errInvalidDuration = errors.New("use a duration with a unit, such as 90s, 1h30m or 2d")
+	errDurationTooLong = errors.New("the duration is too long; the limit is about 292 years")
+	// wellFormedDuration matches the syntax of a duration, whatever its length.
+	wellFormedDuration = regexp.MustCompile(`^[-+]?(\d*\.?\d+(d|h|m|s|ms|us|ns))(\d*\.?\d+(h|m|s|ms|us|ns))*$`)
 	// durationWithDays captures the sign, the days, and the smaller units.
 	durationWithDays = regexp.MustCompile(`^([-+]?)([0-9.]+)d([^-+]*)$`)
 )
@@ -75,22 +78,30 @@ func parseDuration(text string) (time.Duration, error) {
 	if parts == nil {
 		parsed, err := time.ParseDuration(text)
 		if err != nil {
-			return 0, errInvalidDuration
+			return 0, durationError(text)
 		}
 		return parsed, nil
 	}
 	const hoursPerDay = 24
 	daysAsHours, err := time.ParseDuration(parts[2] + "h")
 	if err != nil {
-		return 0, errInvalidDuration
+		return 0, durationError(text)
 	}
 	rest, err := time.ParseDuration("0s" + parts[3])
 	if err != nil || daysAsHours > (math.MaxInt64-rest)/hoursPerDay {
-		return 0, errInvalidDuration
+		return 0, durationError(text)
 	}
 	total := daysAsHours*hoursPerDay + rest
 	if parts[1] == "-" {
 		return -total, nil
 	}
 	return total, nil
+}
+
+// durationError explains why text could not be parsed. The errors of time.ParseDuration do not set an overflow apart.
+func durationError(text string) error {
+	if wellFormedDuration.MatchString(text) {
+		return errDurationTooLong
+	}
+	return errInvalidDuration
 }

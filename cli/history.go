@@ -68,11 +68,19 @@ namespace. You only see objects that you are allowed to read.`,
 	f.StringVar(&h.until, "until", "", "only show changes before this point, in the same format as --since")
 	f.StringSliceVar(&h.types, "type", nil,
 		"types of change to show: created, edited, deleted, rollout, scaled, restart, unhealthy, healthy, pod or event")
+	_ = cmd.RegisterFlagCompletionFunc("type", completeChangeTypes) // fails only for an unknown flag, or the second time
 	f.IntVar(&h.limit, "limit", 200,
 		fmt.Sprintf("number of changes to show, counting from the newest; at most %d", historyapi.MaxLimit))
 	h.output.add(cmd)
 	cmd.MarkFlagsMutuallyExclusive("namespace", "all-namespaces")
 	return cmd
+}
+
+// completeChangeTypes completes the last item of a comma-separated list.
+func completeChangeTypes(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+	types := []string{"created", "edited", "deleted", "rollout", "scaled", "restart", "unhealthy", "healthy", "pod", "event"}
+	earlierItems := typed[:strings.LastIndex(typed, ",")+1]
+	return withPrefix(prepend(earlierItems, types), typed), cobra.ShellCompDirectiveNoFileComp
 }
 
 // query turns the arguments and flags into the parameters of a request. fetch adds the namespace.

@@ -86,7 +86,7 @@ func setFlag(f *pflag.Flag, text string) error {
 		}
 	}
 	err := f.Value.Set(text)
-	if err != nil && expected != "" {
+	if err != nil && expected != "" && !errors.Is(err, errDurationTooLong) {
 		return errors.New("it must be " + expected)
 	}
 	f.Changed = err == nil

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/cli/credentials"
@@ -45,8 +47,15 @@ To revoke a join token, use holt token revoke.`,
 				return err
 			}
 			return cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				if err := credentials.RevokeCertificates(ctx, c, user); err != nil {
+				err := credentials.RevokeCertificates(ctx, c, user)
+				if apierrors.IsForbidden(err) {
+					return fmt.Errorf("%w\nOnly administrators can revoke certificates. Pass a server's admin.kubeconfig with --kubeconfig.", err)
+				}
+				if err != nil {
 					return err
+				}
+				if node, ok := strings.CutPrefix(args[0], "node/"); ok {
+					noteUnknownNode(ctx, cmd, c, node)
 				}
 				key := usernames.RevocationSecret(user)
 				if output.isJSON() {
@@ -54,7 +63,7 @@ To revoke a join token, use holt token revoke.`,
 					kind, name, _ := strings.Cut(args[0], "/")
 					return printJSON(cmd, revocation{Kind: kind, Name: name, Secret: key.Name})
 				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(),
+				_, err = fmt.Fprintf(cmd.OutOrStdout(),
 					"The certificates of %s are revoked.\n%sTo undo this, run: kubectl delete secret -n %s %s\n",
 					args[0], note, key.Namespace, key.Name)
 				return err
@@ -64,6 +73,16 @@ To revoke a join token, use holt token revoke.`,
 	cluster.add(cmd)
 	output.add(cmd)
 	return cmd
+}
+
+// noteUnknownNode points out a possible typo. A missing Node is not an error, because a deleted node still has valid
+// certificates. A failed lookup is ignored, because the revocation has already succeeded.
+func noteUnknownNode(ctx context.Context, cmd *cobra.Command, c *client.Client, name string) {
+	err := c.Get(ctx, corev1.SchemeGroupVersion.WithResource("nodes"), "", name, &corev1.Node{})
+	if apierrors.IsNotFound(err) {
+		cmd.PrintErrf("Note: the cluster has no node named %q. Unless you have deleted it, check the name with holt get nodes, "+
+			"because the node that you meant may still be trusted.\n", name)
+	}
 }
 
 // parseRevoked returns the user name in the certificates that arg refers to, and a note about what revoking them leaves

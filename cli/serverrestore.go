@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -14,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/server"
-	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/s3"
 )
 
@@ -54,9 +52,6 @@ it loses less data.`,
 				restored, err = server.Restore(cmd.Context(), c, file, keys)
 				return err
 			})
-			if errors.Is(err, backup.ErrSealed) {
-				return fmt.Errorf("%w; pass --keyring with a file from holt keys export that contains the key", err)
-			}
 			if err != nil {
 				return err
 			}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"slices"
@@ -54,7 +55,7 @@ func backupClient(c *client.Client, bar *progress.Bar, operation string) *backup
 func readBackup(cmd *cobra.Command, store s3.Config, source, step string, read func(io.Reader) error) error {
 	bar := progress.New(cmd.ErrOrStderr())
 	defer bar.End()
-	return backup.Fetch(cmd.Context(), store, source, bar.Show, func(path string) error {
+	err := backup.Fetch(cmd.Context(), store, source, bar.Show, func(path string) error {
 		f, err := os.Open(path)
 		if err != nil {
 			return err
@@ -62,6 +63,23 @@ func readBackup(cmd *cobra.Command, store s3.Config, source, step string, read f
 		defer f.Close()
 		return read(backup.Progress(bar.Show).File(step, f))
 	})
+	return explainUnreadableBackup(source, err)
+}
+
+// explainUnreadableBackup adds the next step to an error that means that this machine lacks the backup's key, or lacks a
+// file that is named like a scheduled backup. It returns other errors unchanged.
+func explainUnreadableBackup(source string, err error) error {
+	if errors.Is(err, backup.ErrSealed) {
+		return fmt.Errorf("%w; %s", err, backup.SealedAdvice)
+	}
+	pathErr, ok := errors.AsType[*fs.PathError](err)
+	isMissing := ok && pathErr.Path == source && errors.Is(pathErr, fs.ErrNotExist)
+	isScheduled := strings.HasPrefix(source, "holt-") && strings.HasSuffix(source, ".snapshot")
+	if isMissing && isScheduled {
+		return fmt.Errorf("%w\nScheduled backups are files on the servers, by default in /var/lib/holt/server/snapshots "+
+			"(see the server's --snapshot-dir).\nCopy the file to this machine, or run the command on that server with the full path.", err)
+	}
+	return err
 }
 
 func newSnapshotSave() *cobra.Command {
@@ -237,9 +255,10 @@ and clients read everything again.
 If the command fails, the cluster keeps its old state. If it reports that the outcome is unknown, the cluster
 has either the old or the new state, and all servers agree on which.
 
-If another cluster encrypted the snapshot, pass that cluster's key ring with --keyring. The snapshot is then
-decrypted on this machine and sent to the server over TLS; the key ring itself is never sent. If all servers
-are lost, see holt server restore --help.`,
+If the cluster does not have the snapshot's key, because the key was dropped or belongs to another cluster,
+pass --keyring with a file from holt keys export that contains the key. The snapshot is then decrypted on this
+machine and sent to the server over TLS; the key ring itself is never sent. If all servers are lost, see
+holt server restore --help.`,
 		Example: "  holt snapshot restore state.holt --yes",
 		Args:    arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -262,7 +281,7 @@ are lost, see holt server restore --help.`,
 				})
 				bar.End()
 				if err != nil {
-					return err
+					return explainUnreadableBackup(args[0], err)
 				}
 				if output.isJSON() {
 					return printJSON(cmd, result)
@@ -277,7 +296,7 @@ are lost, see holt server restore --help.`,
 	cluster.add(cmd)
 	output.add(cmd)
 	cmd.Flags().StringVar(&keyring, "keyring", "",
-		"key ring file of the cluster that encrypted the snapshot, if that was a different cluster")
+		"key ring file with the snapshot's key, if that key was dropped or belongs to another cluster")
 	yesFlag(cmd, &yes, "confirm that you want to replace the cluster's state")
 	s3Flags(cmd, &store)
 	return cmd

@@ -106,7 +106,7 @@ func (o *tailOptions) run(cmd *cobra.Command, args []string) error {
 	query := o.query(app, cmd.Flags().Changed("tail"))
 	body, err := c.Stream(cmd.Context(), client.Request{Method: http.MethodGet, Path: logsapi.Path, Query: query})
 	if lacksLogsPath(err) {
-		return fmt.Errorf("the server is too old for holt tail; run holt upgrade, or use holt logs: %w", err)
+		return fmt.Errorf("the server is too old for holt tail; run holt upgrade --to FILE, or use holt logs: %w", err)
 	}
 	if err != nil {
 		return err

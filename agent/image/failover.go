@@ -160,7 +160,7 @@ func summarizeFailures(failures []error) error {
 	case anyIs(ErrUnauthorized):
 		return problem.Errorf(problem.RegistryDeniedNode, "%w: the servers denied this node access", ErrUnauthorized)
 	case anyIs(errOldServer):
-		return problem.Errorf(problem.RegistryUnsupported, "%w: upgrade every server, then run holt push", ErrNoServer)
+		return problem.Errorf(problem.RegistryUnsupported, "%w: upgrade every server, then run holt push SOURCE", ErrNoServer)
 	}
 	return problem.Errorf(problem.RegistryUnavailable, "%w; see holt status", ErrNoServer)
 }

@@ -163,7 +163,7 @@ func (r *run) pin(ctx context.Context, u object, name images.Reference) (string,
 		name.Digest, err = r.pusher.Resolve(ctx, name)
 	}
 	if errors.Is(err, push.ErrNotFound) {
-		r.say("Warning: %s has not been pushed to the namespace of %s. Run holt push, unless the image was already imported on the nodes.", name, keyOf(u))
+		r.say("Warning: %s has not been pushed to the namespace of %s. Run holt push SOURCE, unless the image was already imported on the nodes.", name, keyOf(u))
 		err = nil
 	}
 	return name.String(), err

@@ -30,7 +30,11 @@ func Plan(out io.Writer, r *planapi.Report) error {
 		fmt.Fprint(w, "\nACTION\tPODS\tNAME\tNODE\tREASON\n")
 	}
 	for _, p := range slices.Compact(slices.Clone(r.Pods)) {
-		fmt.Fprintf(w, "%s\t%d\t%s/%s\t%s\t%s\n", p.Action, alike[p], p.Namespace, p.Name, cmp.Or(p.Node, "-"), cmp.Or(p.Reason, "-"))
+		action := string(p.Action)
+		if p.Action == planapi.End {
+			action = "stop" // as in the summary
+		}
+		fmt.Fprintf(w, "%s\t%d\t%s/%s\t%s\t%s\n", action, alike[p], p.Namespace, p.Name, cmp.Or(p.Node, "-"), cmp.Or(p.Reason, "-"))
 	}
 	fmt.Fprintf(w, "\nPods: %d would start, %d would stop, %d would wait.\n",
 		total[planapi.Create]+total[planapi.Place], total[planapi.End], total[planapi.Wait])

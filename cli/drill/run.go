@@ -139,7 +139,7 @@ func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	links, err := net.Interfaces()
 	connected := slices.ContainsFunc(links, func(l net.Interface) bool { return l.Flags&net.FlagUp != 0 })
 	if err != nil || connected || os.Getpid() != 1 || json.NewDecoder(stdin).Decode(&in) != nil {
-		return errors.New("this command is internal: run holt snapshot drill instead")
+		return errors.New("this command is internal: run holt snapshot drill FILE instead")
 	}
 	err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
 	if err == nil {

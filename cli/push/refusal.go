@@ -18,7 +18,7 @@ import (
 // ErrNotFound means that the servers have no such image or namespace.
 var ErrNotFound = errors.New("not found")
 
-var errOldServer = errors.New("the server is too old to store images: run holt upgrade, or use holt image import on each node")
+var errOldServer = errors.New("the server is too old to store images: run holt upgrade --to FILE, or run holt image import FILE on each node")
 
 // responseError is an error response from a server.
 type responseError struct {

@@ -146,11 +146,11 @@ func (c *cluster) planRemoval(ctx context.Context, p *plan, server machine.Role,
 	}
 	voters, alive := otherVoters(l, name)
 	if voters == 0 {
-		p.addObjection("%s has the last copy of the cluster's state: back it up with holt snapshot save and holt keys export", name)
+		p.addObjection("%s has the last copy of the cluster's state: back it up with holt snapshot save FILE and holt keys export", name)
 		return nil, true, nil
 	}
 	if alive <= voters/2 {
-		p.addObjection("the majority would be lost, because only %d of the %d other voters are reachable: start them, or use holt member remove", alive, voters)
+		p.addObjection("the majority would be lost, because only %d of the %d other voters are reachable: start them, or use holt member remove NAME", alive, voters)
 	}
 	var others []string
 	for _, s := range l.Members {

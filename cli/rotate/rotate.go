@@ -92,7 +92,7 @@ func Run(ctx context.Context, o Options) (err error) {
 			return fmt.Errorf("%w; to continue, run: %s", err, r.resume())
 		}
 		if state.Phase == rotateapi.None {
-			fmt.Fprintln(o.Out, "Done. Existing backups contain the old keys, so save a new backup: holt snapshot save")
+			fmt.Fprintln(o.Out, "Done. Existing backups contain the old keys, so save a new backup: holt snapshot save FILE")
 			return nil
 		}
 	}
@@ -210,7 +210,7 @@ func (r *run) ask(ctx context.Context, step *rotateapi.Step) (rotateapi.Status, 
 		rejected := errors.As(err, &status) && status.Status().Code < 500
 		switch {
 		case apierrors.IsNotFound(err):
-			return s, errors.New("the servers cannot rotate keys: upgrade the cluster first, with holt upgrade")
+			return s, errors.New("the servers cannot rotate keys: upgrade the cluster first, with holt upgrade --to FILE")
 		case err == nil, client.IsUnknownAuthority(err), rejected, time.Since(began) > retryTimeout:
 			return s, err
 		case !reported && time.Since(began) > quietWait:

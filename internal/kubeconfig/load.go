@@ -143,7 +143,7 @@ func merge(paths string) (v1.Config, error) {
 	}
 	if !found {
 		return all, fmt.Errorf("there is no kubeconfig %s; select yours with --kubeconfig or KUBECONFIG, "+
-			"or create one by running holt kubeconfig on a server", paths)
+			"or create one by running holt kubeconfig --user NAME on a server", paths)
 	}
 	return all, nil
 }
