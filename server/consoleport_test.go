@@ -270,7 +270,7 @@ func checkCodeFlow(t *testing.T, issuer *oidctest.Issuer, browser apiCaller) {
 	browser.getsStatus(t, 200, `"oidc":true`, "GET", gate.PathOptions, "")
 	follow(begin, "/#error=the%20challenge")
 	callback := visitIssuer()
-	follow(callback+"AAAA", "did%20not%20begin%20here")
+	follow(callback+"AAAA", "was%20not%20started%20from%20this%20console")
 	follow(callback+"&error=access_denied", "access_denied")
 	link := follow(callback, "/#code=")
 	follow(callback, "invalid_grant")

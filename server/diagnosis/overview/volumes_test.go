@@ -52,7 +52,7 @@ func TestVolumes(t *testing.T) {
 	wantProblems(t, in,
 		"error persistentvolumeclaim/stale: the volume is Unavailable: node gone is not Ready; the copy on node n1 is Stale $ holt volume promote stale --node n1 -n default",
 		"error persistentvolume/kept: the volume is Unavailable: node gone is not Ready $ holt why persistentvolume/kept",
-		"warning persistentvolumeclaim/full: 95% of the volume's bytes are used $ kubectl edit pvc/full -n default",
+		"warning persistentvolumeclaim/full: 95% of the volume's bytes are in use $ kubectl edit pvc/full -n default",
 		"warning persistentvolumeclaim/half: the volume is Degraded: node gone is not Ready, and its copy is Stale $ holt why")
 	if *asked != 1 {
 		t.Errorf("the node was asked %d times", *asked)
