@@ -27,7 +27,7 @@ type LocalDirs struct {
 }
 
 // Make creates the volume's directory on first use. It never creates it a second time: if the directory has disappeared,
-// its data is lost, and an empty directory would hide that. Volumes that were not provisioned on this node are left alone.
+// an empty one would hide that the data is missing. Volumes that were not provisioned on this node are left alone.
 func (f LocalDirs) Make(ctx context.Context, pv *corev1.PersistentVolume) error {
 	if localvolume.NodeOf(pv) != f.Node || pv.Annotations[localvolume.MadeAnnotation] != "" {
 		return nil

@@ -18,8 +18,13 @@ import (
 
 // This file creates, grows and removes disk images.
 
-// errLost is wrapped by the errors that mean that a copy's data is gone. Its text is the next step for the user.
-var errLost = errors.New("restore the file, or delete the PVC and restore its data from a backup")
+// errLost is wrapped by the errors that mean that this node does not have a copy's data. Its text is the next step for the
+// user. It does not advise deleting the PVC, because that could erase an intact copy on another node.
+var errLost = errors.New("put the file back, or import a backup of the volume into a new PVC")
+
+// mayHaveMoved is the first thing to check if an image is missing, because a restored record can point to the wrong node.
+const mayHaveMoved = "if you restored a cluster backup from before the volume was moved, the image may be on the node that it was " +
+	"moved to, so restore a newer cluster backup to point the PVC there again"
 
 // desiredSize returns the size that every image of a record should have. A clone can be larger than its Request, and its
 // peer must be just as large.
@@ -77,14 +82,14 @@ func (v *volume) ensureImage(ctx context.Context, record *copies.VolumeCopies) (
 }
 
 // imageSize returns the size of the image. It fails with fs.ErrNotExist if the image has yet to be created, and with
-// errLost if its data is gone.
+// errLost if it is missing or too short.
 func (v *volume) imageSize(record *copies.VolumeCopies) (int64, error) {
 	own := v.m.own(record)
 	size, err := diskimage.Size(v.image)
 	hadData := own.State == copies.Current && record.Spec.Capacity > 0
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && (own.Size > 0 || hadData):
-		return 0, fmt.Errorf("the disk image %s is missing; %w", v.image, errLost)
+		return 0, fmt.Errorf("the disk image %s is missing on this node; %s; otherwise %w", v.image, mayHaveMoved, errLost)
 	case err == nil && size < own.Size:
 		return 0, fmt.Errorf("the disk image %s is only %d bytes long, but should be %d; %w", v.image, size, own.Size, errLost)
 	}
@@ -266,7 +271,8 @@ func (v *volume) checkNotNewer(record *copies.VolumeCopies) error {
 	if _, err := os.Stat(v.image); os.IsNotExist(err) {
 		return nil
 	}
-	return fmt.Errorf("the disk image is newer than its record (the VolumeCopies object may have been restored from a backup); remove %s if you do not need the image's data", v.dir)
+	return fmt.Errorf("the disk image is newer than its record (the VolumeCopies object may have been restored from a backup); "+
+		"%s may hold the only copy of the data, so restore a newer cluster backup, or remove the directory only if you are sure that you do not need it", v.dir)
 }
 
 // erase removes the copy's directory. It removes the state file last, because after a crash the next agent would adopt any

@@ -129,6 +129,7 @@ func TestAMissingImageIsNotMadeAgain(t *testing.T) {
 	testkit.Must(t, os.Rename(n.ImagePath("v"), away))
 	n.refuses("v", "is missing")
 	n.await("the copy has failed", func() bool { return n.Spec("v").On(here).Failed })
+	n.awaitProblem("v", "restore a newer cluster backup")
 	testkit.Must(t, exec.Command("fallocate", "--dig-holes", away).Run()) // as cp does
 	testkit.Must(t, os.Rename(away, n.ImagePath("v")))
 	n.wantText(n.use("a", "v"), "kept")
@@ -148,6 +149,7 @@ func TestOldRecordsOfABackupDestroyNothing(t *testing.T) {
 
 	restore(copies.Copy{Node: here, ID: 1, State: copies.Retired, Size: 16 * mib}, copies.Copy{Node: "there", ID: 2, State: copies.Current})
 	n.awaitProblem("v", "newer than its record")
+	n.awaitProblem("v", "may hold the only copy")
 	n.refuses("v", "copy is Retired")
 	restore(copies.Copy{Node: "there", ID: 2, State: copies.Current})
 	n.await("the Node has a Warning", func() bool { return slices.Contains(n.Events(), "DiskImageWithoutRecord") })

@@ -152,7 +152,8 @@ func (v *volume) withoutRecord(ctx context.Context) error {
 	// If Stat fails, only the warning is skipped.
 	if _, err := os.Stat(v.dir); err == nil {
 		v.warn(nil, "DiskImageWithoutRecord",
-			"The directory "+v.dir+" does not belong to any volume. Holt keeps it; remove it if its data is not needed")
+			"The directory "+v.dir+" does not belong to any volume, but it may hold the only copy of a volume's data, so Holt keeps it. "+
+				"If you restored a cluster backup from before the volume was created or moved here, restore a newer one to get the volume back")
 	}
 	if pods, holds := v.users(); pods+holds > 0 {
 		return nil

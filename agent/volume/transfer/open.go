@@ -80,7 +80,9 @@ func (s *Service) ownLocalVolume(ctx context.Context, name string) (*corev1.Pers
 		return nil, err
 	}
 	if !exists(pv.Spec.Local.Path) { // a path that cannot be examined counts as existing, and fails when it is used
-		return nil, conflictf("the directory %s is missing on node %s, so its data is lost; import a backup into a new claim", pv.Spec.Local.Path, s.Node)
+		return nil, conflictf("the directory %s is missing on node %s; if you restored a cluster backup from before the volume was moved, "+
+			"the files may be on the node that it was moved to, so restore a newer cluster backup to point the claim there again; "+
+			"otherwise import a backup of the volume into a new claim", pv.Spec.Local.Path, s.Node)
 	}
 	return pv, nil
 }

@@ -1,13 +1,21 @@
 package transfer
 
 import (
+	"encoding/json"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 )
 
@@ -54,5 +62,40 @@ func TestUnreadablePodDirIsAnError(t *testing.T) {
 	}
 	if got, err := s.mountPoints("data"); !errors.Is(err, syscall.ELOOP) {
 		t.Fatalf("with an unreadable directory: got %q, %v; want ELOOP", got, err)
+	}
+}
+
+func TestAMissingDirectoryIsNotDeclaredLost(t *testing.T) {
+	s := &Service{Node: "a", Dir: t.TempDir()}
+	var pv corev1.PersistentVolume
+	pv.Annotations = map[string]string{
+		localvolume.ProvisionedBy:  localvolume.Provisioner,
+		localvolume.NodeAnnotation: s.Node,
+		localvolume.MadeAnnotation: "true",
+	}
+	pv.Spec.Local = &corev1.LocalVolumeSource{Path: filepath.Join(s.Dir, "data")}
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(pv)
+	}))
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	defer server.Close()
+	api, err := client.New([]string{server.URL}, server.Client().Transport.(*http.Transport).TLSClientConfig, "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.API = api
+	_, err = s.ownLocalVolume(t.Context(), "data")
+	if err == nil || !strings.Contains(err.Error(), "restore a newer cluster backup") || strings.Contains(err.Error(), "lost") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestAPodThatWaitsForAnImportMustBeStoppedFirst(t *testing.T) {
+	var claim corev1.PersistentVolumeClaim
+	claim.Annotations = map[string]string{transfer.IncompleteAnnotation: "true"}
+	err := new(Service).Admit(t.Context(), &claim, &corev1.PersistentVolume{})
+	if err == nil || !strings.Contains(err.Error(), "stop this pod first") {
+		t.Errorf("got %v", err)
 	}
 }

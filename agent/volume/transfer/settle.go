@@ -93,7 +93,7 @@ func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err erro
 	case localvolume.NodeOf(pv) == s.Node, !begun, !exists(dir): // exists is false only if dir is certainly missing
 		return true, nil
 	case apierrors.IsNotFound(err), err == nil && m.From != s.Node && m.To != s.Node:
-		s.Log.Warn("a volume move left behind a directory that does not belong to any known volume; remove the directory if you do not need it", "dir", dir)
+		s.Log.Warn("a volume move left behind a directory that does not belong to any known volume; keep it unless you are sure that it is not the only copy of the data", "dir", dir)
 		return true, nil
 	case err != nil:
 		return false, fmt.Errorf("the directory %s was kept; remove it if holt volume list shows the volume on another node: %w", dir, err)
