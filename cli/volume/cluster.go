@@ -111,7 +111,16 @@ func (v stored) request(method, node, operation string, query url.Values) client
 
 func (c Cluster) claim(ctx context.Context, namespace, name string) (*corev1.PersistentVolumeClaim, error) {
 	claim := &corev1.PersistentVolumeClaim{}
-	return claim, c.API.Get(ctx, claims, namespace, name, claim)
+	err := c.API.Get(ctx, claims, namespace, name, claim)
+	return claim, explainNotFound(err, namespace)
+}
+
+// explainNotFound adds the namespace to the error about a missing object. It returns other errors unchanged.
+func explainNotFound(err error, namespace string) error {
+	if !apierrors.IsNotFound(err) {
+		return err
+	}
+	return fmt.Errorf("%w in the namespace %q; to select another namespace, use -n", err, namespace)
 }
 
 func (c Cluster) record(ctx context.Context, name string) (*copies.VolumeCopies, error) {

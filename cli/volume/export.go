@@ -42,7 +42,7 @@ func (c Cluster) Export(ctx context.Context, namespace, name string, out io.Writ
 func (c Cluster) ExportSnapshot(ctx context.Context, namespace, name string, out io.Writer) error {
 	var snapshot, content unstructured.Unstructured
 	if err := c.API.Get(ctx, snapshotGroup.WithResource("volumesnapshots"), namespace, name, &snapshot); err != nil {
-		return err
+		return explainNotFound(err, namespace)
 	}
 	if ready, _, _ := unstructured.NestedBool(snapshot.Object, "status", "readyToUse"); !ready {
 		return fmt.Errorf("VolumeSnapshot %s is not ready; see kubectl describe volumesnapshot %[1]s", name)

@@ -21,6 +21,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -69,10 +70,14 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 			users[key] = append(users[key], pod.Name)
 		}
 	}
+	incomplete := c.unfinishedImports(ctx)
 	rows := []Row{}
 	nodesToAsk := map[string]bool{}
 	for _, v := range slices.DeleteFunc(all, stored.snapshot) {
 		row := v.row(ready)
+		if incomplete[v.name] {
+			row.Note = strings.TrimSuffix("an import has not finished, so no pod can use the claim; "+row.Note, "; ")
+		}
 		row.Pods = users[row.key()]
 		if row.Pods != nil && ready[v.node()] {
 			nodesToAsk[v.node()] = true
@@ -88,6 +93,23 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Claim, b.Claim))
 	})
 	return rows, nil
+}
+
+// unfinishedImports returns the names of the volumes whose claims are marked as incomplete. If the claims cannot be listed,
+// it only prints a note, because the rest of the list is still useful.
+func (c Cluster) unfinishedImports(ctx context.Context) map[string]bool {
+	all, err := list[corev1.PersistentVolumeClaim](ctx, c.API, claims, "", "")
+	if err != nil {
+		c.notef("Unfinished imports are not shown: %v", err)
+		return nil
+	}
+	incomplete := map[string]bool{}
+	for _, claim := range all {
+		if claim.Annotations[transfer.IncompleteAnnotation] != "" {
+			incomplete[claim.Spec.VolumeName] = true
+		}
+	}
+	return incomplete
 }
 
 func (r Row) key() nodestats.ClaimRef {

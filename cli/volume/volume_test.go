@@ -24,6 +24,7 @@ import (
 	"github.com/holt-project/holt/agent/volume/transfer"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
+	transferapi "github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -39,6 +40,8 @@ type world struct {
 	record copies.VolumeCopies
 	down   string             // a node that is not Ready
 	react  func(*copies.Spec) // does the part of the leader and the managers after each write
+
+	listedClaims []corev1.PersistentVolumeClaim
 }
 
 type imageFile string
@@ -125,6 +128,13 @@ func (w *world) serve(out http.ResponseWriter, r *http.Request) {
 	case strings.HasSuffix(path, "/persistentvolumeclaims/data"):
 		answer = corev1.PersistentVolumeClaim{Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "v"},
 			Status: corev1.PersistentVolumeClaimStatus{Phase: corev1.ClaimBound}}
+	case strings.HasSuffix(path, "/absent"):
+		out.WriteHeader(http.StatusNotFound)
+		status := apierrors.NewNotFound(claims.GroupResource(), "absent").ErrStatus
+		status.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "Status"}
+		answer = status
+	case strings.HasSuffix(path, "/persistentvolumeclaims"):
+		answer = corev1.PersistentVolumeClaimList{Items: w.listedClaims}
 	case strings.HasSuffix(path, "/persistentvolumes/v"):
 		answer = corev1.PersistentVolume{Spec: corev1.PersistentVolumeSpec{
 			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{Driver: copies.Driver}}}}
@@ -231,4 +241,31 @@ func TestPromoteEndsASplitBrain(t *testing.T) {
 	w.record.Spec.On("b").Problem = "split brain"
 	w.want(t, w.Promote(t.Context(), "ns", "data", "b", true), "nothing needs to be promoted", "a is Current, b is Stale (split brain)")
 	w.want(t, w.Promote(t.Context(), "ns", "data", "a", true), "", "a is Current, b is Stale")
+}
+
+func TestAFailedMoveSpeaksOnlyForItself(t *testing.T) {
+	w := newWorld(t, sized())
+	w.want(t, w.Move(t.Context(), "ns", "data", "", "c"), "This move has not deleted any data.", "a is Current, c is Retired")
+}
+
+func TestAMissingObjectIsReportedWithItsNamespace(t *testing.T) {
+	w := newWorld(t, sized())
+	const message = `"absent" not found in the namespace "ns"`
+	w.want(t, w.Export(t.Context(), "ns", "absent", io.Discard), message, "a is Current")
+	w.want(t, w.ExportSnapshot(t.Context(), "ns", "absent", io.Discard), message, "a is Current")
+}
+
+func TestTheListShowsAnUnfinishedImport(t *testing.T) {
+	for _, incomplete := range []string{"", "true"} {
+		w := newWorld(t, sized())
+		claim := corev1.PersistentVolumeClaim{Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "v"}}
+		claim.Annotations = map[string]string{transferapi.IncompleteAnnotation: incomplete}
+		w.listedClaims = append(w.listedClaims, claim)
+		rows, err := w.List(t.Context(), "")
+		testkit.Must(t, err)
+		noted := strings.Contains(rows[0].Note, "an import has not finished")
+		if noted != (incomplete != "") || rows[0].Health != copies.Healthy {
+			t.Errorf("with the annotation %q, got %+v", incomplete, rows[0])
+		}
+	}
 }
