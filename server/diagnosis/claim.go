@@ -5,6 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
@@ -21,6 +22,30 @@ var claimAdvice = []advice{
 }
 
 func (v visit) claim(c *corev1.PersistentVolumeClaim) {
+	v.binding(c)
+	if len(v.chain) == 0 { // an unfinished import does not keep a pod from being scheduled
+		v.unfinishedImport(c, whyapi.Warning)
+	}
+}
+
+// unfinishedImport reports a claim that no agent will mount. The claim does not show whether the import is still running.
+func (v visit) unfinishedImport(c *corev1.PersistentVolumeClaim, severity whyapi.Severity) {
+	if c.Annotations[transfer.IncompleteAnnotation] == "" {
+		return
+	}
+	v.add(severity, "an import has not finished, so no pod can use the PVC",
+		"unless the import is still running, stop the pods that use the PVC, and then run holt volume import again; "+
+			"to use the PVC with its current data instead, remove its annotation "+transfer.IncompleteAnnotation, "")
+}
+
+// importsOf examines the claims of a pod that is scheduled but has not started.
+func (v visit) importsOf(pod *corev1.Pod) {
+	for next, c := range v.boundClaims(pod) {
+		next.unfinishedImport(c, whyapi.Error)
+	}
+}
+
+func (v visit) binding(c *corev1.PersistentVolumeClaim) {
 	v.checked("the claim's binding")
 	switch c.Status.Phase {
 	case corev1.ClaimBound:

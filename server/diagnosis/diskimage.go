@@ -81,6 +81,9 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 		return record
 	}
 	verdict := record.Spec.Health(volumeutil.NodesReady(v.View))
+	if onlyCopyHasFailed(&record.Spec) {
+		verdict.Next = nextIfMoved + "; otherwise " + verdict.Next
+	}
 	cause := whyapi.Joined("the volume is "+string(verdict.Health), verdict.Reason)
 	switch {
 	case verdict.Health == copies.Unavailable:
@@ -104,6 +107,11 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 		v.note("the volume is %s", text)
 	}
 	return record
+}
+
+// onlyCopyHasFailed reports whether the disk image of a volume that is not replicated is missing or damaged.
+func onlyCopyHasFailed(spec *copies.Spec) bool {
+	return spec.Mirror == nil && slices.ContainsFunc(spec.Copies, func(c copies.Copy) bool { return c.State == copies.Current && c.Failed })
 }
 
 // deletedImages reports the nodes that are holding up the deletion of a volume.

@@ -41,7 +41,12 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 	v.d.Addresses = e.Addresses
 	v.d.Port = e.Port
 	if len(e.Addresses) > 0 {
-		v.state("served on port %d at %s", e.Port, strings.Join(e.Addresses[:min(len(e.Addresses), maxShownAddresses)], ", "))
+		addresses := strings.Join(e.Addresses[:min(len(e.Addresses), maxShownAddresses)], ", ")
+		if slices.ContainsFunc(e.Findings, lostToRival) {
+			v.state("conflicts with an older object; the nodes listen on port %d at %s", e.Port, addresses)
+		} else {
+			v.state("served on port %d at %s", e.Port, addresses)
+		}
 	}
 	for _, f := range e.Findings {
 		// A survey examines nodes and certificates separately.
@@ -61,6 +66,11 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 	for _, key := range e.Backends {
 		v.backend(key, true)
 	}
+}
+
+// lostToRival reports whether the finding is about a host or a path that an older object serves instead.
+func lostToRival(f ingress.Finding) bool {
+	return f.Topic == whyapi.TopicRoutes && f.Rival != problem.Rival{}
 }
 
 // users reads a password file as the proxy does.

@@ -183,6 +183,7 @@ func (v visit) placed(pod *corev1.Pod) {
 	v.diskImagesOf(pod)
 	if pod.Status.Phase == corev1.PodPending && len(v.d.Findings) == before {
 		v.resourceClaimsOf(pod)
+		v.importsOf(pod)
 		v.driversOf(pod)
 	}
 	if ready.Status != corev1.ConditionTrue && len(v.d.Findings) == before {
@@ -230,7 +231,7 @@ func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
 	case ready.Reason == "ReadinessGatesNotReady":
 		v.warn(whyapi.Joined(cause, ready.Message), "start the controller that sets the condition, or remove readinessGates", describe)
 	case last.Type == corev1.EventTypeWarning && setupAdvice[last.Reason] != nil:
-		v.fail(whyapi.Joined(last.Reason, last.Message), adviceForSetup(&last), describe)
+		v.fail(whyapi.Joined(last.Reason, last.Message), v.adviceForPodSetup(pod, &last), describe)
 	case probe != nil:
 		v.add(errorIf(v.Now.Sub(ready.LastTransitionTime.Time) > slowStart), whyapi.Joined(cause, probe.Message),
 			"fix the probe's port and path, or check the logs to see why the program is not responding", logsOfAll(pod))

@@ -59,6 +59,29 @@ func TestAnIngressShowsItsRivalOnlyToCallersWhoMayGetIt(t *testing.T) {
 	}
 }
 
+func TestAnIngressThatLostItsHostIsNotDescribedAsServed(t *testing.T) {
+	c := ct.New(t)
+	c.Create(ingress.NewClass(true))
+	n := ct.Node("a", 10, time.Now())
+	n.Annotations = map[string]string{feed.ReportAnnotation: `{"ports":[80]}`}
+	n.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: "192.0.2.1"}}
+	c.Put(n)
+	namespaces := []string{"older", "newer"}
+	for i, namespace := range namespaces {
+		in := ingresstest.New(namespace+"/site", "Prefix h.example/ a")
+		in.CreationTimestamp = metav1.Unix(int64(i+1), 0)
+		c.Put(in)
+	}
+	x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now()}
+	for namespace, want := range map[string]string{"older": "served on port 80", "newer": "conflicts with an older object"} {
+		o, _ := x.View.Get(fsm.Key{Resource: siteingress.Resource, Namespace: namespace, Name: "site"})
+		d := x.Examine(t.Context(), o)
+		if !strings.HasPrefix(d.State, want) {
+			t.Errorf("the state of the %s Ingress is %q, want %q", namespace, d.State, want)
+		}
+	}
+}
+
 func TestAStoredConditionShowsItsRivalOnlyToCallersWhoMayGetIt(t *testing.T) {
 	c := ct.New(t)
 	svc := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "mine"}}

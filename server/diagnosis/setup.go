@@ -1,9 +1,15 @@
 package diagnosis
 
 import (
+	"strconv"
+	"strings"
+
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 const (
@@ -13,13 +19,21 @@ const (
 	nextAttachError = "check the logs of the CSI driver's controller; its attacher retries automatically"
 	nextOneNode     = "delete the pod that uses the volume on that node, or run both pods on one node; in a Deployment, use the Recreate strategy so that the old pod stops first"
 	nextRetry       = "fix the cause; the agent retries automatically"
+	nextCreatePath  = "create the path on the node, or change the volume's path or type"
+
+	// nextIfMoved comes before any other advice about a volume's missing files, because a restored record can point to the
+	// wrong node while the data is intact.
+	nextIfMoved = "if you restored a cluster backup from before the volume was moved, its files may be on the node that it was " +
+		"moved to, so restore a newer cluster backup"
+	nextMissingDirectory = "do not create the directory, because the pod would start without its data; " + nextIfMoved +
+		"; otherwise import a backup of the volume into a new PVC"
 )
 
 // mountAdvice matches the errors of CSI drivers, the Kubernetes API and the kernel.
 var mountAdvice = []advice{
 	{"rpc error", "check the logs of the CSI driver's pod on that node; the agent retries automatically"},
 	{"not found", "create the missing object in the pod's namespace, fix its name in the volume, or mark the volume optional"},
-	{"no such file", "create the path on the node, or change the volume's path or type"},
+	{"no such file", nextCreatePath},
 	{"", nextRetry},
 }
 
@@ -36,6 +50,32 @@ var setupAdvice = map[string][]advice{
 	"FailedPrepareDynamicResources": {
 		{"", "start the DRA driver on that node, or check its logs; the agent retries automatically"},
 	},
+}
+
+// adviceForPodSetup is like adviceForSetup, but never advises creating the path of a volume that Holt provisioned.
+// It reads the pod's claims regardless of the caller's permissions, because the advice must be safe for every caller.
+func (v visit) adviceForPodSetup(pod *corev1.Pod, e *corev1.Event) string {
+	next := adviceForSetup(e)
+	if next != nextCreatePath {
+		return next
+	}
+	for _, name := range podrules.VolumeClaims(pod) {
+		c := volumeutil.Claim(v.View, pod.Namespace, name)
+		if c == nil {
+			continue
+		}
+		pv := volumeutil.Volume(v.View, c.Spec.VolumeName)
+		if pv == nil || !strings.Contains(e.Message, strconv.Quote(pv.Name)) {
+			continue
+		}
+		if localvolume.NodeOf(pv) != "" {
+			return nextMissingDirectory
+		}
+		if volumeutil.IsDiskImage(pv) {
+			return nextRetry
+		}
+	}
+	return next
 }
 
 // teardown explains a deleted pod whose volumes or devices a driver does not release.

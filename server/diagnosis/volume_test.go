@@ -1,0 +1,70 @@
+package diagnosis_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
+)
+
+func TestOnlyAUsersOwnPathMayBeCreatedByHand(t *testing.T) {
+	const provisioned = "v, annotations: {pv.kubernetes.io/provisioned-by: holt.dev/local, holt.dev/node: a}"
+	const missingVolume = `persistent volume "v": stat /volumes/v: no such file or directory`
+	for _, c := range []struct{ metadata, message, pattern string }{
+		{provisioned, missingVolume, " => do not create the directory.* restore a newer .* otherwise import"},
+		{provisioned, "stat /etc/app: no such file or directory", " => create the path"},
+		{"v", missingVolume, " => create the path"},
+	} {
+		pv := object("v1", "PersistentVolume", c.metadata, "spec: {local: {path: /volumes/v}}")
+		all := objects{pod("nodeName: a, " + usesData), boundClaim("1Gi", ""), pv, event("Pod", "FailedMount", c.message)}
+		wantFinding(t, nil, all, c.pattern)
+	}
+}
+
+func TestAMissingDiskImageMayBeOnAnotherNode(t *testing.T) {
+	c := ct.New(t)
+	pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v"}}
+	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: copies.Driver, VolumeHandle: "v"}
+	record := &copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: "v"}}
+	record.Spec.Copies = []copies.Copy{{Node: "a", ID: 1, State: copies.Current, Failed: true}}
+	c.Put(ct.Node("a", 10, time.Now()))
+	c.Put(pv)
+	c.Put(record)
+	c.Put(myClaim())
+	f := findingWith(t, c, nil, "persistentvolumeclaims", "has failed")
+	if !strings.Contains(f.Next, "restore a newer cluster backup; otherwise bring the disk image back") {
+		t.Errorf("the next step is %q", f.Next)
+	}
+}
+
+func myClaim() *corev1.PersistentVolumeClaim {
+	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "mine"}}
+	claim.Spec.VolumeName = "v"
+	claim.Status.Phase = corev1.ClaimBound
+	return claim
+}
+
+func TestAnUnfinishedImportIsAFinding(t *testing.T) {
+	c := ct.New(t)
+	claim := myClaim()
+	claim.Annotations = map[string]string{transfer.IncompleteAnnotation: "true"}
+	c.Put(claim)
+	f := findingWith(t, c, nil, "persistentvolumeclaims", "an import has not finished")
+	if f.Severity != whyapi.Warning {
+		t.Errorf("the severity is %s, although the import may still be running", f.Severity)
+	}
+}
+
+func TestAPodThatWaitsForAnImportMustBeStoppedFirst(t *testing.T) {
+	claim := namespaced("v1", "PersistentVolumeClaim", "data, annotations: {"+transfer.IncompleteAnnotation+": 'true'}",
+		"spec: {volumeName: v}, status: {phase: Bound}")
+	wantFinding(t, nil, objects{pod("nodeName: a, " + usesData), claim},
+		"an import has not finished.* => .*stop the pods .* run holt volume import again")
+}
