@@ -99,7 +99,7 @@ func (r *sizedRoom) fullVolume(t *testing.T) {
 	awaitOutput(t, r.Cluster, metric, "get", "--raw", "/api/v1/nodes/"+sizedNode+"/proxy/metrics")
 	testkit.Must(t, harness.AwaitCommand(within(t, bound), "holt status shows the size", func(ctx context.Context) error {
 		out, _ := exec.CommandContext(ctx, programs.Holt, "status", "--kubeconfig", r.Local.Kubeconfig()).CombinedOutput() // it may report a problem
-		if !regexp.MustCompile(`(?s)greedy.*bytes are used.*64 MiB in total`).Match(out) {
+		if !regexp.MustCompile(`(?s)greedy.*bytes are in use.*64 MiB in total`).Match(out) {
 			return fmt.Errorf("it prints:\n%s", out)
 		}
 		return nil
