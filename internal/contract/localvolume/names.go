@@ -15,7 +15,7 @@ const (
 	PathAnnotation = "holt.dev/local-volumes"
 	// NodeAnnotation of a volume is the node that has its directory.
 	NodeAnnotation = "holt.dev/node"
-	// MadeAnnotation of a volume says that its directory was created. If the directory is missing later, the data is lost.
+	// MadeAnnotation of a volume says that its directory was created. If the directory is missing later, it is not created again.
 	MadeAnnotation = "holt.dev/local-folder-made"
 	// NodeField is the field by which a node selects its volumes.
 	NodeField = "spec.local.node"
