@@ -1,4 +1,4 @@
-# Three copies of a small HTTP server that answers with its pod's name and address, and one address for them all.
+# Three replicas of a small HTTP server that responds with its pod's name and address, and a Service in front of them.
 # `make images` builds its image, and `holt push bin/images/whoami.tar` sends the image to the cluster.
 apiVersion: apps/v1
 kind: Deployment

@@ -1,5 +1,5 @@
-# The server of whoami.yaml once more, as many as its load asks for: one at rest, five at the most. Nothing has to be
-# installed for it. To see it, give it load, watch the autoscaler, and take the load away again:
+# Runs the server from whoami.yaml with an autoscaler, which keeps between one and five replicas depending on the load.
+# No add-ons are needed. To try it, start the load generators, watch the autoscaler, and then stop them:
 #
 #   kubectl apply -f examples/autoscale/autoscale.yaml
 #   kubectl scale deployment busy --replicas=2
@@ -61,7 +61,8 @@ spec:
         type: Utilization
         averageUtilization: 25
   behavior:
-    # Fewer within a minute, to be seen: without this the highest of the last five minutes counts.
+    # Scale down within a minute, so that you can watch it. By default, the autoscaler uses its highest recommendation
+    # from the last five minutes.
     scaleDown:
       stabilizationWindowSeconds: 15
 ---

@@ -52,7 +52,7 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class Server(ThreadingHTTPServer):
-    daemon_threads = False  # requests in flight finish before the program ends
+    daemon_threads = False  # finish the requests in flight before exiting
     request_queue_size = 128
 
 

@@ -1,4 +1,4 @@
-# A web program with its database. To put it online: holt deploy examples/guestbook
+# A web application and its database. To deploy it, run: holt deploy examples/guestbook
 services:
   web:
     build: .

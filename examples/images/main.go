@@ -18,7 +18,7 @@ import (
 
 const module = "github.com/holt-project/holt"
 
-// Accounts let tests and users name a user; an image without them knows numbers only.
+// These accounts let tests and users refer to a user by name. Without them, only numeric IDs would work.
 const (
 	passwd = "root:x:0:0:root:/:\nnobody:x:65534:65534:nobody:/:\nnonroot:x:65532:65532:nonroot:/:\n"
 	group  = "root:x:0:\nnobody:x:65534:\nnonroot:x:65532:\n"
@@ -34,7 +34,7 @@ func main() {
 	}
 }
 
-// build writes all archives into the directory out.
+// build writes all archives to the directory out.
 func build(out, arch string) (err error) {
 	tmp, err := os.MkdirTemp("", "holt-images-")
 	if err != nil {
@@ -99,7 +99,7 @@ func toolbox(bin string) ociarchive.Spec {
 	}
 }
 
-// layers puts the accounts, which all images share, below the program.
+// layers returns a base layer with the accounts, which all images share, and a layer with the program.
 func layers(bin, program string) []ociarchive.Layer {
 	return []ociarchive.Layer{
 		{"/etc/passwd": {Data: []byte(passwd)}, "/etc/group": {Data: []byte(group)}},
@@ -107,7 +107,7 @@ func layers(bin, program string) []ociarchive.Layer {
 	}
 }
 
-// write replaces an archive at once, and only if it changes.
+// write replaces an archive atomically, unless its contents are unchanged.
 func write(file string, spec ociarchive.Spec) error {
 	var b bytes.Buffer
 	if err := ociarchive.Write(&b, spec); err != nil {
@@ -116,7 +116,7 @@ func write(file string, spec ociarchive.Spec) error {
 	if old, err := os.ReadFile(file); err == nil && bytes.Equal(old, b.Bytes()) {
 		return nil
 	}
-	// The name begins with a dot: a directory that is being imported passes over it.
+	// The temporary name starts with a dot, so that an agent that is importing the directory skips the file.
 	tmp := filepath.Join(filepath.Dir(file), "."+filepath.Base(file))
 	opts := datadir.Options{Mode: 0o644, Durability: datadir.SyncNone, Temp: tmp}
 	return datadir.Write(file, opts, datadir.Bytes(b.Bytes()))

@@ -19,7 +19,7 @@ func TestTheImagesImportAndRun(t *testing.T) {
 	testkit.Slow(t)
 	testkit.RequireRoot(t)
 	out := t.TempDir()
-	// As the program of its own that it is: a test links packages that it may lack.
+	// Run it as a separate program, because the test binary links packages that the real one may lack.
 	if output, err := exec.Command("go", "run", ".", "-o", out).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, output)
 	}
@@ -55,7 +55,7 @@ func TestTheImagesImportAndRun(t *testing.T) {
 		t.Errorf("toolbox prints %q, %v", output, err)
 	}
 
-	// A second build changes nothing, not even times: agents skip what did not change.
+	// A second build must not even change modification times, because agents use them to skip unchanged archives.
 	before := times(t, out)
 	if err := build(out, runtime.GOARCH); err != nil {
 		t.Fatal(err)

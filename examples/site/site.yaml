@@ -1,4 +1,4 @@
-# A site with HTTPS on every node. docs/network/ingress.md goes through it.
+# A website that every node serves over HTTPS. See docs/network/ingress.md for a walkthrough.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -13,7 +13,7 @@ spec:
       labels:
         app: site
     spec:
-      topologySpreadConstraints: # so that the site outlives a node
+      topologySpreadConstraints: # so that the site survives the loss of a node
       - topologyKey: kubernetes.io/hostname
         maxSkew: 1
         whenUnsatisfiable: DoNotSchedule

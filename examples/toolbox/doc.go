@@ -1,17 +1,17 @@
-// Command toolbox is one small static program that stands in for a shell's tools in tests and in the documents:
+// Command toolbox is a small static binary that replaces common shell tools in tests and in the documentation:
 //
-//	toolbox sleep [SECONDS]                   wait, without end if no number is given; SIGTERM ends it with 0
-//	toolbox wget [-n N] [-interval D] URL     print what the URL answers, N times, each over a new connection
-//	toolbox nslookup NAME                     addresses of a name, or SRV records of a name that begins with _
-//	toolbox exit N                            exit with N
-//	toolbox end PID                           ask a process to end (SIGTERM)
-//	toolbox hog MB                            hold that much memory until SIGTERM
-//	toolbox tick [INTERVAL]                   print the nanoseconds since the machine was started, again and again
-//	toolbox write FILE TEXT                   make a file of the text
-//	toolbox say MB RATE                       print so many megabytes of numbered lines, RATE of them in a second
-//	toolbox echo PORT                         send back what comes to a TCP port
-//	toolbox fill FILE MB                      make a file of so many megabytes, and wait for SIGTERM
+//	toolbox sleep [SECONDS]                   sleep, forever by default; exit with code 0 on SIGTERM
+//	toolbox wget [-n N] [-interval D] URL     fetch and print the URL N times, each time over a new connection
+//	toolbox nslookup NAME                     print a name's addresses, or its SRV records if it starts with _
+//	toolbox exit N                            exit with code N
+//	toolbox end PID                           send SIGTERM to a process
+//	toolbox hog MB                            hold MB megabytes of memory until SIGTERM
+//	toolbox tick [INTERVAL]                   print the nanoseconds since boot at each interval
+//	toolbox write FILE TEXT                   write the text to a file
+//	toolbox say MB RATE                       print MB megabytes of numbered lines, at RATE megabytes per second
+//	toolbox echo PORT                         run a TCP echo server
+//	toolbox fill FILE MB                      write a file of MB megabytes, and wait for SIGTERM
 //	toolbox env | cat FILE | id               like the Unix commands
 //
-// It exits with 1 if the command failed, and with 2 if the arguments are wrong.
+// It exits with code 1 if the command fails, and with code 2 if the arguments are invalid.
 package main

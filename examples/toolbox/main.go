@@ -25,10 +25,10 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// errUsage marks a command line that makes no sense.
+// errUsage is the error for an invalid command line.
 var errUsage = errors.New("usage: toolbox sleep|wget|nslookup|exit|end|hog|tick|write|env|cat|id|say|echo|fill [ARGUMENTS]")
 
-// exitCode is the error of a command that ends with a code of its own.
+// exitCode is the error of a command that exits with a specific code.
 type exitCode int
 
 func (e exitCode) Error() string { return "exit " + strconv.Itoa(int(e)) }
@@ -57,7 +57,7 @@ func run(ctx context.Context, args []string, out, errOut io.Writer) int {
 	return 1
 }
 
-// tick tells that it runs, by the clock that all programs of a machine share. Each line is written at once.
+// tick prints the time at each interval, using a clock that all processes on the machine share. Lines are not buffered.
 func tick(ctx context.Context, args []string, out io.Writer) error {
 	interval := time.Second
 	if len(args) > 0 {
@@ -81,7 +81,7 @@ func tick(ctx context.Context, args []string, out io.Writer) error {
 	}
 }
 
-// write makes a file of a text.
+// write writes the text to a file.
 func write(_ context.Context, args []string, _ io.Writer) error {
 	if len(args) != 2 {
 		return errUsage
@@ -89,7 +89,7 @@ func write(_ context.Context, args []string, _ io.Writer) error {
 	return os.WriteFile(args[0], []byte(args[1]+"\n"), 0o644)
 }
 
-// number reads the only argument.
+// number parses the only argument as a number.
 func number(args []string, most int) (int, error) {
 	if len(args) != 1 {
 		return 0, errUsage
@@ -114,7 +114,7 @@ func sleep(ctx context.Context, args []string, _ io.Writer) error {
 	return nil
 }
 
-// pause tells whether the time passed; if not, the program is to end.
+// pause sleeps for d. It returns false if ctx is canceled first, which means that the program should exit.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
@@ -132,7 +132,7 @@ func exit(_ context.Context, args []string, _ io.Writer) error {
 	return exitCode(n)
 }
 
-// end asks a process of the same container to end.
+// end sends SIGTERM to a process in the same container.
 func end(_ context.Context, args []string, _ io.Writer) error {
 	pid, err := number(args, 1<<30)
 	if err != nil {
@@ -148,7 +148,7 @@ func hog(ctx context.Context, args []string, out io.Writer) error {
 	}
 	held := make([]byte, n<<20)
 	for i := 0; i < len(held); i += os.Getpagesize() {
-		held[i] = 1 // memory counts from the first write
+		held[i] = 1 // a page only counts as used once it has been written to
 	}
 	fmt.Fprintf(out, "holding %d MB\n", n)
 	<-ctx.Done()
@@ -203,7 +203,7 @@ func wget(ctx context.Context, args []string, out io.Writer) error {
 	if flags.NArg() != 1 || *count < 1 {
 		return errUsage
 	}
-	// A new connection each time, so that what balances connections shows.
+	// Use a new connection for each request, so that load balancing is visible.
 	client := &http.Client{Timeout: *timeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	var failed error
 	for i := range *count {

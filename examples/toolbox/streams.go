@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// say prints so many megabytes of numbered lines, as many in a second as the second argument says.
+// say prints numbered lines. Its arguments are the total in megabytes, and the rate in megabytes per second.
 func say(ctx context.Context, args []string, out io.Writer) error {
 	if len(args) != 2 {
 		return errUsage
@@ -25,7 +25,7 @@ func say(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil || rate == 0 {
 		return errors.Join(err, errUsage)
 	}
-	const perMegabyte = 10_000 // lines of a hundred bytes
+	const perMegabyte = 10_000 // each line has 100 bytes
 	text := strings.Repeat("x", 88)
 	to := bufio.NewWriterSize(out, 64<<10)
 	begun := time.Now()
@@ -43,7 +43,7 @@ func say(ctx context.Context, args []string, out io.Writer) error {
 	return to.Flush()
 }
 
-// fill makes a file of so many megabytes of zeros, and waits to be ended.
+// fill writes the given number of megabytes of zeros to a file, and then waits for SIGTERM.
 func fill(ctx context.Context, args []string, _ io.Writer) error {
 	if len(args) != 2 {
 		return errUsage
@@ -66,7 +66,7 @@ func fill(ctx context.Context, args []string, _ io.Writer) error {
 	return nil
 }
 
-// echo sends back what comes to a TCP port. It prints a line when it listens.
+// echo runs a TCP echo server. It prints a line once it is listening.
 func echo(ctx context.Context, args []string, out io.Writer) error {
 	port, err := number(args, 1<<16-1)
 	if err != nil {
@@ -88,7 +88,7 @@ func echo(ctx context.Context, args []string, out io.Writer) error {
 		}
 		go func() {
 			defer conn.Close()
-			_, _ = io.Copy(conn, conn) // the client sees what is missing
+			_, _ = io.Copy(conn, conn) // the client notices any missing data
 		}()
 	}
 }

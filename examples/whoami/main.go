@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// finish bounds the requests in flight at the end; it is below the usual grace period of 30 s.
+// finish is the timeout for requests in flight during shutdown. It is shorter than the default grace period of 30 s.
 const finish = 25 * time.Second
 
 func main() {
@@ -29,7 +29,7 @@ func main() {
 	}
 }
 
-// run serves until ctx ends and the server has drained.
+// run serves until ctx is canceled and the server has drained.
 func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("whoami", flag.ContinueOnError)
 	listen := flags.String("listen", ":8080", "address to listen on")
@@ -93,7 +93,8 @@ func (a *app) routes() *http.ServeMux {
 	return mux
 }
 
-// closeWhenEnding ends connections with an answer. Closing an idle connection could lose a request that is on its way.
+// closeWhenEnding closes each connection after its next response during shutdown. Closing an idle connection instead
+// could lose a request that is already on its way.
 func (a *app) closeWhenEnding(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if a.ending.Load() {

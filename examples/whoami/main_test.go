@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// start runs the server and gives its address, what it prints, and how to end it and get run's error.
+// start runs the server. It returns the address, the output, and a function that stops the server and returns run's error.
 func start(t *testing.T, args ...string) (url string, lines <-chan string, stop func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -40,7 +40,7 @@ func start(t *testing.T, args ...string) (url string, lines <-chan string, stop 
 	}
 }
 
-// client makes a connection for each request, so that none is idle when the server ends.
+// client opens a new connection for each request, so that no connection is idle when the server stops.
 var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
 func get(t *testing.T, url string) (int, string) {
