@@ -50,7 +50,9 @@ func (v visit) binding(c *corev1.PersistentVolumeClaim) {
 	switch c.Status.Phase {
 	case corev1.ClaimBound:
 		v.state("is bound to the volume %s", c.Spec.VolumeName)
-		if v.diskImage(volumeutil.Volume(v.View, c.Spec.VolumeName)) == nil {
+		pv := volumeutil.Volume(v.View, c.Spec.VolumeName)
+		v.localVolume(pv)
+		if v.diskImage(pv) == nil {
 			v.unchecked("the volume's contents and free space")
 		}
 		if len(v.chain) == 0 { // a pending resize does not keep a pod from being scheduled

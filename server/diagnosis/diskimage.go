@@ -25,6 +25,7 @@ func (v visit) persistentVolume(pv *corev1.PersistentVolume) {
 		v.fail(whyapi.Joined("cannot be reclaimed", pv.Status.Message),
 			"fix the cause, or remove the data yourself and delete the volume", v.kubectl("describe"))
 	}
+	v.localVolume(pv)
 	v.diskImage(pv)
 }
 

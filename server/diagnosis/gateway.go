@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/gateway"
@@ -119,7 +120,9 @@ func (v visit) gateway(o *kinds.CustomObject, f gatewayFields) {
 	attached := false
 	for _, resource := range []string{gateway.HTTPRoutes, gateway.GRPCRoutes, gateway.TLSRoutes} {
 		namespace := ""
-		if !v.may(resource, "", "") {
+		if v.May != nil && !v.May("list", fsm.Key{Resource: resource}) {
+			v.unchecked("%s in other namespaces, because you are not allowed to list them across the cluster",
+				whyapi.GroupResource(resource).Resource)
 			namespace = o.GetNamespace()
 			if !v.may(resource, namespace, "") {
 				continue

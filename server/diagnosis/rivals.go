@@ -32,5 +32,8 @@ func (v visit) hideRival(cause string, r problem.Rival) string {
 // conditionMessage returns the message of a Service's, a Gateway's or a route's condition, without the names of the rivals
 // that the caller may not see.
 func (v visit) conditionMessage(c *metav1.Condition) string {
+	if c.Type == "ResolvedRefs" { // this condition mentions only the objects that its owner refers to, which are not rivals
+		return c.Message
+	}
 	return problem.ReplaceRivals(c.Message, v.describeRival)
 }

@@ -259,6 +259,9 @@ func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
 	if len(near) > 0 {
 		cause += "; other pods have " + strings.Join(slices.Sorted(maps.Keys(near))[:min(len(near), maxSampled)], ", ")
 	}
+	if len(near) > maxSampled {
+		cause += fmt.Sprintf(" and %d more", len(near)-maxSampled)
+	}
 	v.fail(cause, "fix the Service's selector, or start pods with these labels in its namespace", "")
 }
 

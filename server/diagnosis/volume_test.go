@@ -8,10 +8,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/diagnosis"
 )
 
 func TestOnlyAUsersOwnPathMayBeCreatedByHand(t *testing.T) {
@@ -67,4 +70,33 @@ func TestAPodThatWaitsForAnImportMustBeStoppedFirst(t *testing.T) {
 		"spec: {volumeName: v}, status: {phase: Bound}")
 	wantFinding(t, nil, objects{pod("nodeName: a, " + usesData), claim},
 		"an import has not finished.* => .*stop the pods .* run holt volume import again")
+}
+
+func TestALocalVolumeIsUnavailableWithoutItsNode(t *testing.T) {
+	for _, status := range []corev1.ConditionStatus{corev1.ConditionTrue, corev1.ConditionUnknown} {
+		c := ct.New(t)
+		n := ct.Node("a", 10, time.Now())
+		n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: status}}
+		pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v"}}
+		pv.Annotations = map[string]string{localvolume.ProvisionedBy: localvolume.Provisioner, localvolume.NodeAnnotation: "a"}
+		pv.Spec.Local = &corev1.LocalVolumeSource{Path: "/volumes/v"}
+		c.Put(n)
+		c.Put(pv)
+		c.Put(myClaim())
+		for _, key := range []fsm.Key{
+			{Resource: "persistentvolumeclaims", Namespace: "default", Name: "mine"},
+			{Resource: "persistentvolumes", Name: "v"},
+		} {
+			for caller, x := range map[string]*diagnosis.Examiner{"why": {}, "status": {Survey: true}, "console": {Live: true}} {
+				x.View = c.Store.View()
+				o, _ := x.View.Get(key)
+				findings := x.Examine(t.Context(), o).Findings
+				got := len(findings) > 0 && findings[0].Cause == "the volume is Unavailable: node a is not Ready"
+				want := caller == "why" && status != corev1.ConditionTrue
+				if got != want {
+					t.Errorf("%s of %s with Ready=%s: %+v", caller, key.Resource, status, findings)
+				}
+			}
+		}
+	}
 }
