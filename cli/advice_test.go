@@ -89,6 +89,10 @@ func TestRevokeNotesAnUnknownNode(t *testing.T) {
 	for line, wantNote := range map[string]bool{"node/typo": true, "node/typo -o json": true, "node/real": false, "user/typo": false} {
 		var stdout, stderr strings.Builder
 		testkit.Must(t, execute(t.Context(), strings.Fields("revoke "+line), &stdout, &stderr))
+		advisesDeletion := strings.Contains(stdout.String()+stderr.String(), "kubectl delete node")
+		if advisesDeletion != (line == "node/real") {
+			t.Errorf("holt revoke %s: advice to delete the node is %t", line, advisesDeletion)
+		}
 		hasNote := strings.Contains(stderr.String(), `no node named "typo"`)
 		if hasNote != wantNote || strings.Contains(line, "json") && !json.Valid([]byte(stdout.String())) {
 			t.Errorf("holt revoke %s:\nstdout: %s\nstderr: %s", line, &stdout, &stderr)

@@ -55,7 +55,11 @@ To revoke a join token, use holt token revoke.`,
 					return err
 				}
 				if node, ok := strings.CutPrefix(args[0], "node/"); ok {
-					noteUnknownNode(ctx, cmd, c, node)
+					if isUnknownNode(ctx, c, node) {
+						noteUnknownNode(cmd, node)
+					} else {
+						note = "To invalidate the tokens of its pods, run: kubectl delete node " + node + "\n" + note
+					}
 				}
 				key := usernames.RevocationSecret(user)
 				if output.isJSON() {
@@ -75,14 +79,18 @@ To revoke a join token, use holt token revoke.`,
 	return cmd
 }
 
-// noteUnknownNode points out a possible typo. A missing Node is not an error, because a deleted node still has valid
-// certificates. A failed lookup is ignored, because the revocation has already succeeded.
-func noteUnknownNode(ctx context.Context, cmd *cobra.Command, c *client.Client, name string) {
+// isUnknownNode reports whether the cluster has no such Node. A failed lookup is ignored, because the revocation has
+// already succeeded.
+func isUnknownNode(ctx context.Context, c *client.Client, name string) bool {
 	err := c.Get(ctx, corev1.SchemeGroupVersion.WithResource("nodes"), "", name, &corev1.Node{})
-	if apierrors.IsNotFound(err) {
-		cmd.PrintErrf("Note: the cluster has no node named %q. Unless you have deleted it, check the name with holt get nodes, "+
-			"because the node that you meant may still be trusted.\n", name)
-	}
+	return apierrors.IsNotFound(err)
+}
+
+// noteUnknownNode points out a possible typo. A missing Node is not an error, because a deleted node still has valid
+// certificates.
+func noteUnknownNode(cmd *cobra.Command, name string) {
+	cmd.PrintErrf("Note: the cluster has no node named %q. Unless you have deleted it, check the name with holt get nodes, "+
+		"because the node that you meant may still be trusted.\n", name)
 }
 
 // parseRevoked returns the user name in the certificates that arg refers to, and a note about what revoking them leaves
@@ -91,8 +99,7 @@ func parseRevoked(arg string) (user, note string, err error) {
 	kind, name, _ := strings.Cut(arg, "/")
 	switch {
 	case kind == "node" && len(validation.IsDNS1123Subdomain(name)) == 0:
-		note = "To invalidate the tokens of its pods, run: kubectl delete node " + name + "\n" +
-			"If the machine was stolen, then also run: holt rotate gossip\n"
+		note = "If the machine was stolen, then also run: holt rotate gossip\n"
 		return usernames.NodePrefix + name, note, nil
 	case kind != "user" || name == "":
 		return "", "", errors.New("the argument must be node/NAME or user/NAME; for a join token, use holt token revoke")

@@ -104,7 +104,8 @@ func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
 		err = c.moveImage(ctx, v, target)
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nThis move has not deleted any data. Run holt volume list to see which node has the volume, and repeat the move if needed", err)
+		return fmt.Errorf("%w\nThis move has not deleted any data. "+
+			"Run holt volume list to see which node the PVC points to, and repeat the move if needed", err)
 	}
 	c.notef("Moved the %s from node %s to node %s.", v, source, to)
 	return nil

@@ -245,7 +245,8 @@ func TestPromoteEndsASplitBrain(t *testing.T) {
 
 func TestAFailedMoveSpeaksOnlyForItself(t *testing.T) {
 	w := newWorld(t, sized())
-	w.want(t, w.Move(t.Context(), "ns", "data", "", "c"), "This move has not deleted any data.", "a is Current, c is Retired")
+	w.want(t, w.Move(t.Context(), "ns", "data", "", "c"),
+		"This move has not deleted any data. Run holt volume list to see which node the PVC points to", "a is Current, c is Retired")
 }
 
 func TestAMissingObjectIsReportedWithItsNamespace(t *testing.T) {

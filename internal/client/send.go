@@ -178,7 +178,8 @@ func (c *Client) classifyFailure(err error, sent bool) prospect {
 func (c *Client) explainLoginFailure(err error) error {
 	if c.Login != nil && apierrors.IsUnauthorized(err) {
 		c.Login.Refused()
-		return fmt.Errorf("%w: the kubeconfig's credentials are expired, revoked or wrong; log in again", err)
+		return fmt.Errorf("%w: the kubeconfig's credentials are expired, revoked or wrong; "+
+			"ask an administrator for a new kubeconfig, or log in again if you use single sign-on", err)
 	}
 	if c.Login != nil && IsUnknownAuthority(err) {
 		return fmt.Errorf("%w: after holt rotate, use the new kubeconfig, or copy a server's admin.kubeconfig again", err)

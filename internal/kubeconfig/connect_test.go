@@ -137,6 +137,7 @@ func TestUsers(t *testing.T) {
 		{"client-certificate: old.pem, client-key: old.pem", "expired at"},
 		{"token: t, as: bob, as-groups: [a, b], as-user-extra: {a/b: [c]}", "[Bearer t] [bob] [a b] [c]"},
 		{"token: stale1", "log in again"},
+		{"token: stale1", "ask an administrator for a new kubeconfig"},
 		{"tokenFile: token", "[Bearer ok]"},
 		{"auth-provider: {name: oidc, config: {id-token: id}}", "[Bearer id]"},
 		{"username: a, password: b", "needs a client certificate, a token"},
