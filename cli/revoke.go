@@ -49,7 +49,7 @@ To revoke a join token, use holt token revoke.`,
 			return cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				err := credentials.RevokeCertificates(ctx, c, user)
 				if apierrors.IsForbidden(err) {
-					return fmt.Errorf("%w\nOnly administrators can revoke certificates. Pass a server's admin.kubeconfig with --kubeconfig.", err)
+					return fmt.Errorf("%w\nOnly administrators can revoke certificates. Pass a server's admin.kubeconfig with --kubeconfig", err)
 				}
 				if err != nil {
 					return err

@@ -77,7 +77,7 @@ func explainUnreadableBackup(source string, err error) error {
 	isScheduled := strings.HasPrefix(source, "holt-") && strings.HasSuffix(source, ".snapshot")
 	if isMissing && isScheduled {
 		return fmt.Errorf("%w\nScheduled backups are files on the servers, by default in /var/lib/holt/server/snapshots "+
-			"(see the server's --snapshot-dir).\nCopy the file to this machine, or run the command on that server with the full path.", err)
+			"(see the server's --snapshot-dir).\nCopy the file to this machine, or run the command on that server with the full path", err)
 	}
 	return err
 }

@@ -110,7 +110,7 @@ func (i *Installer) programFiles() (string, []file, error) {
 				localProgram, localUnit, packagedProgram)
 		}
 		if !sameFile(i.Program, i.Root+packagedProgram) {
-			return "", nil, fmt.Errorf("Holt was installed on this machine from a package; install the new .deb or .rpm, then run: %s install", packagedProgram)
+			return "", nil, fmt.Errorf("this machine's Holt was installed from a package; install the new .deb or .rpm, then run: %s install", packagedProgram)
 		}
 		return packagedProgram, nil, nil
 	}
