@@ -1,0 +1,156 @@
+package volumedata
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/podrules"
+)
+
+// Volume has the records that exist under one name. Record is nil for a local volume. PV is nil for a volume snapshot, and
+// for a disk image that has no PersistentVolume. Both are nil if the data has no record at all.
+type Volume struct {
+	Name   string
+	PV     *corev1.PersistentVolume
+	Record *copies.VolumeCopies
+}
+
+// Exists reports whether a record says where the volume's data is.
+func (v Volume) Exists() bool {
+	return v.Record != nil || v.PV != nil && localvolume.NodeOf(v.PV) != ""
+}
+
+// Claim returns the volume's PersistentVolumeClaim, or nil if it has none.
+func (v Volume) Claim() *corev1.ObjectReference {
+	if v.PV == nil || v.PV.Status.Phase == corev1.VolumeReleased {
+		return nil
+	}
+	return v.PV.Spec.ClaimRef
+}
+
+// Spec returns the copies that the records list. A local volume is described as a sized volume, which also has a single
+// copy. The volume must exist, and the caller may change the result.
+func (v Volume) Spec() copies.Spec {
+	if v.Record != nil {
+		return v.Record.Spec.Clone()
+	}
+	only := copies.Copy{Node: localvolume.NodeOf(v.PV), State: copies.Current}
+	if move := localvolume.MoveOf(v.PV); move.Active {
+		only.MoveTo = move.To
+	}
+	return copies.Spec{Copies: []copies.Copy{only}}
+}
+
+// Found is data that a node has reported.
+type Found struct {
+	Node string
+	Data
+}
+
+// Disks holds the reports of all nodes.
+type Disks struct {
+	reports map[string]Report
+	ready   map[string]bool
+	byName  map[string][]Found
+}
+
+// NewDisks reads the reports of the nodes.
+func NewDisks(nodes iter.Seq[*corev1.Node]) Disks {
+	d := Disks{reports: map[string]Report{}, ready: map[string]bool{}, byName: map[string][]Found{}}
+	for node := range nodes {
+		d.ready[node.Name] = podrules.NodeReady(node)
+		report, reported := ReportOf(node)
+		if !reported {
+			continue
+		}
+		d.reports[node.Name] = report
+		for _, data := range report.Data {
+			d.byName[data.Volume] = append(d.byName[data.Volume], Found{Node: node.Name, Data: data})
+		}
+	}
+	for _, found := range d.byName {
+		slices.SortFunc(found, func(a, b Found) int { return cmp.Compare(a.Node, b.Node) })
+	}
+	return d
+}
+
+// Exists reports whether the cluster has the node.
+func (d Disks) Exists(node string) bool {
+	_, exists := d.ready[node]
+	return exists
+}
+
+// Ready reports whether the node exists and is Ready.
+func (d Disks) Ready(node string) bool { return d.ready[node] }
+
+// Report returns a node's report. reported is false if the node does not exist, or if its agent is too old to report.
+func (d Disks) Report(node string) (report Report, reported bool) {
+	report, reported = d.reports[node]
+	return report, reported
+}
+
+// Nodes returns the nodes that have a report, in alphabetical order.
+func (d Disks) Nodes() []string { return slices.Sorted(maps.Keys(d.reports)) }
+
+// Names returns the volumes that any report lists data for, in alphabetical order.
+func (d Disks) Names() []string { return slices.Sorted(maps.Keys(d.byName)) }
+
+// Actual returns the volume's copies, and marks those as Failed whose nodes report them as missing. The volume must exist.
+func (d Disks) Actual(v Volume) copies.Spec {
+	spec := v.Spec()
+	for i := range spec.Copies {
+		c := &spec.Copies[i]
+		if !c.Failed && slices.Contains(d.reports[c.Node].Missing, v.Name) {
+			c.Failed = true
+			c.Problem = cmp.Or(c.Problem, "the volume's files are missing on this node")
+		}
+	}
+	return spec
+}
+
+// Lost reports whether every copy that a pod could use is missing, or was on a node that has been deleted. The volume must
+// exist.
+func (d Disks) Lost(v Volume) bool {
+	spec := d.Actual(v)
+	mayHaveData := func(c copies.Copy) bool {
+		inUse := c.State == copies.Current || spec.Mirror != nil && c.State != copies.Retired && c.Size > 0
+		return inUse && !c.Failed && d.Exists(c.Node)
+	}
+	return !slices.ContainsFunc(spec.Copies, mayHaveData)
+}
+
+// Unused returns the data with the volume's name that its records do not use, ordered by node. It leaves out the copies that
+// a move is creating or removing, unless the volume is lost and they may be all that is left.
+func (d Disks) Unused(v Volume) []Found {
+	found := slices.Clone(d.byName[v.Name])
+	if len(found) == 0 || !v.Exists() {
+		return found
+	}
+	spec := v.Spec()
+	lost := d.Lost(v)
+	return slices.DeleteFunc(found, func(f Found) bool {
+		if v.Record == nil {
+			move := localvolume.MoveOf(v.PV)
+			arriving := move.Active && move.To == f.Node
+			return localvolume.NodeOf(v.PV) == f.Node || arriving && !lost
+		}
+		own := spec.On(f.Node)
+		switch {
+		case own == nil:
+			return false
+		case own.State == copies.Current:
+			return true
+		case own.Size == 0: // the agent has not taken this data for the new copy
+			return false
+		case spec.Mirror != nil && own.State != copies.Retired:
+			return true
+		}
+		return !lost
+	})
+}

@@ -1,0 +1,138 @@
+package volumedata
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+)
+
+// The values of copies.Health that only a node's report can show.
+const (
+	// Unknown volumes have a record from a backup, and their node has not compared it with its disk yet.
+	Unknown copies.Health = "Unknown"
+	// Unclaimed data is not used by any record. It never expires.
+	Unclaimed copies.Health = "Unclaimed"
+	// Trashed data belonged to a deleted volume, and is erased when its time is up.
+	Trashed copies.Health = "Trashed"
+)
+
+// Verdict is the health of a volume or of unused data, explained for people.
+type Verdict struct {
+	copies.Verdict
+	// Command carries out the first step that Next describes. It is empty if no single command does. It erases nothing, and
+	// it has a placeholder in capital letters for each argument that only the operator knows.
+	Command string
+}
+
+// Health judges a volume by its records and by what the nodes report. The volume must exist.
+func (d Disks) Health(v Volume) Verdict {
+	spec := d.Actual(v)
+	verdict := Verdict{Verdict: spec.Health(d.Ready)}
+	if verdict.Health != copies.Unavailable {
+		return d.unverified(verdict, &spec)
+	}
+	unused := d.Unused(v)
+	switch {
+	case len(unused) > 0:
+		verdict.Reason += "; " + describeHolders(unused)
+		verdict.Next = "point the volume to that data"
+		verdict.Command = AdoptCommand(v, unused)
+		verdict.ResolvesItself = false
+		verdict.Promote = ""
+		if !d.Lost(v) {
+			verdict.Next = spec.Health(d.Ready).Next + "; if that data is the one you need, point the volume to it instead"
+		}
+	case d.Lost(v):
+		verdict.Reason += "; no node reports any data for it"
+		verdict.Next = "if a disk is not mounted or a node is off, bring it back; otherwise fill the PVC from an archive"
+		verdict.ResolvesItself = false
+		if ref := v.Claim(); ref != nil && ValidName(ref.Namespace) && ValidName(ref.Name) {
+			verdict.Command = fmt.Sprintf("holt volume import %s FILE -n %s", ref.Name, ref.Namespace)
+		}
+	}
+	return verdict
+}
+
+// unverified replaces the verdict for a usable volume if one of its nodes cannot confirm that it has the data.
+func (d Disks) unverified(verdict Verdict, spec *copies.Spec) Verdict {
+	for _, c := range spec.Copies {
+		report := d.reports[c.Node]
+		switch {
+		case c.State != copies.Current || !d.Ready(c.Node):
+		case !report.Restored.IsZero():
+			return Verdict{Verdict: copies.Verdict{Health: Unknown, ResolvesItself: true,
+				Reason: "node " + c.Node + " has not checked its disk since the restore", Next: "wait a few seconds"}}
+		case report.Problem != "":
+			return Verdict{Verdict: copies.Verdict{Health: Unknown,
+				Reason: "node " + c.Node + " cannot check its disk: " + report.Problem, Next: "check the disk of node " + c.Node}}
+		}
+	}
+	return verdict
+}
+
+func describeHolders(unused []Found) string {
+	var nodes []string
+	for _, f := range unused {
+		nodes = append(nodes, f.Node)
+	}
+	if len(nodes) == 1 {
+		return "node " + nodes[0] + " has data for this volume"
+	}
+	return "nodes " + strings.Join(nodes, " and ") + " have data for this volume"
+}
+
+// Judge explains one entry of Unused.
+func (d Disks) Judge(v Volume, f Found) Verdict {
+	verdict := Verdict{Verdict: copies.Verdict{Health: Unclaimed}}
+	owner := "an unknown PVC"
+	switch {
+	case f.Image != nil && f.Image.Snapshot:
+		owner = "a volume snapshot"
+	case f.Claim != "":
+		owner = "PVC " + f.Namespace + "/" + f.Claim
+	}
+	discard := fmt.Sprintf("holt volume discard %s --node %s", f.Volume, f.Node)
+	candidates := []Found{f}
+	if f.IsReplica() { // replicas are adopted together, so that DRBD can tell which one is newer
+		candidates = slices.DeleteFunc(d.Unused(v), func(other Found) bool { return !other.IsReplica() })
+	}
+	verdict.Command = AdoptCommand(v, candidates)
+
+	beingDeleted := v.Record != nil && v.Record.DeletionTimestamp != nil || v.PV != nil && v.PV.DeletionTimestamp != nil
+	switch {
+	case f.InTrash() && (!v.Exists() || beingDeleted || !d.Lost(v)):
+		verdict.Health = Trashed
+		verdict.Reason = fmt.Sprintf("deleted data of %s, kept until %s", owner, f.Expires.UTC().Format("2006-01-02 15:04 UTC"))
+		verdict.Next = "bring it back if you still need it"
+	case !v.Exists():
+		verdict.Reason = "data of " + owner + " that no volume refers to"
+		verdict.Next = "attach it to a PVC, or remove it with " + discard
+	case d.Lost(v):
+		verdict.Reason = "data of " + owner + ", whose volume points to another node"
+		verdict.Next = "point the volume to this data"
+	default:
+		verdict.Reason = "another copy of the data of " + owner + ", which may be older or newer than the one in use"
+		verdict.Next = "use this copy instead, or remove it with " + discard
+		verdict.Command += " --replace"
+	}
+	return verdict
+}
+
+// AdoptCommand returns the command that attaches the candidates, which must not be empty, to the volume's claim. If the
+// volume has no claim, it uses the one in their label. The command leaves the choice among several candidates to the operator.
+func AdoptCommand(v Volume, candidates []Found) string {
+	namespace := cmp.Or(candidates[0].Namespace, "NAMESPACE")
+	claim := cmp.Or(candidates[0].Claim, "CLAIM")
+	if ref := v.Claim(); ref != nil && ValidName(ref.Namespace) && ValidName(ref.Name) {
+		namespace = ref.Namespace
+		claim = ref.Name
+	}
+	command := fmt.Sprintf("holt volume adopt %s %s -n %s", v.Name, claim, namespace)
+	if len(candidates) == 1 && !candidates[0].IsReplica() {
+		command += " --node " + candidates[0].Node
+	}
+	return command
+}

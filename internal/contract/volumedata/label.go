@@ -1,0 +1,71 @@
+package volumedata
+
+import (
+	"encoding/json"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+)
+
+const (
+	// LabelAnnotation of a VolumeCopies object holds its Label as JSON. The leader keeps it equal to LabelOf the
+	// PersistentVolume, which the nodes of the copies are not allowed to read.
+	LabelAnnotation = "volumes.holt.dev/label"
+	// EphemeralAnnotation of a PersistentVolume says that it was provisioned for a generic ephemeral volume of a pod.
+	EphemeralAnnotation = "volumes.holt.dev/ephemeral"
+)
+
+// Label says what a volume was used for. The agent stores it next to the data, so that people can recognize the data once
+// its record is gone. Any field may be unknown.
+type Label struct {
+	Namespace string `json:"namespace,omitempty"`
+	Claim     string `json:"claim,omitempty"`
+	Class     string `json:"class,omitempty"`
+	// Bytes is the capacity of the PersistentVolume.
+	Bytes int64 `json:"bytes,omitempty"`
+	// Retain is set if the reclaim policy is not Delete.
+	Retain bool `json:"retain,omitempty"`
+	// Ephemeral data belongs to one pod, and does not go to the trash.
+	Ephemeral bool `json:"ephemeral,omitempty"`
+}
+
+// LabelOf returns the label for the data of a PersistentVolume.
+func LabelOf(pv *corev1.PersistentVolume) Label {
+	label := Label{
+		Class:     pv.Spec.StorageClassName,
+		Bytes:     pv.Spec.Capacity.Storage().Value(),
+		Retain:    pv.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete,
+		Ephemeral: pv.Annotations[EphemeralAnnotation] != "",
+	}
+	if ref := pv.Spec.ClaimRef; ref != nil {
+		label.Namespace = ref.Namespace
+		label.Claim = ref.Name
+	}
+	if !label.valid() { // the API does not check the names in a claimRef
+		label.Namespace = ""
+		label.Claim = ""
+	}
+	return label
+}
+
+// LabelOfRecord returns the label that the leader has put on a record, or the zero Label.
+func LabelOfRecord(record *copies.VolumeCopies) Label {
+	var label Label
+	if err := json.Unmarshal([]byte(record.Annotations[LabelAnnotation]), &label); err != nil || !label.valid() {
+		return Label{}
+	}
+	return label
+}
+
+// Encode returns the value of LabelAnnotation.
+func (l Label) Encode() string { return encode(l) }
+
+func (l Label) valid() bool {
+	for _, name := range []string{l.Namespace, l.Claim, l.Class} {
+		if name != "" && !ValidName(name) {
+			return false
+		}
+	}
+	return true
+}
