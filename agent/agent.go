@@ -112,6 +112,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	t.start(sites.Run)
 	readyWithSites(t, cfg, sites)
 	t.start(cluster.reclaimVolumes)
+	t.start(func(ctx context.Context) { cluster.keepInventory(ctx, drivers.sized) })
 	maintainImages(t, cfg, images, cluster.warn)
 	t.startVital("pod subnet", func(ctx context.Context) error {
 		return node.WatchSubnet(ctx, registered.subnets, cluster.wake.subnet, cluster.ownNode)

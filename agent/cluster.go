@@ -4,8 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net/url"
-	"slices"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -18,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/recorder"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/agent/volume/inventory"
 	"github.com/holt-project/holt/agent/volume/transfer"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/localvolume"
@@ -25,9 +24,6 @@ import (
 	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/dualstack"
 )
-
-// reclaimInterval is the delay between attempts to remove the directory of a released volume.
-const reclaimInterval = time.Minute
 
 var (
 	podsGVR           = corev1.SchemeGroupVersion.WithResource("pods")
@@ -52,6 +48,7 @@ type cluster struct {
 	feed      *servicefeed.Feed
 	volumes   *client.Cache[corev1.PersistentVolume, *corev1.PersistentVolume]
 	transfers *transfer.Service
+	inventory *inventory.Inventory // set by newSizedVolumes
 	events    *recorder.Recorder
 	wake      wakeups
 	log       *slog.Logger
@@ -65,7 +62,8 @@ type wakeups struct {
 	subnet     signal // this node's Node
 	podRanges  signal // this node's Node
 	nodeStatus signal // this node's Node, the node's health, and device plugins
-	volumes    signal // this node's local volumes
+	volumes    signal // this node's local volumes and VolumeCopies
+	inventory  signal // the same, and this node's Node
 	devices    signal // device plugins and DRA drivers
 	hostPorts  signal // the desired pods, their addresses, and the ranges of pods and Services
 }
@@ -80,12 +78,13 @@ func newCluster(cfg *Config, api *client.Client) *cluster {
 		podRanges:  newSignal(),
 		nodeStatus: newSignal(),
 		volumes:    newSignal(),
+		inventory:  newSignal(),
 		devices:    newSignal(),
 		hostPorts:  newSignal(),
 	}
 	name := cfg.Name
 	log := cfg.Log
-	ownChanged := raise(wake.nodeStatus, wake.mirrors, wake.subnet, wake.podRanges)
+	ownChanged := raise(wake.nodeStatus, wake.mirrors, wake.subnet, wake.podRanges, wake.inventory)
 	c := &cluster{
 		API:      volume.NewAPI(api, name, cfg.data("volumes")),
 		api:      api,
@@ -98,7 +97,7 @@ func newCluster(cfg *Config, api *client.Client) *cluster {
 		nodes:    client.NewCache[corev1.Node](api, nodesGVR, "", wake.peers.raise, log),
 		services: client.NewCache[corev1.Service](api, servicesGVR, "", func() {}, log),
 		slices:   client.NewCache[discoveryv1.EndpointSlice](api, slicesGVR, "", func() {}, log),
-		volumes:  client.NewCache[corev1.PersistentVolume](api, volumesGVR, localvolume.NodeField+"="+name, wake.volumes.raise, log),
+		volumes:  client.NewCache[corev1.PersistentVolume](api, volumesGVR, localvolume.NodeField+"="+name, raise(wake.volumes, wake.inventory), log),
 	}
 	c.nodes.Query = url.Values{nodepeer.Parameter: {nodepeer.View}}
 	c.slices.Query = c.nodes.Query
@@ -120,20 +119,6 @@ func (c *cluster) start(t *tasks) {
 	t.start(c.slices.Run)
 	t.start(c.volumes.Run)
 	t.start(c.events.Run)
-}
-
-// reclaimVolumes cleans up after transfers, and removes the directories of released local volumes, until ctx ends. Failures
-// are logged, and the next pass tries again.
-func (c *cluster) reclaimVolumes(ctx context.Context) {
-	onChange(ctx, c.wake.volumes, reclaimInterval, func() {
-		if err := c.transfers.Settle(ctx, c.volumes.List()); err != nil && ctx.Err() == nil {
-			c.log.Warn("failed to clean up after a volume transfer; will retry", "error", err)
-		}
-		notInTransfer := slices.DeleteFunc(c.volumes.List(), c.transfers.Holds)
-		if err := c.Reclaim(ctx, notInTransfer); err != nil && ctx.Err() == nil {
-			c.log.Warn("failed to remove some released local volumes; will retry", "error", err)
-		}
-	})
 }
 
 // ownNode returns the agent's Node from the cache, or nil.

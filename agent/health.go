@@ -43,7 +43,8 @@ func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Ma
 	}, cfg.Log)
 	evictor, err := eviction.New(cfg.Eviction, eviction.Parts{
 		Meter: meter, Pods: manager, List: cluster.Pods, Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
-		DropLogs: logs.Clear,
+		DropLogs:   logs.Clear,
+		EmptyTrash: func(ctx context.Context, enough func() bool) { cluster.inventory.MakeRoom(ctx, cfg.DataDir, enough) },
 		PruneImages: func(ctx context.Context) error {
 			_, err := images.Prune(ctx)
 			return err

@@ -36,6 +36,7 @@ func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desir
 		LogDir: cfg.paths.PodLogs(), Allow: streams.FromServer, Pods: desired.Pods, RunningPods: w.pods.RunningPods,
 		Metrics: metrics(cfg, self, w, proxy, sites), Probes: probeMetrics(w.pods), Stats: statsHandler(w.health.meter, proxy, sites, cfg.Log),
 		Settings: kubeletSettings(cfg, self.identity.Grant), Sites: sites.AwaitRevision, Volumes: desired.transfers.Serve,
+		VolumeData:     desired.inventory.Serve,
 		AuthorizeToken: scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize, PodLogs: w.logs.Handler(w.pods.LoggedPods),
 	}, w.pods, cfg.Log)
 	handler = withUpgrades(cfg.Upgrades, self.identity.GossipKeys, handler)

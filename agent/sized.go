@@ -28,7 +28,8 @@ type sizedVolumes struct {
 
 func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *sizedVolumes, err error) {
 	onThisNode := copies.NodeField + "=" + cfg.Name
-	records := client.NewCache[copies.VolumeCopies](cluster.api, copies.Resource, onThisNode, func() {}, cfg.Log)
+	changed := raise(cluster.wake.volumes, cluster.wake.inventory)
+	records := client.NewCache[copies.VolumeCopies](cluster.api, copies.Resource, onThisNode, changed, cfg.Log)
 	s = &sizedVolumes{records: records}
 	s.records.Optional = true
 	s.mirror, err = replicated.Open(replicated.Config{Node: cfg.Name, Address: address, Dir: filepath.Join(cfg.RunDir, "drbd", "devices"),
@@ -38,10 +39,13 @@ func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *size
 		return nil, err
 	}
 	thresholds, _ := cfg.Eviction.Thresholds() // validate has checked them
+	headroom := func(capacity int64) int64 { return eviction.DiskHeadroom(thresholds, capacity) }
+	cluster.inventory = newInventory(cluster, s, headroom)
 	s.Manager, err = sized.Open(sized.Config{
 		Node: cfg.Name, Dir: cfg.data(copies.DirName), MountDir: filepath.Join(cfg.RunDir, copies.DirName),
 		API: recordsAPI{cluster.api, cfg.Name}, Synced: s.records.Synced(), Cached: cluster.ownNode, Event: cluster.events.Record, Log: cfg.Log,
-		Headroom: func(capacity int64) int64 { return eviction.DiskHeadroom(thresholds, capacity) },
+		Headroom: headroom,
+		Trash:    cluster.inventory,
 		Kill:     func(pod types.UID) error { return s.kill(pod) },
 		Mirror:   s.mirror,
 		NoReplicated: func() string {
@@ -56,6 +60,8 @@ func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *size
 	}
 	s.records.Observe(s.Observe)
 	cluster.transfers.Images = s.Manager
+	cluster.transfers.Inventory = cluster.inventory
+	cluster.inventory.Images = s.Manager
 	s.mirror.Images = s.Manager
 	return s, nil
 }

@@ -51,7 +51,7 @@ type Pods interface {
 	MemoryAvailable() (bytes int64, ok bool)
 }
 
-// Parts are the inputs of a Manager. DropLogs and PruneImages may be nil.
+// Parts are the inputs of a Manager. DropLogs, PruneImages and EmptyTrash may be nil.
 type Parts struct {
 	Meter Meter
 	Pods  Pods
@@ -59,6 +59,8 @@ type Parts struct {
 	List func() []*corev1.Pod
 	// DropLogs removes the logs of deleted pods.
 	DropLogs func()
+	// EmptyTrash erases the data of deleted volumes, oldest first, until enough reports true.
+	EmptyTrash func(ctx context.Context, enough func() bool)
 	// PruneImages removes the images that no container uses.
 	PruneImages func(ctx context.Context) error
 	// Event records an Event about the Node.
@@ -177,8 +179,9 @@ func (m *Manager) observe() []Threshold {
 	return starved
 }
 
-// reclaim removes the logs of deleted pods if the signal is about a disk, and then unused images and the data of finished
-// pods. It reports whether all thresholds are cleared afterwards. A step that fails is logged, and the next one still runs.
+// reclaim removes the logs of deleted pods if the signal is about a disk, then unused images and the data of finished pods,
+// and finally as much of the volumes' trash as is necessary.
+// It reports whether all thresholds are cleared afterwards. A step that fails is logged, and the next one still runs.
 // cleared measures the node again, and a signal that cannot be measured counts as cleared.
 func (m *Manager) reclaim(ctx context.Context, signal Signal) bool {
 	if kinds[signal].condition != corev1.NodeDiskPressure {
@@ -199,7 +202,17 @@ func (m *Manager) reclaim(ctx context.Context, signal Signal) bool {
 			m.log.Warn("failed to reclaim some disk space", "error", err)
 		}
 	}
+	if m.parts.EmptyTrash != nil {
+		m.parts.EmptyTrash(ctx, func() bool { return m.hasDiskSpace(signal) })
+	}
 	return m.cleared()
+}
+
+// hasDiskSpace reports whether the thresholds of one signal are cleared. The trash must not be emptied for another signal,
+// such as memory, which it cannot help with.
+func (m *Manager) hasDiskSpace(signal Signal) bool {
+	observed := m.signals(m.parts.Meter.Node())
+	return !slices.ContainsFunc(m.pressure.thresholds, func(t Threshold) bool { return t.Signal == signal && met(t, observed, true) })
 }
 
 func (m *Manager) cleared() bool {

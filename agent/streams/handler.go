@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/internal/contract/podlogs"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/sites/feed"
 )
 
@@ -47,8 +48,9 @@ type Config struct {
 	PodLogs http.Handler
 	// Sites serves feed.AgentPath; it may be nil.
 	Sites http.HandlerFunc
-	// Volumes serves the routes of holt volume; it may be nil. It returns an error only before it has answered.
-	Volumes func(http.ResponseWriter, *http.Request) error
+	// Volumes and VolumeData serve the routes of holt volume; they may be nil. They return an error only before they have
+	// answered.
+	Volumes, VolumeData func(http.ResponseWriter, *http.Request) error
 	// Pods lists the node's pods, and RunningPods the pods with a running container; nil means no pods.
 	Pods, RunningPods func() []*corev1.Pod
 	// Settings is the KubeletConfiguration that /configz shows.
@@ -98,11 +100,10 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 		mux.Handle("GET "+feed.AgentPath, cfg.Sites)
 	}
 	if cfg.Volumes != nil {
-		mux.HandleFunc(transfer.Prefix+"{kind}/{name}/{operation}", func(w http.ResponseWriter, r *http.Request) {
-			if err := cfg.Volumes(w, r); err != nil {
-				writeError(w, err, log)
-			}
-		})
+		mux.Handle(transfer.Prefix+"{kind}/{name}/{operation}", writingErrors(cfg.Volumes, log))
+	}
+	if cfg.VolumeData != nil {
+		mux.Handle("POST "+volumedata.RoutePrefix+"{kind}/{name}/{operation}", writingErrors(cfg.VolumeData, log))
 	}
 	if cfg.Probes != nil {
 		mux.Handle("GET /metrics/probes", cfg.Probes)
@@ -138,4 +139,13 @@ func writeError(w http.ResponseWriter, err error, log *slog.Logger) {
 	if err := json.NewEncoder(w).Encode(body); err != nil {
 		log.Debug("cannot send an error response", "error", err)
 	}
+}
+
+// writingErrors returns a handler that calls serve, and responds with its error if there is one.
+func writingErrors(serve func(http.ResponseWriter, *http.Request) error, log *slog.Logger) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := serve(w, r); err != nil {
+			writeError(w, err, log)
+		}
+	})
 }

@@ -45,11 +45,6 @@ func NewAPI(c *client.Client, node, dir string) API {
 	return API{client: c, node: node, localDirs: LocalDirs{Dir: dir, Node: node, Update: update}}
 }
 
-// Reclaim calls LocalDirs.Reclaim for the node's directories.
-func (c API) Reclaim(ctx context.Context, volumes []*corev1.PersistentVolume) error {
-	return c.localDirs.Reclaim(ctx, volumes)
-}
-
 // ConfigMap implements Source.
 func (c API) ConfigMap(ctx context.Context, namespace, name string) (*corev1.ConfigMap, error) {
 	o := &corev1.ConfigMap{}

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -302,36 +301,10 @@ func TestFolders(t *testing.T) {
 	pv = stored
 	testkit.Must(t, f.Make(t.Context(), pv))
 
-	now := metav1.Now()
-	pv.DeletionTimestamp = &now
-	testkit.Must(t, f.Reclaim(t.Context(), []*corev1.PersistentVolume{pv}))
-	if _, err := os.Stat(filepath.Join(dir, "v", "data")); err != nil {
-		t.Fatal("a volume that is protected was removed")
-	}
-	pv.Finalizers = []string{localvolume.Finalizer}
-	foreign := pv.DeepCopy()
-	foreign.Spec.Local.Path = "/etc"
-	if err := f.Reclaim(t.Context(), []*corev1.PersistentVolume{foreign}); err == nil {
-		t.Error("another folder was reclaimed")
-	}
-	down = errors.New("away")
-	if err := f.Reclaim(t.Context(), []*corev1.PersistentVolume{pv}); !errors.Is(err, down) {
-		t.Fatal(err)
-	}
-	down = nil
-	testkit.Must(t, f.Reclaim(t.Context(), []*corev1.PersistentVolume{pv}))
-	if _, err := os.Stat(filepath.Join(dir, "v")); !errors.Is(err, os.ErrNotExist) || slices.Contains(stored.Finalizers, localvolume.Finalizer) {
-		t.Errorf("the folder: %v; the volume: %v", err, stored.Finalizers)
-	}
-
-	kept := pv.DeepCopy()
-	kept.Name = "w"
-	kept.Spec.Local.Path = filepath.Join(dir, "w")
-	kept.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
-	testkit.Must(t, os.MkdirAll(kept.Spec.Local.Path, 0o755))
-	testkit.Must(t, f.Reclaim(t.Context(), []*corev1.PersistentVolume{kept}))
-	if _, err := os.Stat(kept.Spec.Local.Path); err != nil || len(stored.Finalizers) != 0 {
-		t.Errorf("what is to be kept: %v, %v", err, stored.Finalizers)
+	testkit.Must(t, f.Remove("v"))
+	testkit.Must(t, f.Make(t.Context(), pv))
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
+		t.Errorf("after the removal, the volumes are %v, %v; want none", entries, err)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/exec"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
@@ -24,6 +25,9 @@ const localPlugin = "local-volume"
 func mountLocal(ctx context.Context, r request, pv *corev1.PersistentVolume) (string, error) {
 	path := r.set.node.Paths.OnMachine(pv.Spec.Local.Path)
 	info, err := mounts.Await(ctx, func() (fs.FileInfo, error) { return os.Stat(path) })
+	if errors.Is(err, fs.ErrNotExist) && localvolume.NodeOf(pv) != "" {
+		return "", fmt.Errorf("%w; run holt volume list to see whether another node has the data", err)
+	}
 	if err != nil {
 		return "", err
 	}

@@ -7,7 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
+	"strings"
+	"syscall"
 
 	"github.com/moby/sys/mountinfo"
 	corev1 "k8s.io/api/core/v1"
@@ -16,7 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// LocalDirs manages the PersistentVolumes that are directories on this node. It is safe for concurrent use.
+// LocalDirs creates and removes the directories of the local volumes on this node. It is safe for concurrent use.
 type LocalDirs struct {
 	// Dir is their parent directory. It must be an absolute, clean path.
 	Dir string
@@ -32,7 +33,7 @@ func (f LocalDirs) Make(ctx context.Context, pv *corev1.PersistentVolume) error 
 	if localvolume.NodeOf(pv) != f.Node || pv.Annotations[localvolume.MadeAnnotation] != "" {
 		return nil
 	}
-	path, err := f.path(pv)
+	path, err := f.Path(pv)
 	if err != nil {
 		return err
 	}
@@ -53,52 +54,87 @@ func (f LocalDirs) Make(ctx context.Context, pv *corev1.PersistentVolume) error 
 	return f.Update(ctx, next)
 }
 
-// Reclaim finishes the deletion of volumes that are no longer in use. It removes each directory if the reclaim policy is
-// Delete, and then removes the finalizer. It is safe to repeat, even after a crash at any point.
-func (f LocalDirs) Reclaim(ctx context.Context, volumes []*corev1.PersistentVolume) error {
-	var errs []error
-	for _, pv := range volumes {
-		if localvolume.NodeOf(pv) != f.Node || pv.DeletionTimestamp == nil || !slices.Equal(pv.Finalizers, []string{localvolume.Finalizer}) {
-			continue
-		}
-		if err := f.reclaim(ctx, pv); err != nil {
-			errs = append(errs, fmt.Errorf("volume %s: %w", pv.Name, err))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-func (f LocalDirs) reclaim(ctx context.Context, pv *corev1.PersistentVolume) error {
-	if pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete {
-		path, err := f.path(pv)
-		if err != nil {
-			return err
-		}
-		mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(path))
-		if err != nil {
-			return err
-		}
-		if len(mounts) > 0 {
-			return fmt.Errorf("%s is a mount point inside the volume's directory; unmount it so that the directory can be removed", mounts[0].Mountpoint)
-		}
-		if err := os.RemoveAll(path); err != nil {
-			return err
-		}
-		if err := datadir.Sync(f.Dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	next := pv.DeepCopy()
-	next.Finalizers = nil
-	return f.Update(ctx, next)
-}
-
-// path returns the volume's directory. It fails unless that is directly below Dir, so an edited object cannot point
+// Path returns the volume's directory. It fails unless that is directly below Dir, so an edited object cannot point
 // elsewhere.
-func (f LocalDirs) path(pv *corev1.PersistentVolume) (string, error) {
+func (f LocalDirs) Path(pv *corev1.PersistentVolume) (string, error) {
 	path := filepath.Join(f.Dir, pv.Name)
 	if pv.Spec.Local.Path != path || filepath.Dir(path) != f.Dir {
 		return "", fmt.Errorf("its directory %s is not in this agent's volume directory, %s", pv.Spec.Local.Path, f.Dir)
 	}
 	return path, nil
+}
+
+// removedPrefix begins the name of a directory that is being removed. No volume's name begins with a dot.
+const removedPrefix = ".removed-"
+
+// Remove erases a volume's directory, if it exists. It first renames the directory, so that a crash cannot leave a part of the
+// files under the volume's name, where a restored record would take them for all of the data.
+func (f LocalDirs) Remove(name string) error {
+	removed := filepath.Join(f.Dir, removedPrefix+name)
+	if err := removeUnmounted(removed); err != nil {
+		return err
+	}
+	path := filepath.Join(f.Dir, name)
+	err := CheckNoMount(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	err = os.Rename(path, removed)
+	if errors.Is(err, syscall.ENOSPC) { // a deletion has to work on a full disk
+		removed = path
+	} else if err != nil {
+		return err
+	}
+	if err := datadir.Sync(f.Dir); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(removed); err != nil {
+		return err
+	}
+	return datadir.Sync(f.Dir)
+}
+
+// FinishRemovals erases what an interrupted Remove has left.
+func (f LocalDirs) FinishRemovals() error {
+	entries, err := os.ReadDir(f.Dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), removedPrefix) {
+			err = errors.Join(err, removeUnmounted(filepath.Join(f.Dir, e.Name())))
+		}
+	}
+	return err
+}
+
+func removeUnmounted(dir string) error {
+	err := CheckNoMount(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return os.RemoveAll(dir)
+}
+
+// ErrMountInside is wrapped by the error of CheckNoMount.
+var ErrMountInside = errors.New("is a mount point in the volume's directory; unmount it")
+
+// CheckNoMount fails if anything is mounted inside a directory, because removing it would then delete files on another file
+// system.
+func CheckNoMount(dir string) error {
+	dir, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return err
+	}
+	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(dir))
+	if err == nil && len(mounts) > 0 {
+		return fmt.Errorf("%s %w", mounts[0].Mountpoint, ErrMountInside)
+	}
+	return err
 }

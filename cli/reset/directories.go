@@ -22,7 +22,8 @@ import (
 // matches, and half-written files (NAME.new). A trailing slash marks a directory that is removed only if it is empty.
 var (
 	runContent   = []string{"pods", diskImagePattern, "drbd/calls", "drbd/devices", "images/control.sock", "shutdown/socket", "boot", kernel.ForwardingFile}
-	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "volumes/.transfers", diskImagePattern, drbd.HandlerName, "logs/*_*_*", "bin/holt-shim*",
+	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "volumes/.transfers", "volumes/.labels", "volumes/.removed-*",
+		diskImagePattern, drbd.HandlerName, "logs/*_*_*", "bin/holt-shim*",
 		"images/images", "images/layers", "images/tmp", "images/mounts", "images/imports.json", "images/salt.json", "images/lock",
 		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "upgrade-failure",
 		logstore.DirName, nodepaths.RecordFile, "lock"}

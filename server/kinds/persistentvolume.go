@@ -130,6 +130,10 @@ func validatePersistentVolumeUpdate(obj, before fsm.Value) field.ErrorList {
 	if m := localvolume.MoveOf(old); m.Active && localvolume.NodeOf(v) == m.To { // the last step of holt volume move
 		old = localvolume.Moved(old, path.Dir(v.Spec.Local.Path))
 	}
+	adoption := localvolume.MoveOf(v)
+	if adoption.Adopted && adoption.ID != localvolume.MoveOf(old).ID && localvolume.NodeOf(old) != "" { // holt volume adopt
+		old = localvolume.Adopted(old, adoption.ID, localvolume.NodeOf(v), path.Dir(v.Spec.Local.Path))
+	}
 	source := v.Spec.PersistentVolumeSource
 	oldCSI := old.Spec.CSI
 	newCSI := source.CSI

@@ -63,21 +63,31 @@ func knownFeatures(usage string) (args []string) {
 	return args
 }
 
-// Formatted reports whether Format has finished on a device. mkfs.ext4 writes its magic number last, and mkfs.xfs clears a
-// flag.
+// Formatted reports whether Format has finished on a device.
 func Formatted(device string) (bool, error) {
+	fsType, err := TypeOf(device)
+	return fsType != "", err
+}
+
+// TypeOf returns the file system that Format has created on a device or in an image, or "" if it has not finished one.
+// mkfs.ext4 writes its magic number last, and mkfs.xfs clears a flag.
+func TypeOf(device string) (string, error) {
 	const ext4MagicOffset = 1080
 	const xfsInProgressOffset = 126
 	f, err := os.Open(device)
 	if err != nil {
-		return false, err
+		return "", err
 	}
 	defer f.Close()
 	head := make([]byte, 2048)
 	if _, err := f.ReadAt(head, 0); err != nil {
-		return false, err
+		return "", err
 	}
-	isExt4 := string(head[ext4MagicOffset:][:2]) == "\x53\xef"
-	isXFS := string(head[:4]) == "XFSB" && head[xfsInProgressOffset] == 0
-	return isExt4 || isXFS, nil
+	switch {
+	case string(head[:4]) == "XFSB" && head[xfsInProgressOffset] == 0:
+		return XFS, nil
+	case string(head[ext4MagicOffset:][:2]) == "\x53\xef":
+		return Ext4, nil
+	}
+	return "", nil
 }

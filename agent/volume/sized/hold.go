@@ -52,18 +52,6 @@ func (m *Manager) Hold(ctx context.Context, name string, write bool) (path strin
 	})
 }
 
-// HoldImage returns the Current or Joining disk image of a volume that is not replicated. Until release is called, the
-// image is neither mounted nor grown.
-func (m *Manager) HoldImage(ctx context.Context, name string) (file string, release func() error, err error) {
-	check := func(v *volume, record *copies.VolumeCopies) error {
-		if record.Spec.Mirror != nil || m.obsolete(record) {
-			return errors.New("the volume is replicated, or this node's copy has been replaced or deleted")
-		}
-		return v.checkCreated(record)
-	}
-	return m.hold(ctx, name, holdImage, check, func(v *volume, _ *copies.VolumeCopies) (string, error) { return v.image, nil })
-}
-
 // hold calls check, registers a holder and calls open, all while holding the volume's turn.
 func (m *Manager) hold(ctx context.Context, name string, kind holdKind, check func(*volume, *copies.VolumeCopies) error,
 	open func(*volume, *copies.VolumeCopies) (string, error)) (path string, release func() error, err error) {

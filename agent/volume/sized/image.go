@@ -16,15 +16,11 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// This file creates, grows and removes disk images.
+// This file creates and grows disk images.
 
 // errLost is wrapped by the errors that mean that this node does not have a copy's data. Its text is the next step for the
-// user. It does not advise deleting the PVC, because that could erase an intact copy on another node.
-var errLost = errors.New("put the file back, or import a backup of the volume into a new PVC")
-
-// mayHaveMoved is the first thing to check if an image is missing, because a restored record can point to the wrong node.
-const mayHaveMoved = "if you restored a cluster backup from before the volume was moved, the image may be on the node that it was " +
-	"moved to, so restore a newer cluster backup to point the PVC there again"
+// user. After a restore, the record may point to the wrong node, and only the reports of all nodes can tell.
+var errLost = errors.New("run holt volume list to see whether another node has the data")
 
 // desiredSize returns the size that every image of a record should have. A clone can be larger than its Request, and its
 // peer must be just as large.
@@ -55,15 +51,11 @@ func (v *volume) ensureImage(ctx context.Context, record *copies.VolumeCopies) (
 	if record.Spec.Mirror != nil && v.m.cfg.Mirror == nil {
 		return 0, errNoReplication
 	}
+	if err := v.clearForNewCopy(ctx, record); err != nil {
+		return 0, err
+	}
 	// Replication may start again for any copy that the record keeps, so an earlier Mirror.Drop does not count.
 	v.dropped = false
-	replaced := v.state.ID > 0 && own.ID > v.state.ID && own.Size == 0 && own.State != copies.Current
-	if replaced {
-		if err := v.erase(ctx); err != nil {
-			return 0, err
-		}
-		v.dropped = false // erase has dropped the old copy, not the one that is created below
-	}
 	size, err := v.imageSize(record)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := v.create(ctx, record); err != nil {
@@ -74,6 +66,11 @@ func (v *volume) ensureImage(ctx context.Context, record *copies.VolumeCopies) (
 	if err != nil {
 		return 0, err
 	}
+	if own.State == copies.Current || record.Spec.Mirror != nil {
+		if err := v.unmark(received, unclaimed); err != nil {
+			return 0, err
+		}
+	}
 	// A restored record may have a lower ID. The IDs of later copies count from there.
 	return size, v.note(func(s *state) {
 		s.ID = own.ID
@@ -82,18 +79,27 @@ func (v *volume) ensureImage(ctx context.Context, record *copies.VolumeCopies) (
 }
 
 // imageSize returns the size of the image. It fails with fs.ErrNotExist if the image has yet to be created, and with
-// errLost if it is missing or too short.
+// errLost if it is missing, too short or incomplete.
 func (v *volume) imageSize(record *copies.VolumeCopies) (int64, error) {
 	own := v.m.own(record)
 	size, err := diskimage.Size(v.image)
 	hadData := own.State == copies.Current && record.Spec.Capacity > 0
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && (own.Size > 0 || hadData):
-		return 0, fmt.Errorf("the disk image %s is missing on this node; %s; otherwise %w", v.image, mayHaveMoved, errLost)
+		return 0, fmt.Errorf("the disk image %s is missing on this node; %w", v.image, errLost)
 	case err == nil && size < own.Size:
 		return 0, fmt.Errorf("the disk image %s is only %d bytes long, but should be %d; %w", v.image, size, own.Size, errLost)
+	case err != nil || own.State != copies.Current:
+		return size, err
 	}
-	return size, err
+	marks, err := readMarkers(v.dir)
+	if err != nil {
+		return 0, err
+	}
+	if marks[partial] {
+		return 0, fmt.Errorf("the disk image %s is the incomplete target of a move; %w", v.image, errLost)
+	}
+	return size, nil
 }
 
 // create creates the image, with the content that the record specifies.
@@ -110,7 +116,7 @@ func (v *volume) create(ctx context.Context, record *copies.VolumeCopies) error 
 	if removeErr != nil {
 		return removeErr
 	}
-	if err := v.m.checkRoom(content.size, content.size); err != nil {
+	if err := v.m.ensureRoom(ctx, content.size, content.size); err != nil {
 		return err
 	}
 
@@ -118,6 +124,14 @@ func (v *volume) create(ctx context.Context, record *copies.VolumeCopies) error 
 	initial := state{ID: v.m.own(record).ID, Mirrored: record.Spec.Mirror != nil, Capacity: content.capacity}
 	if err := v.note(func(s *state) { *s = initial }); err != nil {
 		return err
+	}
+	if err := v.unmark(partial, received, leaving, unclaimed); err != nil { // they describe an earlier image
+		return err
+	}
+	if moving(record) && v.m.own(record).State == copies.Joining {
+		if err := v.mark(partial); err != nil {
+			return err
+		}
 	}
 	for _, dir := range []string{v.m.cfg.Dir, filepath.Dir(v.m.cfg.Dir)} {
 		if err := datadir.Sync(dir); err != nil {
@@ -129,7 +143,7 @@ func (v *volume) create(ctx context.Context, record *copies.VolumeCopies) error 
 	defer v.m.resized.raise()
 	err := diskimage.Create(v.image, content.size, func(f *os.File) error {
 		// Check again now that the space is reserved, because another worker or agent may have counted on the same space.
-		if err := v.m.checkRoom(content.size, 0); err != nil {
+		if err := v.m.ensureRoom(ctx, content.size, 0); err != nil {
 			return err
 		}
 		return content.fill(f)
@@ -172,13 +186,13 @@ type content struct {
 }
 
 // fillHoles allocates any blocks that the image is missing, for example after someone has restored it with cp.
-func (v *volume) fillHoles(size int64) error {
+func (v *volume) fillHoles(ctx context.Context, size int64) error {
 	// Reserved returns 0 if it cannot examine the image, so all blocks count as missing. Filling them changes no content.
 	missing := size - diskimage.Reserved(v.image)
 	if missing <= 0 {
 		return nil
 	}
-	if err := v.m.checkRoom(missing, missing); err != nil {
+	if err := v.m.ensureRoom(ctx, missing, missing); err != nil {
 		return fmt.Errorf("cannot reserve the missing space for the sparse disk image: %w", err)
 	}
 	return diskimage.FillHoles(v.image)
@@ -194,7 +208,7 @@ func (v *volume) grow(ctx context.Context, record *copies.VolumeCopies, size int
 		return size, nil
 	}
 	if want := desiredSize(record); size < want {
-		if err := v.m.checkRoom(want-size, want-size); err != nil {
+		if err := v.m.ensureRoom(ctx, want-size, want-size); err != nil {
 			return size, err
 		}
 		if err := diskimage.Extend(v.image, want); err != nil {
@@ -241,74 +255,4 @@ func (v *volume) growFileSystem(record *copies.VolumeCopies, device string) erro
 	}
 	failpoint.Here(failpoint.DiskImageGrown)
 	return v.note(func(s *state) { s.Capacity = size })
-}
-
-// remove erases the copy and takes it out of the record. If the copy cannot be erased, it reports why in the record.
-func (v *volume) remove(ctx context.Context, record *copies.VolumeCopies) error {
-	err := v.checkNotNewer(record)
-	if err == nil {
-		err = v.erase(ctx)
-	}
-	if err != nil {
-		if reportErr := v.report(ctx, record, 0, "VolumeFailedDelete", err); reportErr != nil {
-			return reportErr
-		}
-		return err
-	}
-	failpoint.Here(failpoint.DiskImageRemoved)
-	next := record.DeepCopy()
-	next.Spec.Copies = slices.DeleteFunc(next.Spec.Copies, func(c copies.Copy) bool { return c.Node == v.m.cfg.Node })
-	return v.m.cfg.API.Update(ctx, next)
-}
-
-// checkNotNewer keeps a record that was restored from a backup from removing an image that was created after that backup.
-// Deleting the volume removes the image regardless.
-func (v *volume) checkNotNewer(record *copies.VolumeCopies) error {
-	if v.m.own(record).ID >= v.state.ID || record.DeletionTimestamp != nil {
-		return nil
-	}
-	// After any other error the image may exist, so it is protected.
-	if _, err := os.Stat(v.image); os.IsNotExist(err) {
-		return nil
-	}
-	return fmt.Errorf("the disk image is newer than its record (the VolumeCopies object may have been restored from a backup); "+
-		"%s may hold the only copy of the data, so restore a newer cluster backup, or remove the directory only if you are sure that you do not need it", v.dir)
-}
-
-// erase removes the copy's directory. It removes the state file last, because after a crash the next agent would adopt any
-// files that have no state.
-func (v *volume) erase(ctx context.Context) error {
-	if pods, holds := v.users(); pods+holds > 0 {
-		return errors.New("the disk image cannot be removed while it is in use; delete the pods that use it")
-	}
-	if err := v.close(ctx); err != nil {
-		return err
-	}
-	if err := v.drop(ctx); err != nil {
-		return err
-	}
-	entries, err := os.ReadDir(v.dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		v.state = state{}
-		return nil
-	}
-	// Remove as much as possible, even if the listing was cut short. After any failure, the state file stays for a retry.
-	for _, e := range entries {
-		if e.Name() != stateFile {
-			err = errors.Join(err, os.RemoveAll(v.file(e.Name())))
-		}
-	}
-	if err != nil {
-		return err
-	}
-	if err := datadir.Sync(v.dir); err != nil {
-		return err
-	}
-	if err := os.RemoveAll(v.dir); err != nil {
-		return err
-	}
-	v.state = state{}
-	v.m.resized.raise()
-	v.m.cfg.Log.Info("removed a disk image", "volume", v.name)
-	return datadir.Sync(v.m.cfg.Dir)
 }

@@ -129,7 +129,7 @@ func TestAMissingImageIsNotMadeAgain(t *testing.T) {
 	testkit.Must(t, os.Rename(n.ImagePath("v"), away))
 	n.refuses("v", "is missing")
 	n.await("the copy has failed", func() bool { return n.Spec("v").On(here).Failed })
-	n.awaitProblem("v", "restore a newer cluster backup")
+	n.awaitProblem("v", "whether another node has the data")
 	testkit.Must(t, exec.Command("fallocate", "--dig-holes", away).Run()) // as cp does
 	testkit.Must(t, os.Rename(away, n.ImagePath("v")))
 	n.wantText(n.use("a", "v"), "kept")
@@ -148,10 +148,7 @@ func TestOldRecordsOfABackupDestroyNothing(t *testing.T) {
 	restore := func(all ...copies.Copy) { n.Create("v", copies.Spec{Request: 16 * mib, FSType: "ext4", Copies: all}) }
 
 	restore(copies.Copy{Node: here, ID: 1, State: copies.Retired, Size: 16 * mib}, copies.Copy{Node: "there", ID: 2, State: copies.Current})
-	n.awaitProblem("v", "newer than its record")
-	n.awaitProblem("v", "may hold the only copy")
-	n.refuses("v", "copy is Retired")
-	restore(copies.Copy{Node: "there", ID: 2, State: copies.Current})
+	n.await("the record has given up the copy", func() bool { return n.Spec("v").On(here) == nil })
 	n.await("the Node has a Warning", func() bool { return slices.Contains(n.Events(), "DiskImageWithoutRecord") })
 	n.refuses("v", "has no copy")
 	restore(copies.Copy{Node: here, ID: 1, State: copies.Current})
@@ -217,23 +214,23 @@ func TestHoldersAndPodsExcludeEachOther(t *testing.T) {
 	n.wantError(err, "being moved, exported or imported")
 	testkit.Must(t, errors.Join(release(), release()))
 	n.wantText(n.use("a", "v"), "imported")
-	_, _, err = n.HoldImage(t.Context(), "v")
+	err = n.SendImage(t.Context(), "v", func(string) error { return nil })
 	n.wantError(err, "a pod is using the volume")
 	n.release("a", "v")
 
 	// A move, whose target has a larger Request.
 	n.Create("target", copies.Spec{Request: 32 * mib, Capacity: 16 * mib, FSType: "ext4",
 		Copies: []copies.Copy{{Node: "there", ID: 1, State: copies.Current, Size: 16 * mib}, {Node: here, ID: 2, State: copies.Joining}}})
-	to, releaseTo, err := n.HoldImage(t.Context(), "target")
-	testkit.Must(t, err)
-	if formatted, _ := diskimage.Formatted(to); formatted {
-		t.Error("a Joining copy was formatted")
-	}
-	from, releaseFrom, err := n.HoldImage(t.Context(), "v")
-	testkit.Must(t, err)
-	data, err := os.ReadFile(from)
-	n.write(to, string(data), os.O_SYNC)
-	testkit.Must(t, errors.Join(err, releaseTo(), releaseFrom()))
+	testkit.Must(t, n.ReceiveImage(t.Context(), "target", func(to string) error {
+		if formatted, _ := diskimage.Formatted(to); formatted {
+			t.Error("a Joining copy was formatted")
+		}
+		return n.SendImage(t.Context(), "v", func(from string) error {
+			data, err := os.ReadFile(from)
+			n.write(to, string(data), os.O_SYNC)
+			return err
+		})
+	}))
 	n.refuses("target", "being moved")
 	n.Change("target", func(v *copies.VolumeCopies) {
 		v.Spec.Copies[0].State = copies.Retired

@@ -40,12 +40,25 @@ type API interface {
 	Annotate(ctx context.Context, key, value string) error
 }
 
+// Trash keeps the disk images of deleted volumes for a while. Package inventory implements it.
+type Trash interface {
+	// Put marks the image of a deleted record as trash. If it reports false, the caller erases the image instead.
+	Put(ctx context.Context, record *copies.VolumeCopies) (kept bool, err error)
+	// Has reports whether an image is in the trash.
+	Has(name string) bool
+	// Bytes returns the space that the trash takes on the file system of dir.
+	Bytes(dir string) int64
+	// MakeRoom erases the oldest trash on the file system of dir, until enough reports true or no trash is left.
+	MakeRoom(ctx context.Context, dir string, enough func() bool)
+}
+
 // Config describes the node. Only Mirror and NoReplicated may be nil.
 type Config struct {
 	Node string
 	// Dir holds the copies, and MountDir their mount points. Both are created when they are first needed.
 	Dir, MountDir string
 	API           API
+	Trash         Trash
 	// Synced is closed once Observe has received all records.
 	Synced <-chan struct{}
 	// Cached returns the agent's Node without a request, or nil.
@@ -89,7 +102,7 @@ func Open(cfg Config) (*Manager, error) {
 		return nil, fmt.Errorf("list disk images: %w", err)
 	}
 	for _, e := range entries {
-		if e.IsDir() && e.Name() != "lost+found" {
+		if isCopyDir(e) {
 			m.add(e.Name()).load() // logs unreadable state, which is rebuilt from the record later
 		}
 	}

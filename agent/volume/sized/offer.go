@@ -39,10 +39,20 @@ func (m *Manager) room() (room, step int64, err error) {
 	return int64(disk.Bavail)*int64(disk.Bsize) - m.cfg.Headroom(capacity) - step, step, nil
 }
 
-// checkRoom fails unless the disk has room for the part of an allocation that is not reserved yet. The error quotes only the
-// total, so that its text does not change while the disk fills up.
-func (m *Manager) checkRoom(total, unreserved int64) error {
+// ensureRoom fails unless the disk has room for the part of an allocation that is not reserved yet. It takes the room from
+// the trash if that is both necessary and enough. The error quotes only the total, so that its text does not change while
+// the disk fills up.
+func (m *Manager) ensureRoom(ctx context.Context, total, unreserved int64) error {
 	room, _, err := m.room()
+	if err != nil {
+		return err
+	}
+	if room < unreserved && room+m.cfg.Trash.Bytes(m.cfg.Dir) >= unreserved {
+		m.cfg.Trash.MakeRoom(ctx, m.cfg.Dir, func() bool {
+			room, _, err = m.room()
+			return err != nil || room >= unreserved
+		})
+	}
 	if err != nil {
 		return err
 	}
@@ -124,7 +134,7 @@ func (m *Manager) offer(oldBytes int64) (copies.Offer, error) {
 		return copies.Offer{}, err
 	}
 	// reserved counts an image that it cannot examine as 0 bytes, which only makes the offer smaller.
-	offer.Bytes = coarse(room+m.reserved(), oldBytes, step)
+	offer.Bytes = coarse(room+m.reserved()+m.cfg.Trash.Bytes(m.cfg.Dir), oldBytes, step)
 	return offer, nil
 }
 

@@ -174,6 +174,10 @@ func (v *volume) checkServes(record *copies.VolumeCopies) error {
 // serve opens the volume for a pod or a holder.
 // If it fails, the path must not be used, and the volume may stay open until its last user has left.
 func (v *volume) serve(ctx context.Context, record *copies.VolumeCopies) (path string, err error) {
+	// The image is about to change, so no other node has the same data anymore.
+	if err := v.unmark(leaving, received, unclaimed); err != nil {
+		return "", err
+	}
 	if path, err = v.open(ctx, record); err != nil {
 		return "", err
 	}

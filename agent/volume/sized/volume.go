@@ -94,10 +94,8 @@ func (v *volume) file(name string) string { return filepath.Join(v.dir, name) }
 func (v *volume) load() {
 	v.closed = false
 	v.active = mounts.At(v.mountDir) // false if it cannot tell
-	data, err := os.ReadFile(v.file(stateFile))
-	if err == nil {
-		err = json.Unmarshal(data, &v.state)
-	}
+	saved, err := readState(v.dir)
+	v.state = saved
 	entries, listErr := os.ReadDir(v.dir)
 	stateUnreadable := err != nil && !errors.Is(err, fs.ErrNotExist)
 	if stateUnreadable || listErr != nil {

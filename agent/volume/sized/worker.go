@@ -117,7 +117,7 @@ func (v *volume) step(ctx context.Context, record *copies.VolumeCopies, synced b
 	case own == nil:
 		// The record may still arrive.
 	case record.Removable(v.m.cfg.Node):
-		err = v.remove(ctx, record)
+		err = v.remove(ctx)
 	case own.State == copies.Retired:
 		err = v.retire(ctx)
 	default:
@@ -149,11 +149,8 @@ func (v *volume) retire(ctx context.Context) error {
 // withoutRecord handles a volume that has no record. It keeps the files and warns about them. If there are no files either,
 // it forgets the volume.
 func (v *volume) withoutRecord(ctx context.Context) error {
-	// If Stat fails, only the warning is skipped.
-	if _, err := os.Stat(v.dir); err == nil {
-		v.warn(nil, "DiskImageWithoutRecord",
-			"The directory "+v.dir+" does not belong to any volume, but it may hold the only copy of a volume's data, so Holt keeps it. "+
-				"If you restored a cluster backup from before the volume was created or moved here, restore a newer one to get the volume back")
+	if err := v.keepUnclaimed(ctx); err != nil {
+		return err
 	}
 	if pods, holds := v.users(); pods+holds > 0 {
 		return nil
@@ -175,12 +172,34 @@ func (v *volume) withoutRecord(ctx context.Context) error {
 	return errForgotten
 }
 
+// keepUnclaimed protects an image that has no record from the next record with its name, and warns about it. It erases only
+// the incomplete target of a move.
+func (v *volume) keepUnclaimed(ctx context.Context) error {
+	exists, err := v.hasImage()
+	if err != nil || !exists {
+		return err
+	}
+	marks, err := readMarkers(v.dir)
+	if err != nil {
+		return err
+	}
+	if marks[partial] {
+		return v.erase(ctx)
+	}
+	if !v.m.cfg.Trash.Has(v.name) {
+		v.warn(nil, "DiskImageWithoutRecord",
+			"The directory "+v.dir+" does not belong to any volume, but it may hold the only copy of a volume's data, so Holt keeps it. "+
+				"To see the next steps, run: holt volume list --node "+v.m.cfg.Node)
+	}
+	return v.mark(unclaimed)
+}
+
 // keep creates and grows the copy, and reports the result in the record.
 func (v *volume) keep(ctx context.Context, record *copies.VolumeCopies) error {
 	// The first failure skips the remaining steps. It is reported in the record, and then returned so that run retries.
 	size, err := v.ensureImage(ctx, record)
 	if err == nil {
-		err = v.fillHoles(size)
+		err = v.fillHoles(ctx, size)
 	}
 	reason := "ProvisioningFailed"
 	if err == nil {

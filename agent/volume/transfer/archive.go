@@ -9,9 +9,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/volumearchive"
@@ -52,7 +52,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 		if empty, err := c.empty(ctx); err != nil {
 			return err
 		} else if !empty {
-			return conflictf("the volume already contains data; pass --overwrite to replace all of it")
+			return transfer.Conflictf("the volume already contains data; pass --overwrite to replace all of it")
 		}
 	}
 	if query.Get("check") == "true" {
@@ -89,7 +89,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 func (c content) fill(ctx context.Context, archive io.Reader) error {
 	in, err := volumearchive.NewReader(archive)
 	if err != nil {
-		return conflictf("%v", err)
+		return transfer.Conflictf("%v", err)
 	}
 	if c.block {
 		f, err := os.OpenFile(c.path, os.O_RDWR, 0)
@@ -121,9 +121,9 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 		}
 	}
 	if err := in.ExtractDir(ctx, next); errors.Is(err, unix.ENOSPC) {
-		return conflictf("%v; the old and new data must both fit during an import, so free up space or use a larger PVC", err)
+		return transfer.Conflictf("%v; the old and new data must both fit during an import, so free up space or use a larger PVC", err)
 	} else if err != nil {
-		return conflictf("%v", err)
+		return transfer.Conflictf("%v", err)
 	}
 	if err := unix.Renameat2(unix.AT_FDCWD, next, unix.AT_FDCWD, c.path, renameFlags); err != nil {
 		return fmt.Errorf("rename %s to %s: %w", next, c.path, err)
@@ -134,16 +134,11 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 	return datadir.Sync(c.staging)
 }
 
-// checkNoMount fails if anything is mounted inside a directory, because removing it would then delete files on another file
-// system.
+// checkNoMount is volume.CheckNoMount with an error that tells the command that nothing was changed.
 func checkNoMount(dir string) error {
-	dir, err := filepath.EvalSymlinks(dir)
-	if err != nil {
-		return err
-	}
-	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(dir))
-	if err == nil && len(mounts) > 0 {
-		err = conflictf("%s is a mount point in the volume's directory; unmount it", mounts[0].Mountpoint)
+	err := volume.CheckNoMount(dir)
+	if errors.Is(err, volume.ErrMountInside) {
+		return transfer.Conflictf("%v", err)
 	}
 	return err
 }

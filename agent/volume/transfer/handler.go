@@ -57,9 +57,9 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request) error {
 		return apierrors.NewBadRequest("no such operation on a volume: " + r.Method + " " + r.URL.Path)
 	}
 	if v.kind == transfer.Image && s.Images == nil {
-		return conflictf("the agent on node %s does not support disk images", s.Node)
+		return transfer.Conflictf("the agent on node %s does not support disk images", s.Node)
 	}
-	release, err := s.hold(v.name, op.purpose)
+	release, err := s.Hold(v.name, op.purpose)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package transfer
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
@@ -48,7 +47,7 @@ func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error 
 	if v.kind == transfer.Image {
 		err = s.awaitArrival(ctx, v.name)
 		if err == nil {
-			err = s.withImage(ctx, v.name, func(c content) error { return c.writeArchive(out) })
+			err = s.Images.SendImage(ctx, v.name, func(file string) error { return imageAt(file).writeArchive(out) })
 		}
 	} else {
 		err = source.writeArchive(out)
@@ -62,7 +61,7 @@ func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error 
 }
 
 // announce records the start of a move on the PersistentVolume.
-// If it fails after begin, Serve removes the work directory.
+// If it fails after beginMove, Serve removes the work directory.
 func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) error {
 	pv, err := s.ownLocalVolume(ctx, v.name)
 	if err != nil {
@@ -71,24 +70,17 @@ func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) e
 	if err := checkNoMount(pv.Spec.Local.Path); err != nil {
 		return err
 	}
-	if err := s.begin(v); err != nil {
+	if err := s.beginMove(v, m); err != nil {
 		return err
 	}
 	err = s.API.Update(ctx, volumes, localvolume.WithMove(pv, m), "")
 	if apierrors.IsForbidden(err) {
-		return conflictf("the servers rejected the move; upgrade all of them first: %v", err)
+		return transfer.Conflictf("the servers rejected the move; upgrade all of them first: %v", err)
 	}
 	return err
 }
 
-func (s *Service) withImage(ctx context.Context, name string, use func(content) error) error {
-	file, release, err := s.Images.HoldImage(ctx, name)
-	if err != nil {
-		return err
-	}
-	useErr := use(content{path: file, block: true})
-	return errors.Join(useErr, release())
-}
+func imageAt(file string) content { return content{path: file, block: true} }
 
 // awaitArrival waits for the Joining copy, which the command adds when it has read the Info.
 func (s *Service) awaitArrival(ctx context.Context, name string) error {
@@ -117,40 +109,54 @@ func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) err
 			return err
 		}
 		if c := record.Spec.Arriving(); c == nil || c.Node != s.Node || c.Size == 0 {
-			return conflictf("node %s has no copy of the volume in the Joining state", s.Node)
+			return transfer.Conflictf("node %s has no copy of the volume in the Joining state", s.Node)
 		}
-		return s.withImage(ctx, v.name, func(c content) error { return c.fill(ctx, r.Body) })
+		return s.Images.ReceiveImage(ctx, v.name, func(file string) error { return imageAt(file).fill(ctx, r.Body) })
 	}
 	pv, err := s.volume(ctx, v.name)
 	if apierrors.IsForbidden(err) {
-		return conflictf("the servers rejected the move; upgrade all of them first: %v", err)
+		return transfer.Conflictf("the servers rejected the move; upgrade all of them first: %v", err)
 	} else if err != nil {
 		return err
 	}
 	target := content{path: filepath.Join(s.Dir, v.name), staging: s.stagingOf(v)}
-	if m := localvolume.MoveOf(pv); !m.Active || m.To != s.Node || m.ID != r.URL.Query().Get("move") {
-		return conflictf("the move was cancelled")
+	m := localvolume.MoveOf(pv)
+	if !m.Active || m.To != s.Node || m.ID != r.URL.Query().Get("move") {
+		return transfer.Conflictf("the move was cancelled")
 	}
-	leftByMove, err := s.hasWorkDir(v)
-	if err != nil {
+	if exists(target.path) { // a path that cannot be examined counts as existing, and is kept
+		return transfer.Conflictf("node %s already has a directory %s, which a move does not overwrite; "+
+			"to see it and the next steps, run: holt volume list --node %[1]s", s.Node, target.path)
+	}
+	if err := s.beginMove(v, m); err != nil {
 		return err
 	}
-	if !leftByMove && exists(target.path) { // a path that cannot be examined counts as existing, and is kept
-		return conflictf("node %s already has a directory %s that is not from an earlier move; remove or rename it", s.Node, target.path)
-	}
-	if err := s.begin(v); err != nil {
+	neededBytes, _ := strconv.ParseInt(r.URL.Query().Get("bytes"), 10, 64) // without an estimate, a full disk fails the move later
+	if err := s.ensureRoom(ctx, neededBytes); err != nil {
 		return err
-	}
-	if err := s.removeDir(v.name); err != nil {
-		return err
-	}
-	neededBytes, _ := strconv.ParseUint(r.URL.Query().Get("bytes"), 10, 63) // without an estimate, a full disk fails the move later
-	var disk unix.Statfs_t
-	if err := unix.Statfs(s.Dir, &disk); err != nil {
-		return fmt.Errorf("measure the free space in %s: %w", s.Dir, err)
-	}
-	if free := disk.Bavail * uint64(disk.Bsize); neededBytes > free {
-		return conflictf("the volume needs %d MiB, but node %s has only %d MiB free", neededBytes>>20, s.Node, free>>20)
 	}
 	return target.fill(ctx, r.Body)
+}
+
+// ensureRoom fails unless a directory of this size fits on the disk. It takes the room from the trash if that is both
+// necessary and enough.
+func (s *Service) ensureRoom(ctx context.Context, needed int64) error {
+	var free int64
+	var err error
+	enough := func() bool {
+		var disk unix.Statfs_t
+		err = unix.Statfs(s.Dir, &disk)
+		free = int64(disk.Bavail) * int64(disk.Bsize)
+		return err != nil || free >= needed
+	}
+	if !enough() && free+s.Inventory.Bytes(s.Dir) >= needed {
+		s.Inventory.MakeRoom(ctx, s.Dir, enough)
+	}
+	if err != nil {
+		return fmt.Errorf("measure the free space in %s: %w", s.Dir, err)
+	}
+	if free < needed {
+		return transfer.Conflictf("the volume needs %d MiB, but node %s has only %d MiB free", needed>>20, s.Node, free>>20)
+	}
+	return nil
 }

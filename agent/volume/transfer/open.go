@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -36,6 +35,9 @@ func (s *Service) open(ctx context.Context, v subject, write bool) (content, err
 		if err != nil {
 			return content{}, err
 		}
+		if err := s.prepareForWrites(v); err != nil {
+			return content{}, err
+		}
 		return content{path: pv.Spec.Local.Path, staging: s.stagingOf(v), release: func() error { return nil }}, nil
 	}
 	record, err := s.record(ctx, v.name)
@@ -43,11 +45,14 @@ func (s *Service) open(ctx context.Context, v subject, write bool) (content, err
 		return content{}, err
 	}
 	if record.Spec.Arriving() != nil {
-		return content{}, conflictf("the volume is being moved; try again after the move")
+		return content{}, transfer.Conflictf("the volume is being moved; try again after the move")
 	}
 	path, release, err := s.Images.Hold(ctx, v.name, write)
 	if err != nil {
 		return content{}, err
+	}
+	if err := s.prepareForWrites(v); err != nil {
+		return content{}, errors.Join(err, release())
 	}
 	return content{path, record.Spec.FSType == "", stagingBeside(path), release}, nil
 }
@@ -64,11 +69,11 @@ func (s *Service) ownLocalVolume(ctx context.Context, name string) (*corev1.Pers
 	case err != nil:
 		return nil, err
 	case localvolume.NodeOf(pv) != s.Node || pv.Spec.Local.Path != filepath.Join(s.Dir, name):
-		return nil, conflictf("volume %s is not a directory in %s on node %s", name, s.Dir, s.Node)
+		return nil, transfer.Conflictf("volume %s is not a directory in %s on node %s", name, s.Dir, s.Node)
 	case pv.DeletionTimestamp != nil && len(pv.Finalizers) <= 1:
-		return nil, conflictf("volume %s is being deleted", name)
+		return nil, transfer.Conflictf("volume %s is being deleted", name)
 	case localvolume.MoveOf(pv).Active:
-		return nil, conflictf("the volume is being moved; try again after the move")
+		return nil, transfer.Conflictf("the volume is being moved; try again after the move")
 	}
 
 	update := func(ctx context.Context, next *corev1.PersistentVolume) error {
@@ -80,9 +85,8 @@ func (s *Service) ownLocalVolume(ctx context.Context, name string) (*corev1.Pers
 		return nil, err
 	}
 	if !exists(pv.Spec.Local.Path) { // a path that cannot be examined counts as existing, and fails when it is used
-		return nil, conflictf("the directory %s is missing on node %s; if you restored a cluster backup from before the volume was moved, "+
-			"the files may be on the node that it was moved to, so restore a newer cluster backup to point the claim there again; "+
-			"otherwise import a backup of the volume into a new claim", pv.Spec.Local.Path, s.Node)
+		return nil, transfer.Conflictf("the directory %s is missing on node %s; run holt volume list to see whether another node has the data",
+			pv.Spec.Local.Path, s.Node)
 	}
 	return pv, nil
 }
@@ -99,29 +103,12 @@ func (c content) writeArchive(w io.Writer) error {
 	return volumearchive.WriteImage(w, f)
 }
 
-// bytes estimates the disk space that a directory takes. It returns zero for a block volume. Files that cannot be examined
-// are left out, and if ctx is canceled, it returns the sum so far.
-func (c content) bytes(ctx context.Context) (sum int64) {
+// bytes estimates the disk space that a directory takes. It returns zero for a block volume.
+func (c content) bytes(ctx context.Context) int64 {
 	if c.block {
 		return 0
 	}
-	linked := map[uint64]bool{}
-	_ = filepath.WalkDir(c.path, func(_ string, d fs.DirEntry, err error) error { // writing the archive reports each error
-		if err != nil {
-			return nil
-		}
-		if info, err := d.Info(); err == nil {
-			st := info.Sys().(*syscall.Stat_t)
-			if !linked[st.Ino] {
-				sum += st.Blocks * 512
-			}
-			if st.Nlink > 1 && !d.IsDir() {
-				linked[st.Ino] = true
-			}
-		}
-		return ctx.Err()
-	})
-	return sum
+	return volume.DiskUsage(ctx, c.path)
 }
 
 func (c content) empty(ctx context.Context) (bool, error) {

@@ -15,13 +15,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -37,8 +35,21 @@ var (
 type Images interface {
 	// Hold opens a volume without a pod. path is the directory that pods see, or a block device.
 	Hold(ctx context.Context, name string, write bool) (path string, release func() error, err error)
-	// HoldImage keeps the file of the node's copy unmounted, and at its size.
-	HoldImage(ctx context.Context, name string) (file string, release func() error, err error)
+	// SendImage and ReceiveImage call a function with the file of the node's copy, which stays unmounted and at its size.
+	SendImage(ctx context.Context, name string, send func(file string) error) error
+	ReceiveImage(ctx context.Context, name string, fill func(file string) error) error
+	// KeepImage calls cancel only if the node still has the file of its copy.
+	KeepImage(ctx context.Context, name string, cancel func() error) error
+}
+
+// Inventory looks after the data that no record uses. Package inventory implements it.
+type Inventory interface {
+	// Keep takes a volume's data out of the trash, if it is there.
+	Keep(kind transfer.Kind, name string) error
+	// MakeRoom erases the oldest trash on the file system of dir, until enough reports true or no trash is left.
+	MakeRoom(ctx context.Context, dir string, enough func() bool)
+	// Bytes returns the space that the trash takes on the file system of dir.
+	Bytes(dir string) int64
 }
 
 // Service transfers the volumes of one node. All fields are set before its first use.
@@ -48,30 +59,21 @@ type Service struct {
 	// Dir has the directories of local volumes.
 	Dir string
 	// PodsDir has the pods' directories, in the kubelet's layout.
-	PodsDir string
-	Images  Images
-	Log     *slog.Logger
+	PodsDir   string
+	Images    Images
+	Inventory Inventory
+	Log       *slog.Logger
 
 	held sync.Map // the purpose of each hold, by the volume's name
 }
 
-// conflictf returns a Conflict error, which tells the command that nothing was changed.
-func conflictf(format string, args ...any) error {
-	return &apierrors.StatusError{ErrStatus: metav1.Status{Status: metav1.StatusFailure, Code: http.StatusConflict,
-		Reason: metav1.StatusReasonConflict, Message: fmt.Sprintf(format, args...)}}
-}
-
-func (s *Service) hold(name, purpose string) (release func(), err error) {
+// Hold keeps pods and transfers away from a volume until release is called. It fails if the volume is held already.
+// purpose completes the words "is locked for".
+func (s *Service) Hold(name, purpose string) (release func(), err error) {
 	if other, busy := s.held.LoadOrStore(name, purpose); busy {
-		return nil, conflictf("volume %s is locked for %s on node %s; try again when that operation has finished (if it was interrupted, wait about a minute)", name, other, s.Node)
+		return nil, transfer.Conflictf("volume %s is locked for %s on node %s; try again when that operation has finished (if it was interrupted, wait about a minute)", name, other, s.Node)
 	}
 	return func() { s.held.Delete(name) }, nil
-}
-
-// Holds reports whether a transfer uses the volume. Its directory must not be reclaimed meanwhile.
-func (s *Service) Holds(pv *corev1.PersistentVolume) bool {
-	_, held := s.held.Load(pv.Name)
-	return held
 }
 
 // Admit returns an error unless a pod may mount the volume now. The caller has just read both objects from the API.
@@ -84,7 +86,8 @@ func (s *Service) Admit(ctx context.Context, claim *corev1.PersistentVolumeClaim
 			"and then run holt volume import again", claim.Name)
 	}
 	moving := localvolume.MoveOf(pv).Active
-	if pv.Spec.CSI != nil && pv.Spec.CSI.Driver == copies.Driver {
+	isImage := pv.Spec.CSI != nil && pv.Spec.CSI.Driver == copies.Driver
+	if isImage {
 		record, err := s.record(ctx, pv.Name)
 		if err != nil {
 			return err
@@ -97,7 +100,21 @@ func (s *Service) Admit(ctx context.Context, claim *corev1.PersistentVolumeClaim
 	if moving {
 		return fmt.Errorf("claim %s is being moved; if holt volume move is no longer running, the move is cancelled within a minute", claim.Name)
 	}
+	switch {
+	case localvolume.NodeOf(pv) != "":
+		return s.prepareForWrites(subject{transfer.Directory, pv.Name})
+	case isImage:
+		return s.prepareForWrites(subject{transfer.Image, pv.Name})
+	}
 	return nil
+}
+
+// prepareForWrites withdraws every earlier permission to erase the volume's data, because the data is about to change.
+func (s *Service) prepareForWrites(v subject) error {
+	if err := s.forgetMove(v); err != nil {
+		return err
+	}
+	return s.Inventory.Keep(v.kind, v.name)
 }
 
 // checkUnused fails if a pod uses the volume. The caller must hold the volume, so that Admit rejects any pod that arrives
@@ -116,7 +133,7 @@ func (s *Service) checkUnused(ctx context.Context, name string) error {
 				return err
 			}
 			if claim.Spec.VolumeName == name {
-				return conflictf("pod %s/%s uses the volume; stop it first", pod.Namespace, pod.Name)
+				return transfer.Conflictf("pod %s/%s uses the volume; stop it first", pod.Namespace, pod.Name)
 			}
 		}
 	}
@@ -126,7 +143,7 @@ func (s *Service) checkUnused(ctx context.Context, name string) error {
 		return fmt.Errorf("check whether the volume is still mounted: %w", err)
 	}
 	if len(places) > 0 {
-		return conflictf("the volume is still mounted at %s; try again when its pod has stopped", places[0])
+		return transfer.Conflictf("the volume is still mounted at %s; try again when its pod has stopped", places[0])
 	}
 	return nil
 }
@@ -165,32 +182,4 @@ func (s *Service) record(ctx context.Context, name string) (*copies.VolumeCopies
 func (s *Service) volume(ctx context.Context, name string) (*corev1.PersistentVolume, error) {
 	pv := &corev1.PersistentVolume{}
 	return pv, s.API.Get(ctx, volumes, "", name, pv)
-}
-
-func (s *Service) workDir(v subject) string {
-	return filepath.Join(s.Dir, WorkDir, string(v.kind)+"."+v.name)
-}
-
-// begin makes the work directory, so that a restarted agent settles the transfer.
-func (s *Service) begin(v subject) error {
-	if err := os.MkdirAll(s.Dir, 0o711); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(s.workDir(v), 0o700); err != nil {
-		return err
-	}
-	if err := datadir.Sync(filepath.Join(s.Dir, WorkDir)); err != nil {
-		return err
-	}
-	return datadir.Sync(s.Dir)
-}
-
-// hasWorkDir reports whether a transfer of the volume has begun and is not settled yet. Unlike exists, it returns an error
-// if it cannot tell, because the work directory is what allows a move to remove the volume's directory.
-func (s *Service) hasWorkDir(v subject) (bool, error) {
-	_, err := os.Lstat(s.workDir(v))
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return err == nil, err
 }

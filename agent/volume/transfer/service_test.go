@@ -22,22 +22,23 @@ import (
 func TestUnreadableWorkDirIsAnError(t *testing.T) {
 	s := &Service{Dir: t.TempDir()}
 	v := subject{transfer.Directory, "data"}
-	if begun, err := s.hasWorkDir(v); begun || err != nil {
-		t.Fatalf("before begin: got %t, %v; want false", begun, err)
+	if begun, err := s.begunMove(v); begun.ID != "" || err != nil {
+		t.Fatalf("before the move: got %+v, %v; want no move", begun, err)
 	}
-	if err := s.begin(v); err != nil {
+	move := localvolume.Move{ID: "1", From: "a", To: "b"}
+	if err := s.beginMove(v, move); err != nil {
 		t.Fatal(err)
 	}
-	if begun, err := s.hasWorkDir(v); !begun || err != nil {
-		t.Fatalf("after begin: got %t, %v; want true", begun, err)
+	if begun, err := s.begunMove(v); begun != move || err != nil {
+		t.Fatalf("during the move: got %+v, %v; want %+v", begun, err, move)
 	}
 
 	s = &Service{Dir: t.TempDir()}
 	if err := os.WriteFile(filepath.Join(s.Dir, WorkDir), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if begun, err := s.hasWorkDir(v); begun || !errors.Is(err, syscall.ENOTDIR) {
-		t.Fatalf("with a file in the way: got %t, %v; want ENOTDIR", begun, err)
+	if begun, err := s.begunMove(v); begun.ID != "" || !errors.Is(err, syscall.ENOTDIR) {
+		t.Fatalf("with a file in the way: got %+v, %v; want ENOTDIR", begun, err)
 	}
 }
 
@@ -86,7 +87,7 @@ func TestAMissingDirectoryIsNotDeclaredLost(t *testing.T) {
 	}
 	s.API = api
 	_, err = s.ownLocalVolume(t.Context(), "data")
-	if err == nil || !strings.Contains(err.Error(), "restore a newer cluster backup") || strings.Contains(err.Error(), "lost") {
+	if err == nil || !strings.Contains(err.Error(), "whether another node has the data") || strings.Contains(err.Error(), "lost") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -12,15 +12,16 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// Settle cleans up after transfers whose requests are gone, for example after a restart. own lists the node's local volumes.
-// A volume that fails does not stop the others, and the error lists every failure.
-func (s *Service) Settle(ctx context.Context, own []*corev1.PersistentVolume) error {
+// Settle cleans up after transfers whose requests are gone, for example after a restart. own and records list the node's
+// volumes. A volume that fails does not stop the others, and the error lists every failure.
+func (s *Service) Settle(ctx context.Context, own []*corev1.PersistentVolume, records []*copies.VolumeCopies) error {
 	entries, errs := os.ReadDir(filepath.Join(s.Dir, WorkDir))
 	if errors.Is(errs, fs.ErrNotExist) {
 		errs = nil
@@ -32,13 +33,19 @@ func (s *Service) Settle(ctx context.Context, own []*corev1.PersistentVolume) er
 			unsettled = append(unsettled, subject{transfer.Kind(kind), name})
 		}
 	}
+	// A move has no work directory if it comes from a backup.
 	for _, pv := range own {
-		if localvolume.MoveOf(pv).Active { // it has no work directory if the cluster's state was restored
+		if localvolume.MoveOf(pv).Active {
 			unsettled = append(unsettled, subject{transfer.Directory, pv.Name})
 		}
 	}
+	for _, record := range records {
+		if record.Spec.Arriving() != nil && record.Spec.Serves(s.Node) && record.DeletionTimestamp == nil {
+			unsettled = append(unsettled, subject{transfer.Image, record.Name})
+		}
+	}
 	for _, v := range unsettled {
-		release, err := s.hold(v.name, "a cleanup")
+		release, err := s.Hold(v.name, "a cleanup")
 		if err != nil {
 			continue // a request holds the volume, and cleans up by itself
 		}
@@ -70,51 +77,42 @@ func (s *Service) settle(ctx context.Context, v subject) (err error) {
 }
 
 // settleDir cleans up after the transfer of a local volume. It cancels an unfinished move away from this node, and removes
-// the directory if the volume is on another node. done is false while this node is the target of an active move.
+// a directory that a move has made redundant. done is false while this node is the target of an active move.
 // If it returns an error, done is meaningless.
 func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err error) {
 	if err := os.RemoveAll(s.stagingOf(v)); err != nil {
 		return false, err
 	}
-	begun, err := s.hasWorkDir(v)
+	begun, err := s.begunMove(v)
 	if err != nil {
 		return false, err
 	}
-	// After NotFound or Forbidden, pv is empty, and the directory is never removed. Any other error is returned immediately.
 	pv, err := s.volume(ctx, v.name)
-	m := localvolume.MoveOf(pv)
-	dir := filepath.Join(s.Dir, v.name)
-	switch {
-	case err != nil && !apierrors.IsNotFound(err) && !apierrors.IsForbidden(err):
+	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
+		return true, nil // the directory stays, as data without a record
+	}
+	if err != nil {
 		return false, err
+	}
+
+	m := localvolume.MoveOf(pv)
+	switch {
 	case localvolume.NodeOf(pv) == s.Node && m.Active:
-		m.Active = false // this write changes the revision, so a late write of the command fails
+		_, statErr := os.Stat(filepath.Join(s.Dir, v.name))
+		m.Kept = statErr == nil // it is gone if the move was finished, and a restore has brought back its middle
+		m.Active = false        // this write changes the revision, so a late write of the command fails
 		return true, s.API.Update(ctx, volumes, localvolume.WithMove(pv, m), "")
-	case localvolume.NodeOf(pv) == s.Node, !begun, !exists(dir): // exists is false only if dir is certainly missing
+	case localvolume.NodeOf(pv) == s.Node, begun.ID == "" || begun.ID != m.ID:
 		return true, nil
-	case apierrors.IsNotFound(err), err == nil && m.From != s.Node && m.To != s.Node:
-		s.Log.Warn("a volume move left behind a directory that does not belong to any known volume; keep it unless you are sure that it is not the only copy of the data", "dir", dir)
-		return true, nil
-	case err != nil:
-		return false, fmt.Errorf("the directory %s was kept; remove it if holt volume list shows the volume on another node: %w", dir, err)
-	case m.Active && m.To == s.Node:
+	case m.Active:
 		return false, nil
 	}
-	return true, s.removeDir(v.name)
-}
-
-func (s *Service) removeDir(name string) error {
-	dir := filepath.Join(s.Dir, name)
-	if !exists(dir) { // a path that cannot be examined counts as existing, so checkNoMount reports the problem
-		return nil
+	movedAway := m.From == s.Node && localvolume.NodeOf(pv) == m.To
+	stayedAtSource := m.To == s.Node && m.Kept
+	if !movedAway && !stayedAtSource {
+		return true, nil
 	}
-	if err := checkNoMount(dir); err != nil {
-		return err
-	}
-	if err := os.RemoveAll(dir); err != nil {
-		return err
-	}
-	return datadir.Sync(s.Dir)
+	return true, volume.LocalDirs{Dir: s.Dir}.Remove(v.name)
 }
 
 func (s *Service) settleImage(ctx context.Context, v subject) error {
@@ -125,7 +123,7 @@ func (s *Service) settleImage(ctx context.Context, v subject) error {
 	case err != nil:
 		return err
 	case record.Spec.CancelMove(s.Node):
-		return s.API.Update(ctx, copies.Resource, record, "")
+		return s.Images.KeepImage(ctx, v.name, func() error { return s.API.Update(ctx, copies.Resource, record, "") })
 	// A marker that cannot be examined counts as existing. That is safe, because only an import's own files are removed.
 	case !exists(s.stagingOf(v)) || !record.Spec.Serves(s.Node):
 		return nil

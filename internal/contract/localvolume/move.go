@@ -17,6 +17,10 @@ type Move struct {
 	To   string `json:"to"`
 	// Active keeps pods away from the volume. Only an active move may change the volume's node.
 	Active bool `json:"active,omitempty"`
+	// Kept is set by the source when it cancels the move and still has its directory. Only then does the target remove its own.
+	Kept bool `json:"kept,omitempty"`
+	// Adopted marks a change of the volume's node that copied nothing, because the target had the data already.
+	Adopted bool `json:"adopted,omitempty"`
 }
 
 // MoveOf returns the volume's last move, or the zero Move.
@@ -48,6 +52,14 @@ func Moved(v *corev1.PersistentVolume, dir string) *corev1.PersistentVolume {
 	next.Annotations[NodeAnnotation] = m.To
 	next.Spec.Local.Path = path.Join(dir, v.Name)
 	next.Spec.NodeAffinity = Affinity(m.To)
+	return next
+}
+
+// Adopted returns the volume as it is once it points to the directory that a node already has. id must be new, and dir is
+// that node's PathAnnotation.
+func Adopted(v *corev1.PersistentVolume, id, node, dir string) *corev1.PersistentVolume {
+	next := Moved(WithMove(v, Move{ID: id, From: NodeOf(v), To: node, Adopted: true}), dir)
+	next.Annotations[MadeAnnotation] = "true"
 	return next
 }
 

@@ -1,5 +1,13 @@
 package transfer
 
+import (
+	"fmt"
+	"net/http"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
 // Kind says how a node keeps a volume.
 type Kind string
 
@@ -22,4 +30,10 @@ type Info struct {
 	Bytes int64 `json:"bytes,omitempty"`
 	// Move is the ID of the move, for a volume of the class local.
 	Move string `json:"move,omitempty"`
+}
+
+// Conflictf returns a Conflict error, with which an agent tells the command that nothing was changed.
+func Conflictf(format string, args ...any) error {
+	return &apierrors.StatusError{ErrStatus: metav1.Status{Status: metav1.StatusFailure, Code: http.StatusConflict,
+		Reason: metav1.StatusReasonConflict, Message: fmt.Sprintf(format, args...)}}
 }

@@ -14,6 +14,7 @@
 //	report.go   a node's report
 //	label.go    the claim that the data belongs to
 //	trash.go    the cluster's setting for the trash
+//	routes.go   what an administrator can ask a node to do with unused data
 //	disks.go    the join of reports and records
 //	health.go   a volume's health, and the commands that repair it
 //

@@ -46,7 +46,7 @@ type Node struct {
 func New(t testing.TB, dir string) *Node {
 	testkit.RequireRoot(t)
 	n := &Node{t: t, stop: func() {}, records: map[string]*copies.VolumeCopies{}, annotations: map[string]string{}}
-	n.Config = sized.Config{Node: Name, Dir: filepath.Join(dir, copies.DirName), MountDir: t.TempDir(), API: n, Cached: n.cached, Event: n.event,
+	n.Config = sized.Config{Node: Name, Dir: filepath.Join(dir, copies.DirName), MountDir: t.TempDir(), API: n, Trash: NoTrash{}, Cached: n.cached, Event: n.event,
 		Headroom: func(int64) int64 { return 0 }, Kill: func(types.UID) error { return nil }, Log: slog.New(slog.DiscardHandler)}
 	t.Cleanup(n.Reboot)
 	return n
@@ -202,3 +202,18 @@ func (n *Node) Events() []string {
 	defer n.mu.Unlock()
 	return n.events
 }
+
+// NoTrash is a sized.Trash that is turned off.
+type NoTrash struct{}
+
+// Put implements sized.Trash.
+func (NoTrash) Put(context.Context, *copies.VolumeCopies) (bool, error) { return false, nil }
+
+// Has implements sized.Trash.
+func (NoTrash) Has(string) bool { return false }
+
+// Bytes implements sized.Trash.
+func (NoTrash) Bytes(string) int64 { return 0 }
+
+// MakeRoom implements sized.Trash.
+func (NoTrash) MakeRoom(_ context.Context, _ string, enough func() bool) { enough() }

@@ -1,0 +1,61 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/agent/volume/inventory"
+	"github.com/holt-project/holt/internal/client"
+)
+
+// reclaimInterval is the delay between attempts to clean up after a transfer, or to remove a released local volume.
+const reclaimInterval = time.Minute
+
+// newInventory wires the inventory of the node's volumes, except for its Images.
+func newInventory(cluster *cluster, images *sizedVolumes, headroom func(capacity int64) int64) *inventory.Inventory {
+	return &inventory.Inventory{
+		Node:      cluster.node,
+		Dirs:      volume.LocalDirs{Dir: cluster.transfers.Dir, Node: cluster.node},
+		Transfers: cluster.transfers,
+		API:       inventory.Via(cluster.api, cluster.node),
+		Cached: func() inventory.Records {
+			return inventory.Records{Volumes: cluster.volumes.List(), Copies: images.records.List()}
+		},
+		CachedNode: cluster.ownNode,
+		Headroom:   headroom,
+		Event:      cluster.recordNode,
+		Log:        cluster.log,
+	}
+}
+
+// reclaimVolumes cleans up after transfers, and finishes the deletion of released local volumes, until ctx ends. Failures
+// are logged, and the next pass tries again.
+func (c *cluster) reclaimVolumes(ctx context.Context) {
+	onChange(ctx, c.wake.volumes, reclaimInterval, func() {
+		records := c.inventory.Cached()
+		if err := c.transfers.Settle(ctx, records.Volumes, records.Copies); err != nil && ctx.Err() == nil {
+			c.log.Warn("failed to clean up after a volume transfer; will retry", "error", err)
+		}
+		if err := c.inventory.Reclaim(ctx); err != nil && ctx.Err() == nil {
+			c.log.Warn("failed to remove some released local volumes; will retry", "error", err)
+		}
+		c.wake.inventory.raise()
+	})
+}
+
+// keepInventory reports the node's volumes and looks after their trash until ctx ends. It starts once a server has listed all
+// records, which a server of v0.2.0 or older never does.
+func (c *cluster) keepInventory(ctx context.Context, images *sizedVolumes) {
+	if !client.AwaitAll(ctx, c.volumes.Synced(), images.records.Synced()) {
+		return
+	}
+	failing := false
+	onChange(ctx, c.wake.inventory, inventory.Interval, func() {
+		err := c.inventory.Update(ctx)
+		if err != nil && !failing && ctx.Err() == nil {
+			c.log.Warn("cannot report the node's volumes; will retry", "error", err)
+		}
+		failing = err != nil
+	})
+}

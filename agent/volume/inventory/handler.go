@@ -1,0 +1,71 @@
+package inventory
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
+)
+
+// Serve answers a POST with the path values kind, name and operation, which is one of volumedata's. It returns an error only
+// before it has answered.
+func (i *Inventory) Serve(_ http.ResponseWriter, r *http.Request) error {
+	ctx := r.Context()
+	k := key{transfer.Kind(r.PathValue("kind")), r.PathValue("name")}
+	if !volumedata.ValidName(k.name) || !slices.Contains(i.scan().keys(), k) {
+		return transfer.Conflictf("node %s has no data for volume %s; see holt volume list", i.Node, k.name)
+	}
+	var err error
+	switch r.PathValue("operation") {
+	case volumedata.Keep:
+		err = i.holding(k, "an adoption", func() error { return i.Keep(k.kind, k.name) })
+	case volumedata.Discard:
+		err = i.holding(k, "its deletion", func() error { return i.discard(ctx, k) })
+	case volumedata.Erase:
+		err = i.eraseTrash(ctx, k)
+		if errors.Is(err, errNeeded) {
+			err = transfer.Conflictf("%v", err)
+		}
+	default:
+		err = apierrors.NewBadRequest("no such operation on unused data: " + r.URL.Path)
+	}
+	if err != nil {
+		return err
+	}
+	// Report before answering, so that the user's next command sees the result. If this fails, Update tries again.
+	if err := i.publishFresh(ctx, ""); err != nil {
+		i.Log.Warn("cannot report the node's volumes; will retry", "error", err)
+	}
+	return nil
+}
+
+func (i *Inventory) holding(k key, purpose string, f func() error) error {
+	release, err := i.Transfers.Hold(k.name, purpose)
+	if err != nil {
+		return err
+	}
+	defer release()
+	return f()
+}
+
+// discard treats data that no record uses on this node as deleted. The caller holds the volume.
+func (i *Inventory) discard(ctx context.Context, k key) error {
+	where, err := i.reference(ctx, k)
+	if err != nil {
+		return err
+	}
+	if where == here {
+		return transfer.Conflictf("volume %s still has a copy on node %s; see holt volume list", k.name, i.Node)
+	}
+	t, err := i.readTag(k)
+	if err != nil {
+		return err
+	}
+	t.Mark = mark{Discarded: where == elsewhere}
+	return i.putOrErase(ctx, k, t)
+}

@@ -1,0 +1,81 @@
+package inventory
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/agent/volume/sized"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/transfer"
+)
+
+// Interval is how often the caller should run Update if nothing has changed, so that a change on the disk is noticed.
+const Interval = 10 * time.Second
+
+// Images gives access to the node's disk images. A sized.Manager implements it.
+type Images interface {
+	Scan() ([]sized.Stored, error)
+	Dir(name string) string
+	ImagePath(name string) string
+	Erase(ctx context.Context, name string) error
+}
+
+// Transfers is the part of a transfer.Service that keeps pods and commands away from a volume.
+type Transfers interface {
+	Hold(name, purpose string) (release func(), err error)
+	Leaving(name string) bool
+}
+
+// Records are the records that have data on this node.
+type Records struct {
+	Volumes []*corev1.PersistentVolume
+	Copies  []*copies.VolumeCopies
+}
+
+// Inventory looks after the volumes of one node. All exported fields are set before its first use.
+type Inventory struct {
+	Node      string
+	Dirs      volume.LocalDirs
+	Images    Images
+	Transfers Transfers
+	API       API
+	// Cached returns the records without a request. They may be out of date.
+	Cached func() Records
+	// CachedNode returns the agent's Node without a request, or nil.
+	CachedNode func() *corev1.Node
+	// Headroom returns how many bytes must stay free on a disk of this capacity.
+	Headroom func(capacity int64) int64
+	// Event records an Event about the Node.
+	Event func(kind, reason, message string)
+	Log   *slog.Logger
+
+	publishing sync.Mutex // held while a report is computed and written, so that an older one cannot overtake it
+
+	mu      sync.Mutex         // held while a tag is read, changed and written
+	trashed map[key]*trashItem // the data that has a mark; guarded by mu
+}
+
+// key identifies one directory or disk image.
+type key struct {
+	kind transfer.Kind
+	name string
+}
+
+// Update brings the tags, the trash and the report up to date. It returns the error of the report. Other failures are
+// logged, and the next call tries again.
+func (i *Inventory) Update(ctx context.Context) error {
+	if err := i.Dirs.FinishRemovals(); err != nil {
+		i.Log.Warn("cannot finish removing a local volume; will retry", "error", err)
+	}
+	found := i.scan()
+	i.updateTags(found)
+	if i.tidyTrash(ctx) {
+		found = i.scan()
+	}
+	return i.publish(ctx, found)
+}

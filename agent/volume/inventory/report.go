@@ -1,0 +1,188 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/holt-project/holt/agent/volume/diskimage"
+	"github.com/holt-project/holt/agent/volume/sized"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
+)
+
+// disk is what one scan has found.
+type disk struct {
+	dirs   map[string]bool
+	images map[string]sized.Stored
+	// err is set if the scan is incomplete.
+	err error
+}
+
+func (d disk) keys() (all []key) {
+	for name := range d.dirs {
+		all = append(all, key{transfer.Directory, name})
+	}
+	for name := range d.images {
+		all = append(all, key{transfer.Image, name})
+	}
+	return all
+}
+
+func (i *Inventory) scan() disk {
+	found := disk{dirs: map[string]bool{}, images: map[string]sized.Stored{}}
+	entries, dirsErr := os.ReadDir(i.Dirs.Dir)
+	if errors.Is(dirsErr, fs.ErrNotExist) {
+		dirsErr = nil
+	}
+	for _, e := range entries {
+		if volumedata.ValidName(e.Name()) && i.isDir(e) {
+			found.dirs[e.Name()] = true
+		}
+	}
+	images, imagesErr := i.Images.Scan()
+	for _, stored := range images {
+		if volumedata.ValidName(stored.Name) {
+			found.images[stored.Name] = stored
+		}
+	}
+	found.err = errors.Join(dirsErr, imagesErr)
+	return found
+}
+
+// isDir follows a symbolic link, as the mount of a volume does.
+func (i *Inventory) isDir(e fs.DirEntry) bool {
+	if e.Type() != fs.ModeSymlink {
+		return e.IsDir()
+	}
+	info, err := os.Stat(i.dataPath(key{transfer.Directory, e.Name()}))
+	return err == nil && info.IsDir()
+}
+
+// publish writes the report if the Node has a different one. The caches may be behind a restore, so before it writes, it
+// reads the records from a server and looks at the disk again.
+func (i *Inventory) publish(ctx context.Context, found disk) error {
+	node := i.CachedNode()
+	if node == nil || node.Annotations[volumedata.ReportAnnotation] == i.compare(found, i.Cached()).Encode() {
+		return nil
+	}
+	return i.publishFresh(ctx, node.Annotations[volumedata.ReportAnnotation])
+}
+
+// publishFresh writes the report without relying on a cache, unless it is equal to published.
+func (i *Inventory) publishFresh(ctx context.Context, published string) error {
+	i.publishing.Lock()
+	defer i.publishing.Unlock()
+	records, err := i.API.Records(ctx)
+	if err != nil {
+		return err
+	}
+	text := i.compare(i.scan(), records).Encode()
+	if text == published {
+		return nil
+	}
+	return i.API.Report(ctx, text)
+}
+
+// compare returns the differences between the disk and the records.
+func (i *Inventory) compare(found disk, records Records) volumedata.Report {
+	var report volumedata.Report
+	recorded := map[key]bool{}
+	for _, pv := range records.Volumes {
+		recorded[key{transfer.Directory, pv.Name}] = true
+		created := pv.Annotations[localvolume.MadeAnnotation] != ""
+		if created && pv.DeletionTimestamp == nil && !found.dirs[pv.Name] && isGone(pv.Spec.Local.Path) {
+			report.Missing = append(report.Missing, pv.Name)
+		}
+	}
+	for _, record := range records.Copies {
+		stored, exists := found.images[record.Name]
+		recorded[key{transfer.Image, record.Name}] = !mayBeOtherData(stored, record, i.Node)
+		created := usesImage(record, i.Node) && record.Spec.On(i.Node).Size > 0
+		if created && record.DeletionTimestamp == nil && !exists && found.err == nil {
+			report.Missing = append(report.Missing, record.Name)
+		}
+	}
+
+	errs := []error{found.err}
+	for _, k := range found.keys() {
+		if recorded[k] || !k.isImage() && i.Transfers.Leaving(k.name) {
+			continue
+		}
+		data, err := i.describe(k, found)
+		errs = append(errs, err)
+		report.Data = append(report.Data, data)
+	}
+	if err := errors.Join(errs...); err != nil {
+		report.Problem = err.Error()
+	}
+	slices.Sort(report.Missing)
+	slices.SortFunc(report.Data, byImportance)
+	return report
+}
+
+// isGone returns true only if the path is certainly missing.
+func isGone(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// mayBeOtherData reports whether an image is worth reporting although the record has a copy on the node. The copies that an
+// ordinary move or resync creates and removes are not.
+func mayBeOtherData(stored sized.Stored, record *copies.VolumeCopies, node string) bool {
+	switch {
+	case usesImage(record, node):
+		return false
+	case stored.Unclaimed:
+		return true
+	case record.Spec.Mirror != nil:
+		return record.Spec.Mirror.Restored
+	}
+	hasFailed := func(c copies.Copy) bool { return c.Failed }
+	return !stored.InTransit || slices.ContainsFunc(record.Spec.Copies, hasFailed)
+}
+
+// byImportance puts the trash last, and its oldest data at the very end, because a large report is cut off there.
+func byImportance(a, b volumedata.Data) int {
+	switch {
+	case a.InTrash() && !b.InTrash():
+		return 1
+	case b.InTrash() && !a.InTrash():
+		return -1
+	}
+	return cmp.Or(b.Deleted.Compare(a.Deleted), cmp.Compare(a.Volume, b.Volume), cmp.Compare(a.Kind, b.Kind))
+}
+
+// describe returns the report's entry for some data. The entry is usable even if there is an error.
+func (i *Inventory) describe(k key, found disk) (volumedata.Data, error) {
+	i.mu.Lock()
+	t, tagErr := i.readTag(k)
+	data := volumedata.Data{Volume: k.name, Kind: k.kind, Label: t.Label}
+	if item := i.trashed[k]; item != nil {
+		data.Deleted = item.Deleted.UTC().Truncate(time.Second)
+		data.Expires = item.deadline.UTC().Truncate(time.Second)
+	}
+	i.mu.Unlock()
+	if !k.isImage() {
+		return data, tagErr
+	}
+
+	stored := found.images[k.name]
+	data.Image = &volumedata.Image{ID: stored.ID, Size: stored.Size, Capacity: stored.Capacity, Replica: stored.Mirrored, Snapshot: t.Snapshot}
+	if t.Block { // its user may have created a file system in it
+		return data, tagErr
+	}
+	fsType, typeErr := diskimage.TypeOf(i.dataPath(k))
+	data.Image.FSType = fsType
+	if errors.Is(typeErr, fs.ErrNotExist) || errors.Is(typeErr, io.EOF) { // it has just been erased, or is too short for one
+		typeErr = nil
+	}
+	return data, errors.Join(tagErr, typeErr)
+}

@@ -1,0 +1,208 @@
+package inventory
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/linux/datadir"
+)
+
+const (
+	// LabelsDir is the name of the directory, beside the local volumes, that has their tags.
+	LabelsDir = ".labels"
+	// labelFile is the tag in the directory of a disk image.
+	labelFile = "label.json"
+)
+
+// tag is what the node remembers about a volume for the time when its record is gone. It is stored as JSON, so the keys must
+// not change.
+type tag struct {
+	volumedata.Label
+	// Block and Snapshot describe a disk image.
+	Block    bool `json:"block,omitempty"`
+	Snapshot bool `json:"snapshot,omitempty"`
+	// Mark is zero unless the data is in the trash.
+	Mark mark `json:"trash,omitzero"`
+}
+
+// mark puts data in the trash.
+type mark struct {
+	Deleted time.Time `json:"deleted"`
+	// Remaining is how much longer an agent has to run before the data expires.
+	Remaining time.Duration `json:"remaining"`
+	// Bytes is the disk space that erasing the data frees.
+	Bytes int64 `json:"bytes"`
+	// Discarded is set if an administrator has rejected this copy, so that a record on another node does not protect it.
+	Discarded bool `json:"discarded,omitempty"`
+}
+
+func (t tag) inTrash() bool { return !t.Mark.Deleted.IsZero() }
+
+func tagOfRecord(record *copies.VolumeCopies) tag {
+	return tag{Label: volumedata.LabelOfRecord(record), Block: record.Spec.FSType == "", Snapshot: record.Spec.Snapshot}
+}
+
+func (k key) isImage() bool { return k.kind == transfer.Image }
+
+// dataPath returns the directory or the file that has the data.
+func (i *Inventory) dataPath(k key) string {
+	if k.isImage() {
+		return i.Images.ImagePath(k.name)
+	}
+	return filepath.Join(i.Dirs.Dir, k.name)
+}
+
+func (i *Inventory) tagPath(k key) string {
+	if k.isImage() {
+		return filepath.Join(i.Images.Dir(k.name), labelFile)
+	}
+	return filepath.Join(i.Dirs.Dir, LabelsDir, k.name+".json")
+}
+
+// readTag returns the zero tag if the file is missing or damaged. Such data has no mark, so it is never erased.
+func (i *Inventory) readTag(k key) (tag, error) {
+	var t tag
+	data, err := os.ReadFile(i.tagPath(k))
+	if errors.Is(err, fs.ErrNotExist) {
+		return tag{}, nil
+	}
+	if err != nil {
+		return tag{}, err
+	}
+	if err := json.Unmarshal(data, &t); err != nil {
+		return tag{}, nil
+	}
+	return t, nil
+}
+
+// writeTag stores a tag. The caller holds mu.
+func (i *Inventory) writeTag(k key, t tag) error {
+	data, err := json.Marshal(t)
+	if err != nil {
+		return err
+	}
+	if !k.isImage() {
+		if err := os.MkdirAll(filepath.Dir(i.tagPath(k)), 0o700); err != nil {
+			return err
+		}
+	}
+	if err := datadir.WriteFile(i.tagPath(k), data); err != nil {
+		return err
+	}
+	i.track(k, t)
+	return nil
+}
+
+// removeTag removes a tag, which works on a full disk too. The caller holds mu.
+func (i *Inventory) removeTag(k key) error {
+	err := os.Remove(i.tagPath(k))
+	if err == nil {
+		err = datadir.Sync(filepath.Dir(i.tagPath(k)))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	delete(i.trashed, k)
+	return nil
+}
+
+// Keep takes a volume's data out of the trash, if it is there.
+func (i *Inventory) Keep(kind transfer.Kind, name string) error {
+	k := key{kind, name}
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	t, err := i.readTag(k)
+	if err != nil || !t.inTrash() {
+		return err
+	}
+	t.Mark = mark{}
+	if err := i.writeTag(k, t); err != nil {
+		return i.removeTag(k) // the data matters more than its label
+	}
+	return nil
+}
+
+// updateTags labels the data that a record uses, which also takes it out of the trash. It forgets data that is gone.
+func (i *Inventory) updateTags(found disk) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	// Read the records while holding mu. An older record could otherwise remove the mark that its deletion has just set.
+	desired := i.desiredTags(i.Cached())
+	var errs []error
+	for _, k := range found.keys() {
+		stored, err := i.readTag(k)
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		i.track(k, stored)
+		want, inUse := desired[k]
+		if want.Label == (volumedata.Label{}) { // an older leader does not label records
+			want.Label = stored.Label
+		}
+		if inUse && want != stored {
+			errs = append(errs, i.writeTag(k, want))
+		}
+	}
+	errs = append(errs, i.removeOrphanedTags())
+	if err := errors.Join(errs...); err != nil {
+		i.Log.Debug("cannot update the labels of some volumes; will retry", "error", err)
+	}
+}
+
+// desiredTags returns the tags of the data that is in use and not being deleted.
+func (i *Inventory) desiredTags(records Records) map[key]tag {
+	desired := map[key]tag{}
+	for _, pv := range records.Volumes {
+		if pv.DeletionTimestamp == nil {
+			desired[key{transfer.Directory, pv.Name}] = tag{Label: volumedata.LabelOf(pv)}
+		}
+	}
+	for _, record := range records.Copies {
+		if record.DeletionTimestamp == nil && usesImage(record, i.Node) {
+			desired[key{transfer.Image, record.Name}] = tagOfRecord(record)
+		}
+	}
+	return desired
+}
+
+// usesImage reports whether the record relies on the data in the node's disk image.
+func usesImage(record *copies.VolumeCopies, node string) bool {
+	own := record.Spec.On(node)
+	if own == nil {
+		return false
+	}
+	isReplica := record.Spec.Mirror != nil && own.State != copies.Retired && own.Size > 0
+	return own.State == copies.Current || isReplica
+}
+
+// removeOrphanedTags removes the tags whose data is certainly gone. The caller holds mu.
+func (i *Inventory) removeOrphanedTags() error {
+	entries, err := os.ReadDir(filepath.Join(i.Dirs.Dir, LabelsDir))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	var tagged []key
+	for _, e := range entries {
+		if name, isTag := strings.CutSuffix(e.Name(), ".json"); isTag {
+			tagged = append(tagged, key{transfer.Directory, name})
+		}
+	}
+	for k := range i.trashed {
+		tagged = append(tagged, k)
+	}
+	for _, k := range tagged {
+		if _, statErr := os.Lstat(i.dataPath(k)); errors.Is(statErr, fs.ErrNotExist) {
+			err = errors.Join(err, i.removeTag(k))
+		}
+	}
+	return err
+}

@@ -1,0 +1,274 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/linux/datadir"
+)
+
+const (
+	// erasedReason is the reason of the Event about data that has left the trash.
+	erasedReason = "VolumeTrashErased"
+	// saveInterval is how often a mark's remaining time is saved. A restart of the agent adds at most this much to it.
+	saveInterval = 10 * time.Minute
+)
+
+// errNeeded means that data in the trash was not erased, because a record has its name.
+var errNeeded = errors.New("a volume with this name exists, so the data may be needed; see holt volume list")
+
+// trashItem is data that has a mark.
+type trashItem struct {
+	key
+	mark
+	label volumedata.Label
+	// deadline has a monotonic clock reading, so setting the clock does not move it.
+	deadline time.Time
+}
+
+// track keeps trashed in line with a tag that was just read or written. The caller holds mu.
+func (i *Inventory) track(k key, t tag) {
+	known := i.trashed[k]
+	switch {
+	case !t.inTrash():
+		delete(i.trashed, k)
+	case known != nil && known.Deleted.Equal(t.Mark.Deleted):
+		known.mark = t.Mark
+	default:
+		if i.trashed == nil {
+			i.trashed = map[key]*trashItem{}
+		}
+		i.trashed[k] = &trashItem{key: k, mark: t.Mark, label: t.Label, deadline: time.Now().Add(t.Mark.Remaining)}
+	}
+}
+
+// trash returns the content of the trash, oldest first.
+func (i *Inventory) trash() []trashItem {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	var items []trashItem
+	for item := range maps.Values(i.trashed) {
+		items = append(items, *item)
+	}
+	slices.SortFunc(items, func(a, b trashItem) int { return cmp.Or(a.Deleted.Compare(b.Deleted), cmp.Compare(a.name, b.name)) })
+	return items
+}
+
+// Put implements sized.Trash.
+func (i *Inventory) Put(ctx context.Context, record *copies.VolumeCopies) (kept bool, err error) {
+	t := tagOfRecord(record)
+	if t.Snapshot || t.Ephemeral {
+		return false, nil
+	}
+	return i.put(ctx, key{transfer.Image, record.Name}, t)
+}
+
+// Has implements sized.Trash.
+func (i *Inventory) Has(name string) bool {
+	t, _ := i.readTag(key{transfer.Image, name}) // after an error, the image counts as data without a record
+	return t.inTrash()
+}
+
+// put marks data as trash. It reports false if the caller should erase the data instead, because the trash is off or the
+// disk has no room even for the mark. Of t.Mark, it uses only Discarded.
+func (i *Inventory) put(ctx context.Context, k key, t tag) (kept bool, err error) {
+	setting, err := i.API.TrashSetting(ctx)
+	// Every caller has just read a record, so Forbidden comes from a server of v0.3.0 or older, which has no trash.
+	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("check whether the trash is on: %w", err)
+	}
+	keep, err := volumedata.KeepOf(setting)
+	if err != nil {
+		i.Log.Warn("using the default time for the trash", "error", err)
+	}
+	t.Mark.Deleted = time.Now().Round(0)
+	t.Mark.Remaining = keep
+	t.Mark.Bytes = volume.DiskUsage(ctx, i.dataPath(k))
+
+	written := func() bool {
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		err = i.writeTag(k, t)
+		return !errors.Is(err, syscall.ENOSPC)
+	}
+	i.MakeRoom(ctx, i.dataPath(k), written)
+	if errors.Is(err, syscall.ENOSPC) {
+		i.Event(corev1.EventTypeWarning, erasedReason, fmt.Sprintf("Erasing %s without keeping it in the trash, because the disk is full",
+			title(k, t.Label)))
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func title(k key, label volumedata.Label) string {
+	if label.Claim == "" {
+		return "the deleted volume " + k.name
+	}
+	return fmt.Sprintf("the deleted volume %s of PVC %s/%s", k.name, label.Namespace, label.Claim)
+}
+
+// Bytes implements sized.Trash.
+func (i *Inventory) Bytes(dir string) (sum int64) {
+	for _, item := range i.trashBeside(dir) {
+		sum += item.Bytes
+	}
+	return sum
+}
+
+// MakeRoom implements sized.Trash. It calls enough at least once, and after each erasure.
+func (i *Inventory) MakeRoom(ctx context.Context, dir string, enough func() bool) {
+	if enough() {
+		return
+	}
+	for _, item := range i.trashBeside(dir) {
+		err := i.eraseTrash(ctx, item.key)
+		if errors.Is(err, errNoAnswer) { // the caller may have to evict a pod, and cannot wait for each volume in turn
+			return
+		}
+		if err != nil {
+			i.Log.Debug("cannot erase a volume from the trash", "volume", item.name, "error", err)
+			continue
+		}
+		i.Event(corev1.EventTypeWarning, erasedReason, fmt.Sprintf("Erased %s from the trash early, because the node is short of disk space",
+			title(item.key, item.label)))
+		if enough() {
+			return
+		}
+	}
+}
+
+// trashBeside returns the trash on the file system that has path, or would have it, oldest first.
+func (i *Inventory) trashBeside(path string) []trashItem {
+	items := i.trash()
+	if len(items) == 0 {
+		return nil
+	}
+	device, known := deviceOf(path)
+	return slices.DeleteFunc(items, func(item trashItem) bool {
+		other, otherKnown := deviceOf(i.dataPath(item.key))
+		return !known || !otherKnown || other != device
+	})
+}
+
+func deviceOf(path string) (device uint64, known bool) {
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		info, err = os.Stat(filepath.Dir(path))
+	}
+	if err != nil {
+		return 0, false
+	}
+	return uint64(info.Sys().(*syscall.Stat_t).Dev), true
+}
+
+// tidyTrash erases the data whose time is up, and makes room on a disk that is short of space. It reports whether the trash
+// has changed.
+func (i *Inventory) tidyTrash(ctx context.Context) (changed bool) {
+	before := i.trash()
+	for _, item := range before {
+		if time.Until(item.deadline) > 0 {
+			i.saveRemaining(item.key)
+			continue
+		}
+		if err := i.eraseTrash(ctx, item.key); err != nil {
+			i.Log.Debug("cannot erase an expired volume from the trash; will retry", "volume", item.name, "error", err)
+			continue
+		}
+		i.Event(corev1.EventTypeNormal, erasedReason, fmt.Sprintf("Erased %s, because its time in the trash is up", title(item.key, item.label)))
+	}
+	if len(before) == 0 {
+		return false
+	}
+	for _, dir := range []string{i.Dirs.Dir, i.Images.Dir("")} {
+		i.MakeRoom(ctx, dir, func() bool { return i.hasRoom(dir) })
+	}
+	return len(i.trash()) != len(before)
+}
+
+// hasRoom reports whether the disk of dir is not about to fill up. Its limit is below the eviction threshold, where the eviction
+// manager first removes unused images. It matters if eviction is off, or if the volumes have their own disk. If the disk cannot
+// be measured, it counts as having room, so that an error erases nothing.
+func (i *Inventory) hasRoom(dir string) bool {
+	free, size, err := datadir.Space(dir)
+	onePercent := int64(size / 100)
+	return err != nil || int64(free) >= max(i.Headroom(int64(size))/2, onePercent)
+}
+
+// saveRemaining updates the time that a mark has left, if it is saveInterval out of date. If that fails, the data only stays
+// longer after a restart.
+func (i *Inventory) saveRemaining(k key) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	item := i.trashed[k]
+	if item == nil || item.Remaining-time.Until(item.deadline) < saveInterval {
+		return
+	}
+	t, err := i.readTag(k)
+	if err == nil && t.inTrash() {
+		t.Mark.Remaining = time.Until(item.deadline)
+		err = i.writeTag(k, t)
+	}
+	if err != nil {
+		i.Log.Debug("cannot save the age of a volume in the trash", "volume", k.name, "error", err)
+	}
+}
+
+// eraseTrash erases data that has a mark, unless a record may need it.
+func (i *Inventory) eraseTrash(ctx context.Context, k key) error {
+	// Hold the volume before asking the server. A pod that starts later has to wait, and an earlier one implies a record.
+	release, err := i.Transfers.Hold(k.name, "emptying the trash")
+	if err != nil {
+		return err
+	}
+	defer release()
+	t, err := i.readTag(k)
+	if err != nil {
+		return err
+	}
+	if !t.inTrash() {
+		return errors.New("the data is not in the trash")
+	}
+	where, err := i.reference(ctx, k)
+	if err != nil {
+		return err
+	}
+	if where == here || where == elsewhere && !t.Mark.Discarded {
+		return errNeeded
+	}
+	return i.erase(ctx, k)
+}
+
+// erase removes data and its tag. The caller holds the volume.
+func (i *Inventory) erase(ctx context.Context, k key) error {
+	var err error
+	if k.isImage() {
+		err = i.Images.Erase(ctx, k.name)
+	} else {
+		err = i.Dirs.Remove(k.name)
+	}
+	if err != nil {
+		return err
+	}
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.removeTag(k)
+}

@@ -1,0 +1,70 @@
+package sized
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
+)
+
+// marker is an empty file in a copy's directory that says what this node knows about the image. A record may come from a
+// backup, so it allows the agent to erase or overwrite an image only if a marker agrees. Markers are files and not part of
+// the state, because they must be removable on a full disk.
+type marker string
+
+const (
+	// partial marks the target of a move until it has received and verified all data.
+	partial marker = "partial"
+	// received marks the complete target of a move until it becomes the Current copy.
+	received marker = "received"
+	// leaving marks the source of a move until the move is canceled or the image is used again.
+	leaving marker = "leaving"
+	// unclaimed marks an image that has been without a record, until a record uses its data again.
+	unclaimed marker = "unclaimed"
+)
+
+type markers map[marker]bool
+
+// readMarkers returns the markers in a copy's directory, which need not exist.
+func readMarkers(dir string) (markers, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	found := markers{}
+	for _, e := range entries {
+		switch m := marker(e.Name()); m {
+		case partial, received, leaving, unclaimed:
+			found[m] = true
+		}
+	}
+	return found, nil
+}
+
+// mark durably adds a marker.
+func (v *volume) mark(m marker) error {
+	if _, err := os.Lstat(v.file(string(m))); err == nil {
+		return nil
+	}
+	if err := os.WriteFile(v.file(string(m)), nil, 0o600); err != nil {
+		return err
+	}
+	return datadir.Sync(v.dir)
+}
+
+// unmark durably removes markers.
+func (v *volume) unmark(all ...marker) error {
+	removed := false
+	for _, m := range all {
+		err := os.Remove(v.file(string(m)))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		removed = removed || err == nil
+	}
+	if !removed {
+		return nil
+	}
+	return datadir.Sync(v.dir)
+}

@@ -1,0 +1,186 @@
+package sized
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
+)
+
+// This file has every decision to erase a disk image. DESIGN.md lists what each of them relies on.
+
+// remove takes the copy out of its record. If the files cannot be dealt with, it reports why in the record.
+func (v *volume) remove(ctx context.Context) error {
+	// The watch may be behind a restore that has taken back the deletion.
+	record, err := v.m.read(ctx, v.name)
+	if errors.Is(err, errNoCopy) {
+		return errPending
+	}
+	if err != nil {
+		return err
+	}
+	if !record.Removable(v.m.cfg.Node) {
+		return errPending
+	}
+	if err := v.dispose(ctx, record); err != nil {
+		if reportErr := v.report(ctx, record, 0, "VolumeFailedDelete", err); reportErr != nil {
+			return reportErr
+		}
+		return err
+	}
+	failpoint.Here(failpoint.DiskImageRemoved)
+	next := record.DeepCopy()
+	next.Spec.Copies = slices.DeleteFunc(next.Spec.Copies, func(c copies.Copy) bool { return c.Node == v.m.cfg.Node })
+	return v.m.cfg.API.Update(ctx, next)
+}
+
+// dispose handles the files of a copy that its record gives up. It erases them, moves them to the trash, or keeps them as
+// data without a record.
+func (v *volume) dispose(ctx context.Context, record *copies.VolumeCopies) error {
+	exists, err := v.hasImage()
+	if err != nil {
+		return err
+	}
+	marks, err := readMarkers(v.dir)
+	if err != nil {
+		return err
+	}
+	if !exists || marks[partial] || v.isSpare(record, marks) {
+		return v.erase(ctx)
+	}
+
+	if err := v.takeOutOfService(ctx); err != nil {
+		return err
+	}
+	if record.DeletionTimestamp != nil && v.holdsData(record, marks) {
+		kept, err := v.m.cfg.Trash.Put(ctx, record)
+		if err != nil {
+			return err
+		}
+		if !kept {
+			return v.erase(ctx)
+		}
+	}
+	return v.mark(unclaimed)
+}
+
+// isSpare reports whether both the record and this node's own markers say that another node has the Retired copy's data.
+func (v *volume) isSpare(record *copies.VolumeCopies, marks markers) bool {
+	own := v.m.own(record)
+	switch {
+	case own.State != copies.Retired || marks[unclaimed]:
+		return false
+	case record.Spec.Mirror != nil:
+		// An image with a higher ID was created after the record was saved. ID 0 means that the state was unreadable.
+		return v.state.ID > 0 && v.state.ID <= own.ID
+	}
+	peer := record.Spec.PeerOf(own.Node)
+	peerHasData := peer != nil && record.Spec.Serves(peer.Node)
+	return peerHasData && v.state.ID == own.ID && (marks[leaving] || marks[received])
+}
+
+// holdsData reports whether the image is the data that the user means when deleting the volume.
+func (v *volume) holdsData(record *copies.VolumeCopies, marks markers) bool {
+	own := v.m.own(record)
+	if own.State == copies.Current {
+		return true
+	}
+	return record.Spec.Mirror != nil && own.State != copies.Retired && (own.Size > 0 || !marks[unclaimed])
+}
+
+// clearForNewCopy makes sure that a copy which is not Current does not take over an image with other data. It erases an
+// image that is known to be worthless, and fails for any other.
+func (v *volume) clearForNewCopy(ctx context.Context, record *copies.VolumeCopies) error {
+	own := v.m.own(record)
+	exists, err := v.hasImage()
+	if err != nil || !exists || own.State == copies.Current {
+		return err
+	}
+	marks, err := readMarkers(v.dir)
+	if err != nil {
+		return err
+	}
+	sameCopy := v.state.ID == own.ID
+	switch {
+	case marks[partial] && !sameCopy:
+		return v.erase(ctx)
+	case record.Spec.Mirror == nil && sameCopy && !marks[unclaimed] && (marks[partial] || marks[received]):
+		return nil
+	case record.Spec.Mirror == nil, own.Size == 0 && marks[unclaimed]:
+		return fmt.Errorf("this node already has other data for the volume, which Holt does not overwrite; "+
+			"to see it and the next steps, run: holt volume list --node %s", own.Node)
+	case own.Size == 0 && v.state.ID > 0 && v.state.ID < own.ID:
+		// The leader replaces a replica only while its peer is usable, or after an administrator has accepted the loss.
+		return v.erase(ctx)
+	}
+	return nil
+}
+
+// Erase removes a disk image that has no record on this node. The caller has established that nobody needs its data.
+func (m *Manager) Erase(ctx context.Context, name string) error {
+	m.mu.Lock()
+	v := m.volumes[name]
+	if v == nil { // somebody has put the files there while the agent was running
+		v = m.add(name)
+	}
+	m.mu.Unlock()
+	defer v.wake.raise()
+	_, err := inTurn(ctx, v, func() (struct{}, error) {
+		if _, record := m.find(name); m.own(record) != nil {
+			return struct{}{}, errors.New("a volume is using the disk image again")
+		}
+		return struct{}{}, v.erase(ctx)
+	})
+	return err
+}
+
+// hasImage reports whether the image exists, and fails if it cannot tell.
+func (v *volume) hasImage() (bool, error) {
+	_, err := os.Lstat(v.image)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// takeOutOfService closes the copy and stops its replication. It fails while the copy is in use.
+func (v *volume) takeOutOfService(ctx context.Context) error {
+	if pods, holds := v.users(); pods+holds > 0 {
+		return errors.New("the disk image cannot be removed while it is in use; delete the pods that use it")
+	}
+	if err := v.close(ctx); err != nil {
+		return err
+	}
+	return v.drop(ctx)
+}
+
+// erase removes the copy's directory. It removes the image first, so that a crash cannot leave an image without the state
+// and the markers that describe it.
+func (v *volume) erase(ctx context.Context) error {
+	if err := v.takeOutOfService(ctx); err != nil {
+		return err
+	}
+	if _, err := os.Lstat(v.dir); errors.Is(err, fs.ErrNotExist) {
+		v.state = state{}
+		return nil
+	}
+	if err := removeFile(v.image); err != nil {
+		return err
+	}
+	if err := datadir.Sync(v.dir); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(v.dir); err != nil {
+		return err
+	}
+	v.state = state{}
+	v.m.resized.raise()
+	v.m.cfg.Log.Info("removed a disk image", "volume", v.name)
+	return datadir.Sync(v.m.cfg.Dir)
+}
