@@ -21,21 +21,21 @@ import (
 func newVolume() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "volume",
-		Short: "List, move, export and import persistent volumes",
+		Short: "List, move, export, import and recover persistent volumes",
 		Example: `  holt volume list
   holt volume export data data.tar -n shop`,
 		Args: arguments(),
 		RunE: showHelp,
 	}
 	cmd.AddCommand(newVolumeList(), newVolumeMove(), newVolumeExport(), newVolumeImport(), newVolumePromote(),
-		newVolumeInstallSnapshots())
+		newVolumeAdopt(), newVolumeDiscard(), newVolumeTrash(), newVolumeInstallSnapshots())
 	return cmd
 }
 
-// volumeCall holds what every subcommand needs. claim is the name of the PersistentVolumeClaim, if the command takes one.
+// volumeCall holds what every subcommand needs. name is the first argument, which is a claim or a volume.
 type volumeCall struct {
 	volume.Cluster
-	namespace, claim string
+	namespace, name string
 }
 
 // volumeCommand adds the common flags to cmd, and makes it connect to the cluster and call run. Notes and progress go to
@@ -61,9 +61,8 @@ func volumeCommand(cmd *cobra.Command, run func(ctx context.Context, c volumeCal
 			namespace: cmp.Or(namespace, contextNamespace, "default"),
 		}
 		if len(args) > 0 {
-			c.claim = strings.TrimPrefix(strings.TrimPrefix(args[0], "pvc/"), "persistentvolumeclaim/")
-			if len(validation.IsDNS1123Subdomain(c.claim)) > 0 {
-				return fmt.Errorf("%q is not a valid name; to select a namespace, use -n", args[0])
+			if c.name, err = objectName(args[0]); err != nil {
+				return err
 			}
 		}
 		return run(cmd.Context(), c, args)
@@ -71,10 +70,28 @@ func volumeCommand(cmd *cobra.Command, run func(ctx context.Context, c volumeCal
 	return cmd
 }
 
+// objectName returns the name in an argument, which may have a prefix as in the output of kubectl get -o name.
+func objectName(arg string) (string, error) {
+	name := arg
+	for _, prefix := range []string{"pvc/", "persistentvolumeclaim/", "pv/", "persistentvolume/"} {
+		name = strings.TrimPrefix(name, prefix)
+	}
+	if len(validation.IsDNS1123Subdomain(name)) > 0 {
+		return "", fmt.Errorf("%q is not a valid name; to select a namespace, use -n", arg)
+	}
+	return name, nil
+}
+
 // completeClaim completes the CLAIM argument, and leaves a FILE after it to the shell.
 func completeClaim(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	if len(args) == 1 && strings.HasSuffix(cmd.Use, "FILE") {
 		return nil, cobra.ShellCompDirectiveDefault
+	}
+	if strings.Contains(cmd.Use, "VOLUME") { // the claim comes second
+		if len(args) == 0 {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		args = args[1:]
 	}
 	source := claimNames
 	if flagValue(cmd, "snapshot") == "true" {
@@ -91,7 +108,8 @@ func newVolumeList() *cobra.Command {
 		Short: "List volumes with their nodes, usage and health",
 		Long: `List volumes with their nodes, usage and health.
 
-The list covers all namespaces unless you pass -n.`,
+The list covers all namespaces unless you pass -n. It also shows the data on the nodes' disks that no volume
+uses, such as the trash, and the next step for each volume that needs attention.`,
 		Example: `  holt volume list
   holt volume list --node agent-1 -o json`,
 		Args: arguments(),
@@ -112,13 +130,24 @@ The list covers all namespaces unless you pass -n.`,
 			return err
 		}
 		if namespace != "" {
-			rows = slices.DeleteFunc(rows, func(row volume.Row) bool { return row.Namespace != namespace })
+			rows = slices.DeleteFunc(rows, func(row volume.Row) bool { return cmp.Or(row.Namespace, row.FormerNamespace) != namespace })
 		}
 		if output.isJSON() {
 			return printJSONLine(cmd, rows)
 		}
-		return volume.PrintTable(cmd.OutOrStdout(), rows)
+		return printVolumes(cmd, c, rows)
 	})
+}
+
+// printVolumes prints the table, and then the next steps as notes.
+func printVolumes(cmd *cobra.Command, c volumeCall, rows []volume.Row) error {
+	if err := volume.PrintTable(cmd.OutOrStdout(), rows); err != nil {
+		return err
+	}
+	if steps := volume.NextSteps(rows); len(steps) > 0 {
+		c.Note("\nNext steps:\n  " + strings.Join(steps, "\n  "))
+	}
+	return nil
 }
 
 func newVolumeMove() *cobra.Command {
@@ -159,7 +188,7 @@ read back and verified. Volume snapshots stay on the old node. If a move is inte
 		if all {
 			return c.MoveAll(ctx, from, to)
 		}
-		return c.Move(ctx, c.namespace, c.claim, from, to)
+		return c.Move(ctx, c.namespace, c.name, from, to)
 	})
 }
 
@@ -184,9 +213,9 @@ verifies.`,
 			export = c.ExportSnapshot
 		}
 		if args[1] == "-" {
-			return export(ctx, c.namespace, c.claim, rawOutput(cmd))
+			return export(ctx, c.namespace, c.name, rawOutput(cmd))
 		}
-		err := writeNewFile(args[1], func(f *os.File) error { return export(ctx, c.namespace, c.claim, f) })
+		err := writeNewFile(args[1], func(f *os.File) error { return export(ctx, c.namespace, c.name, f) })
 		if err != nil {
 			return err
 		}
@@ -212,7 +241,7 @@ func newVolumeImport() *cobra.Command {
 		Long: `Fill an unused volume from a tar file.
 
 CLAIM is the name of a PersistentVolumeClaim that no pod is using. If it is still Pending, its volume is
-created on the node that you give with --node.
+created on the node that you give with --node. If its files are gone, it gets a new volume under the same name.
 
 FILE is an archive from holt volume export or a plain tar file, and may be compressed with gzip. Use - to read
 from standard input. The files appear all at once, after the archive has been verified.`,
@@ -220,12 +249,12 @@ from standard input. The files appear all at once, after the archive has been ve
   tar -C files -c . | holt volume import data - --node agent-1`,
 		Args: arguments("CLAIM", "FILE"),
 	}
-	cmd.Flags().StringVar(&o.Node, "node", "", "node on which to create the volume if the claim is Pending")
+	cmd.Flags().StringVar(&o.Node, "node", "", "node on which to create the volume if the claim is Pending, or its files are gone")
 	completeFlag(cmd, "node", nodeNames)
 	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false, "replace all existing data in the volume")
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, args []string) error {
 		o.Namespace = c.namespace
-		o.Claim = c.claim
+		o.Claim = c.name
 		o.Archive = cmd.InOrStdin()
 		if args[1] != "-" {
 			f, err := os.Open(args[1])
@@ -238,7 +267,7 @@ from standard input. The files appear all at once, after the archive has been ve
 				return err
 			}
 			if info.IsDir() {
-				return fmt.Errorf("%s is a directory; to import it, run: tar -C %[1]s -c . | holt volume import %s -", args[1], c.claim)
+				return fmt.Errorf("%s is a directory; to import it, run: tar -C %[1]s -c . | holt volume import %s -", args[1], c.name)
 			}
 			o.Archive = f
 			o.Bytes = info.Size()
@@ -246,7 +275,7 @@ from standard input. The files appear all at once, after the archive has been ve
 		if err := c.Import(ctx, o); err != nil {
 			return err
 		}
-		c.Note("Imported into claim " + c.claim + ".")
+		c.Note("Imported into claim " + c.name + ".")
 		return nil
 	})
 }
@@ -270,6 +299,6 @@ discards the other copy.`,
 	completeFlag(cmd, "node", nodeNames)
 	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "discard the other copy, including any writes that exist only on that copy")
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, _ []string) error {
-		return c.Promote(ctx, c.namespace, c.claim, node, acceptLoss)
+		return c.Promote(ctx, c.namespace, c.name, node, acceptLoss)
 	})
 }

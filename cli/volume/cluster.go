@@ -13,12 +13,12 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sleep"
@@ -35,6 +35,10 @@ var (
 	volumes = corev1.SchemeGroupVersion.WithResource("persistentvolumes")
 	nodes   = corev1.SchemeGroupVersion.WithResource("nodes")
 	pods    = corev1.SchemeGroupVersion.WithResource("pods")
+
+	namespaces     = corev1.SchemeGroupVersion.WithResource("namespaces")
+	configMaps     = corev1.SchemeGroupVersion.WithResource("configmaps")
+	storageClasses = storagev1.SchemeGroupVersion.WithResource("storageclasses")
 )
 
 // Cluster runs the commands.
@@ -46,68 +50,6 @@ type Cluster struct {
 }
 
 func (c Cluster) notef(format string, args ...any) { c.Note(fmt.Sprintf(format, args...)) }
-
-// stored is a volume or a volume snapshot whose data Holt keeps on nodes.
-//
-// record is nil for a local volume, which is a plain directory. pv is nil for a volume snapshot, for a volume that is still
-// being copied, and for a retained volume whose PersistentVolume was deleted.
-type stored struct {
-	name   string
-	pv     *corev1.PersistentVolume
-	record *copies.VolumeCopies
-}
-
-func hasRecord(pv *corev1.PersistentVolume) bool {
-	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == copies.Driver
-}
-
-func (v stored) replicated() bool { return v.record != nil && v.record.Spec.Mirror != nil }
-
-func (v stored) snapshot() bool { return v.record != nil && v.record.Spec.Snapshot }
-
-// claim returns the volume's PersistentVolumeClaim, or nil if it has none.
-func (v stored) claim() *corev1.ObjectReference {
-	if v.pv == nil || v.pv.Status.Phase == corev1.VolumeReleased {
-		return nil
-	}
-	return v.pv.Spec.ClaimRef
-}
-
-// node returns the node that can open the volume.
-func (v stored) node() string {
-	switch {
-	case v.record == nil:
-		return localvolume.NodeOf(v.pv)
-	case v.replicated():
-		return v.record.Spec.Mirror.Primary
-	}
-	for _, c := range v.record.Spec.Copies {
-		if c.State == copies.Current {
-			return c.Node
-		}
-	}
-	return ""
-}
-
-// String describes the volume by the name that its user knows.
-func (v stored) String() string {
-	if v.snapshot() {
-		return "volume snapshot " + v.name
-	}
-	if ref := v.claim(); ref != nil {
-		return "claim " + ref.Namespace + "/" + ref.Name
-	}
-	return "volume " + v.name
-}
-
-func (v stored) request(method, node, operation string, query url.Values) client.Request {
-	kind := transfer.Directory
-	if v.record != nil {
-		kind = transfer.Image
-	}
-	return client.Request{Method: method, Query: query.Encode(), ContentType: "application/x-tar",
-		Path: client.Path(nodes, "", node, "proxy") + transfer.Prefix + string(kind) + "/" + v.name + "/" + operation}
-}
 
 func (c Cluster) claim(ctx context.Context, namespace, name string) (*corev1.PersistentVolumeClaim, error) {
 	claim := &corev1.PersistentVolumeClaim{}
@@ -144,8 +86,8 @@ func (c Cluster) volume(ctx context.Context, name string) (v stored, err error) 
 		v.record, err = c.record(ctx, name)
 		return v, err
 	}
-	if localvolume.NodeOf(v.pv) == "" {
-		return v, fmt.Errorf("volume %s does not use the \"local\", \"sized\" or \"replicated\" storage class; use the tools of its storage provider", name)
+	if !isLocal(v.pv) {
+		return v, errForeign(name)
 	}
 	return v, nil
 }
@@ -180,12 +122,12 @@ func (c Cluster) records(ctx context.Context, selector string) ([]copies.VolumeC
 
 // checkUnused fails if a pod uses the claim. It asks the API, so it also finds pods on a lost node, which no agent sees.
 func (c Cluster) checkUnused(ctx context.Context, namespace, claim string) error {
-	all, err := list[corev1.Pod](ctx, c.API, pods, namespace, "")
+	all, err := c.podsOf(ctx, namespace, claim)
 	if err != nil {
 		return err
 	}
 	for _, pod := range all {
-		if !podrules.HasEnded(&pod) && pod.Spec.NodeName != "" && slices.Contains(podrules.VolumeClaims(&pod), claim) {
+		if !podrules.HasEnded(&pod) {
 			return fmt.Errorf("pod %s on node %s is using claim %s; stop the pod first, for example with kubectl scale --replicas=0", pod.Name, pod.Spec.NodeName, claim)
 		}
 	}

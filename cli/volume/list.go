@@ -4,31 +4,21 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
-	"sync"
-	"text/tabwriter"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// statsTimeout keeps the list quick if a node has just failed.
-const statsTimeout = 2 * time.Second
-
-// Row describes one volume.
+// Row describes one volume, or data on a node that no volume uses.
 type Row struct {
 	Namespace string   `json:"namespace,omitempty"`
 	Claim     string   `json:"claim,omitempty"`
@@ -41,27 +31,70 @@ type Row struct {
 	Pods      []string      `json:"pods,omitempty"`
 	Health    copies.Health `json:"health"`
 	Note      string        `json:"note,omitempty"`
+	// Next is the next step, and Command carries it out. See volumedata.Verdict.
+	Next    string `json:"next,omitempty"`
+	Command string `json:"command,omitempty"`
+	// FormerNamespace and FormerClaim say which claim the data belonged to, if it has none now.
+	FormerNamespace string `json:"formerNamespace,omitempty"`
+	FormerClaim     string `json:"formerClaim,omitempty"`
+	// Expires is the earliest time at which data leaves the trash, unless its node runs short of space.
+	Expires time.Time `json:"expires,omitzero"`
 }
 
-// List returns the volumes of the classes local, sized and replicated. An empty node means all nodes.
+// List returns the volumes of the classes local, sized and replicated, and the data on the nodes that no volume uses. An empty
+// node means all nodes.
 func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
-	all, err := c.storedOn(ctx, node)
+	// Read the reports before the records. In the other order, a new volume could look like data without a record.
+	disks, err := c.survey(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ready, err := c.readiness(ctx)
+	all, err := c.storedOn(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	if _, known := ready[node]; node != "" && !known && len(all) == 0 {
-		return nil, fmt.Errorf("the cluster has no node %s; see kubectl get nodes", node)
-	}
-	running, err := list[corev1.Pod](ctx, c.API, pods, "", "")
+	users, err := c.users(ctx)
 	if err != nil {
 		return nil, err
 	}
+	claims := c.claimsByName(ctx)
+
+	rows := unusedRows(disks, all)
+	mountedOn := map[string]bool{}
+	for _, v := range slices.DeleteFunc(all, stored.snapshot) {
+		row := v.row(disks)
+		if claim := claims[row.key()]; claim != nil && claim.Annotations[transfer.IncompleteAnnotation] != "" {
+			row.addNote("an import has not finished, so no pod can use the claim")
+		}
+		row.Pods = users[row.key()]
+		if row.Pods != nil && disks.Ready(v.node()) && row.isOn(node) {
+			mountedOn[v.node()] = true
+		}
+		rows = append(rows, row)
+	}
+	rows = slices.DeleteFunc(rows, func(row Row) bool { return !row.isOn(node) })
+	if node != "" && !disks.Exists(node) && len(rows) == 0 {
+		return nil, errNoNode(node)
+	}
+
+	// If a node does not answer, usage prints a note, and UsedBytes stays nil for its volumes.
+	used := c.usage(ctx, slices.Collect(maps.Keys(mountedOn)))
+	for i := range rows {
+		rows[i].UsedBytes = used[rows[i].key()]
+		rows[i].replaceIfTaken(claims)
+	}
+	slices.SortStableFunc(rows, func(a, b Row) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Claim, b.Claim))
+	})
+	c.noteIncompleteReports(disks)
+	return rows, nil
+}
+
+// users returns the names of the pods that use each claim.
+func (c Cluster) users(ctx context.Context) (map[nodestats.ClaimRef][]string, error) {
+	all, err := list[corev1.Pod](ctx, c.API, pods, "", "")
 	users := map[nodestats.ClaimRef][]string{}
-	for _, pod := range running {
+	for _, pod := range all {
 		if podrules.HasEnded(&pod) || pod.Spec.NodeName == "" {
 			continue
 		}
@@ -70,157 +103,119 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 			users[key] = append(users[key], pod.Name)
 		}
 	}
-	incomplete := c.unfinishedImports(ctx)
-	rows := []Row{}
-	nodesToAsk := map[string]bool{}
-	for _, v := range slices.DeleteFunc(all, stored.snapshot) {
-		row := v.row(ready)
-		if incomplete[v.name] {
-			row.Note = strings.TrimSuffix("an import has not finished, so no pod can use the claim; "+row.Note, "; ")
-		}
-		row.Pods = users[row.key()]
-		if row.Pods != nil && ready[v.node()] {
-			nodesToAsk[v.node()] = true
-		}
-		rows = append(rows, row)
-	}
-	// If a node does not answer, usage prints a note, and UsedBytes stays nil for its volumes.
-	used := c.usage(ctx, slices.Collect(maps.Keys(nodesToAsk)))
-	for i, row := range rows {
-		rows[i].UsedBytes = used[row.key()]
-	}
-	slices.SortStableFunc(rows, func(a, b Row) int {
-		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Claim, b.Claim))
-	})
-	return rows, nil
+	return users, err
 }
 
-// unfinishedImports returns the names of the volumes whose claims are marked as incomplete. If the claims cannot be listed,
-// it only prints a note, because the rest of the list is still useful.
-func (c Cluster) unfinishedImports(ctx context.Context) map[string]bool {
+// claimsByName returns all claims. If they cannot be listed, it only prints a note, because the rest of the list is still
+// useful.
+func (c Cluster) claimsByName(ctx context.Context) map[nodestats.ClaimRef]*corev1.PersistentVolumeClaim {
 	all, err := list[corev1.PersistentVolumeClaim](ctx, c.API, claims, "", "")
 	if err != nil {
 		c.notef("Unfinished imports are not shown: %v", err)
-		return nil
 	}
-	incomplete := map[string]bool{}
+	byName := map[nodestats.ClaimRef]*corev1.PersistentVolumeClaim{}
 	for _, claim := range all {
-		if claim.Annotations[transfer.IncompleteAnnotation] != "" {
-			incomplete[claim.Spec.VolumeName] = true
+		byName[nodestats.ClaimRef{Namespace: claim.Namespace, Name: claim.Name}] = &claim
+	}
+	return byName
+}
+
+// noteIncompleteReports says which nodes may have data that their reports do not show.
+func (c Cluster) noteIncompleteReports(disks survey) {
+	for _, node := range disks.Nodes() {
+		report, _ := disks.Report(node)
+		if report.Omitted > 0 {
+			c.notef("Node %s has %d more unused volumes than it can report. They appear once you have removed some.", node, report.Omitted)
+		}
+		if report.Problem != "" {
+			c.notef("Node %s cannot check all of its disk: %s", node, report.Problem)
 		}
 	}
-	return incomplete
 }
 
 func (r Row) key() nodestats.ClaimRef {
 	return nodestats.ClaimRef{Namespace: r.Namespace, Name: r.Claim}
 }
 
-func (v stored) row(ready map[string]bool) Row {
-	verdict := v.health(ready)
-	row := Row{Volume: v.name, Health: verdict.Health, Note: verdict.Reason}
+// isOn reports whether the row has a copy on the node. An empty node means any node.
+func (r Row) isOn(node string) bool { return node == "" || slices.Contains(r.Nodes, node) }
+
+// addNote puts a remark in front of the note.
+func (r *Row) addNote(remark string) { r.Note = strings.TrimSuffix(remark+"; "+r.Note, "; ") }
+
+func (r *Row) setVerdict(verdict volumedata.Verdict) {
+	r.Health = verdict.Health
+	r.Note = verdict.Reason
+	r.Next = verdict.Next
+	r.Command = verdict.Command
+}
+
+// replaceIfTaken completes the row's command if the data's former claim has been created again with another volume.
+func (r *Row) replaceIfTaken(claims map[nodestats.ClaimRef]*corev1.PersistentVolumeClaim) {
+	const flag = " --replace"
+	claim := claims[nodestats.ClaimRef{Namespace: r.FormerNamespace, Name: r.FormerClaim}]
+	taken := claim != nil && claim.Spec.VolumeName != "" && claim.Spec.VolumeName != r.Volume
+	if taken && r.Command != "" && !strings.HasSuffix(r.Command, flag) {
+		r.Command += flag
+	}
+}
+
+func (v stored) row(disks survey) Row {
+	row := Row{Volume: v.name, Nodes: v.nodes()}
+	row.setVerdict(disks.Health(v.records()))
+	var label volumedata.Label
 	if v.pv != nil {
+		label = volumedata.LabelOf(v.pv)
 		row.Class = v.pv.Spec.StorageClassName
-		row.Bytes = v.pv.Spec.Capacity.Storage().Value()
+		row.Bytes = label.Bytes
 	} else {
+		label = volumedata.LabelOfRecord(v.record)
 		row.Bytes = v.record.Spec.Request
-		row.Note = strings.TrimSuffix(whyNoPersistentVolume(v.record)+"; "+row.Note, "; ")
 	}
 	if ref := v.claim(); ref != nil {
 		row.Namespace = ref.Namespace
 		row.Claim = ref.Name
-	}
-	if v.record == nil {
-		row.Nodes = []string{v.node()}
 		return row
 	}
-	for _, c := range v.record.Spec.Copies {
-		if c.State != copies.Retired {
-			row.Nodes = append(row.Nodes, c.Node)
+
+	row.FormerNamespace = label.Namespace
+	row.FormerClaim = label.Claim
+	switch {
+	case v.beingDeleted() || v.pv != nil && v.pv.Spec.ClaimRef != nil && !label.Retain:
+		row.addNote("it is being deleted")
+	case v.pv == nil && v.record.Spec.Capacity == 0 && v.record.Spec.Source != "":
+		row.addNote("it is being copied from " + v.record.Spec.Source)
+	case v.pv == nil && !label.Retain && label.Claim != "":
+		row.addNote("it has no PersistentVolume yet")
+	default:
+		row.addNote("it was retained, and has no PVC")
+		if row.Next == "" {
+			row.Next = "attach it to a PVC, or remove it with holt volume discard " + v.name
+			row.Command = fmt.Sprintf("holt volume adopt %s %s -n %s", v.name, cmp.Or(label.Claim, "CLAIM"), cmp.Or(label.Namespace, "NAMESPACE"))
 		}
 	}
 	return row
 }
 
-func whyNoPersistentVolume(record *copies.VolumeCopies) string {
-	switch {
-	case record.DeletionTimestamp != nil:
-		return "it is being deleted"
-	case record.Spec.Capacity == 0 && record.Spec.Source != "":
-		return "it is being copied from " + record.Spec.Source
+// unusedRows returns a row for each directory and disk image that the records do not use.
+func unusedRows(disks survey, all []stored) []Row {
+	byName := map[string]stored{}
+	for _, v := range all {
+		byName[v.name] = v
 	}
-	return "it has no PersistentVolume; to delete its data, run kubectl delete volumecopies " + record.Name
-}
-
-// health returns the volume's health. A local volume is treated like a sized volume, which also has a single copy.
-func (v stored) health(ready map[string]bool) copies.Verdict {
-	isReady := func(node string) bool { return ready[node] }
-	if v.record != nil {
-		return v.record.Spec.Health(isReady)
-	}
-	localCopy := copies.Copy{Node: v.node(), State: copies.Current}
-	if move := localvolume.MoveOf(v.pv); move.Active {
-		localCopy.MoveTo = move.To
-	}
-	return (&copies.Spec{Copies: []copies.Copy{localCopy}}).Health(isReady)
-}
-
-func describeCopies(s *copies.Spec) string {
-	var parts []string
-	for _, c := range s.Copies {
-		part := c.Node + " is " + string(c.State)
-		if c.MoveTo != "" {
-			part += " and moving to " + c.MoveTo
-		}
-		if c.Problem != "" {
-			part += " (" + c.Problem + ")"
-		}
-		parts = append(parts, part)
-	}
-	return strings.Join(parts, ", ")
-}
-
-// usage asks the given nodes how many bytes each claim uses. It skips the nodes that do not respond in time.
-func (c Cluster) usage(ctx context.Context, on []string) map[nodestats.ClaimRef]*uint64 {
-	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
-	defer cancel()
-	var mu sync.Mutex
-	var group errgroup.Group
-	group.SetLimit(32)
-	used := map[nodestats.ClaimRef]*uint64{}
-	for _, node := range on {
-		group.Go(func() error {
-			var summary nodestats.Summary
-			// A node that fails adds nothing, and does not stop the others. The first error is shown as a note below.
-			err := c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(nodes, "", node, "proxy") + "/stats/summary"}, &summary)
-			if err != nil {
-				return err
+	rows := []Row{}
+	for _, name := range disks.Names() {
+		v := byName[name]
+		v.name = name
+		for _, f := range disks.Unused(v.records()) {
+			row := Row{Volume: name, Class: f.Class, Nodes: []string{f.Node}, Bytes: f.Bytes,
+				FormerNamespace: f.Namespace, FormerClaim: f.Claim, Expires: f.Expires}
+			if f.Image != nil {
+				row.Bytes = f.Image.Size
 			}
-			mu.Lock()
-			defer mu.Unlock()
-			for claim, fs := range summary.Claims() {
-				used[claim] = fs.UsedBytes
-			}
-			return nil
-		})
-	}
-	if err := group.Wait(); err != nil {
-		c.notef("The disk usage of some volumes is unknown: %v", err)
-	}
-	return used
-}
-
-// PrintTable writes the rows as a table.
-func PrintTable(out io.Writer, rows []Row) error {
-	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(w, "NAMESPACE\tCLAIM\tCLASS\tNODES\tSIZE\tUSED\tPODS\tHEALTH\tNOTE")
-	for _, r := range rows {
-		used := "-"
-		if r.UsedBytes != nil {
-			used = fmt.Sprintf("%dMi", (*r.UsedBytes+1<<20-1)>>20)
+			row.setVerdict(disks.Judge(v.records(), f))
+			rows = append(rows, row)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", cmp.Or(r.Namespace, "-"), cmp.Or(r.Claim, "("+r.Volume+")"), cmp.Or(r.Class, "-"),
-			strings.Join(r.Nodes, ","), resource.NewQuantity(r.Bytes, resource.BinarySI), used, cmp.Or(strings.Join(r.Pods, ","), "-"), r.Health, r.Note)
 	}
-	return w.Flush()
+	return rows
 }

@@ -13,6 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 )
 
 // settleTimeout bounds the wait for an agent's cleanup. The agent repeats the cleanup by itself.
@@ -73,6 +74,9 @@ func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
 	if err != nil {
 		return err
 	}
+	if err := c.checkDisks(ctx, v, to); err != nil {
+		return err
+	}
 	if v.replicated() {
 		return c.moveReplica(ctx, v, from, target)
 	}
@@ -109,6 +113,36 @@ func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
 	}
 	c.notef("Moved the %s from node %s to node %s.", v, source, to)
 	return nil
+}
+
+// checkDisks fails if the volume's data is missing, or if the target has other data under the volume's name. The agents would
+// reject such a move too, but cannot say where the data is.
+func (c Cluster) checkDisks(ctx context.Context, v stored, to string) error {
+	disks, err := c.survey(ctx)
+	if err != nil {
+		return err
+	}
+	records := v.records()
+	if disks.Lost(records) {
+		return fmt.Errorf("the %s cannot be moved, because %s", v, explain(disks.Health(records)))
+	}
+	for _, f := range disks.Unused(records) {
+		if f.Node != to {
+			continue
+		}
+		verdict := disks.Judge(records, f)
+		if verdict.Health == volumedata.Trashed {
+			return fmt.Errorf("node %s has another copy of the %s in its trash, which a move does not overwrite; to erase it, run: "+
+				"holt volume trash empty %s --node %[1]s", to, v, v.name)
+		}
+		return fmt.Errorf("a move does not overwrite data, and node %s has %s", to, explain(verdict))
+	}
+	return nil
+}
+
+// explain returns a verdict's reason, and its next step on a second line.
+func explain(verdict volumedata.Verdict) string {
+	return verdict.Reason + "\nNext step: " + nextStep(verdict.Next, verdict.Command)
 }
 
 func (c Cluster) checkVolumeUnused(ctx context.Context, v stored) error {

@@ -2,11 +2,10 @@ package volume
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-
-	"github.com/holt-project/holt/internal/contract/localvolume"
 )
 
 // storedOn returns the volumes and volume snapshots that have a copy on a node. An empty node means all nodes.
@@ -22,7 +21,7 @@ func (c Cluster) storedOn(ctx context.Context, node string) (all []stored, err e
 	byName := map[string]*corev1.PersistentVolume{}
 	for _, pv := range pvs {
 		byName[pv.Name] = &pv
-		if localvolume.NodeOf(&pv) != "" {
+		if isLocal(&pv) {
 			all = append(all, stored{name: pv.Name, pv: &pv})
 		}
 	}
@@ -32,8 +31,9 @@ func (c Cluster) storedOn(ctx context.Context, node string) (all []stored, err e
 	if node == "" {
 		return all, nil
 	}
-	return slices.DeleteFunc(all, func(v stored) bool {
-		hasCopyOnNode := v.node() == node || (v.record != nil && isActive(&v.record.Spec, node))
-		return !hasCopyOnNode
-	}), nil
+	return slices.DeleteFunc(all, func(v stored) bool { return !v.isOn(node) }), nil
+}
+
+func errNoNode(name string) error {
+	return fmt.Errorf("the cluster has no node %s; see kubectl get nodes", name)
 }

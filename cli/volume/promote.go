@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/holt-project/holt/internal/contract/copies"
 )
 
@@ -27,13 +25,14 @@ func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acce
 	if !v.replicated() {
 		return fmt.Errorf("claim %s is not replicated, so it has no other copy to promote", name)
 	}
-	ready, err := c.readiness(ctx)
+	disks, err := c.survey(ctx)
 	if err != nil {
 		return err
 	}
 	spec := &v.record.Spec
-	health := v.health(ready).Health
+	health := spec.Health(disks.Ready).Health
 	c.notef("The %s is %s: %s.", v, health, describeCopies(spec))
+	actual := disks.Actual(v.records())
 	own := spec.On(node)
 	peer := spec.PeerOf(node)
 	stuckPeer := spec.Serves(node) && peer != nil && peer.State != copies.Current && peer.Problem != "" // as after a split brain
@@ -43,9 +42,9 @@ func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acce
 	switch {
 	case !isActive(spec, node) || peer == nil:
 		return errors.New("choose which of these copies to promote by passing its node with --node")
-	case own.Size == 0 || own.Failed:
-		return fmt.Errorf("the copy on node %s has no usable disk image; bring node %s back, or import a backup into a new claim", node, peer.Node)
-	case !ready[node]:
+	case own.Size == 0 || actual.On(node).Failed:
+		return fmt.Errorf("the copy on node %s has no usable disk image; bring node %s back, or see holt volume list for other data", node, peer.Node)
+	case !disks.Ready(node):
 		return fmt.Errorf("node %s is not Ready; start it first", node)
 	}
 	c.notef("Promoting the copy on node %s discards the copy on node %s, including all writes that exist only there.", node, peer.Node)
@@ -68,14 +67,4 @@ func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acce
 	}
 	c.notef("The volume now uses the copy on node %s.", node)
 	return nil
-}
-
-// readiness says for each node whether it is Ready.
-func (c Cluster) readiness(ctx context.Context) (map[string]bool, error) {
-	all, err := list[corev1.Node](ctx, c.API, nodes, "", "")
-	ready := map[string]bool{}
-	for _, node := range all {
-		ready[node.Name] = isReady(&node)
-	}
-	return ready, err
 }

@@ -46,13 +46,24 @@ type world struct {
 
 type imageFile string
 
-func (f imageFile) Hold(ctx context.Context, name string, _ bool) (string, func() error, error) {
-	return f.HoldImage(ctx, name)
-}
-
-func (f imageFile) HoldImage(context.Context, string) (string, func() error, error) {
+func (f imageFile) Hold(context.Context, string, bool) (string, func() error, error) {
 	return string(f), func() error { return nil }, nil
 }
+
+func (f imageFile) SendImage(_ context.Context, _ string, send func(string) error) error {
+	return send(string(f))
+}
+
+func (f imageFile) ReceiveImage(_ context.Context, _ string, fill func(string) error) error {
+	return fill(string(f))
+}
+
+func (imageFile) KeepImage(_ context.Context, _ string, cancel func() error) error { return cancel() }
+
+// emptyTrash is the inventory of a node that has nothing in its trash.
+type emptyTrash struct{ transfer.Inventory }
+
+func (emptyTrash) Keep(transferapi.Kind, string) error { return nil }
 
 func newWorld(t *testing.T, spec copies.Spec) *world {
 	spec.Request = imageSize
@@ -80,7 +91,7 @@ func newWorld(t *testing.T, spec copies.Spec) *world {
 		testkit.Must(t, os.WriteFile(string(w.images[node]), bytes.Repeat([]byte(node), imageSize), 0o600))
 		cfg := streams.Config{Allow: func(*http.Request) bool { return true }}
 		if node != "c" { // the agent of c is too old
-			cfg.Volumes = (&transfer.Service{API: api, Node: node, Dir: dir, PodsDir: dir, Images: w.images[node], Log: log}).Serve
+			cfg.Volumes = (&transfer.Service{API: api, Node: node, Dir: dir, PodsDir: dir, Images: w.images[node], Inventory: emptyTrash{}, Log: log}).Serve
 		}
 		mux.Handle(prefix+"/", http.StripPrefix(prefix, streams.Handler(cfg, nil, log)))
 	}

@@ -1,0 +1,281 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/podrules"
+)
+
+// Adoption describes one run of holt volume adopt.
+type Adoption struct {
+	Volume, Namespace string
+	// Claim may be empty if the volume has a claim, or is a volume snapshot.
+	Claim string
+	// Node chooses among several nodes that have data for the volume.
+	Node string
+	// Replace allows the claim to give up the data that it has. AcceptLoss allows adopting a single replica.
+	Replace, AcceptLoss bool
+}
+
+// adopter holds what one adoption has read, before it changes anything.
+type adopter struct {
+	Cluster
+	Adoption
+	disks survey
+	v     stored
+	// claim is nil if it has to be created.
+	claim *corev1.PersistentVolumeClaim
+	// chosen is the data that the records must point to. It is empty if they do already.
+	chosen []volumedata.Found
+}
+
+// Adopt attaches data to a claim. It erases nothing, and each step can be repeated after an interruption:
+//
+//	take the data out of the trash -> point the records to it -> bind the claim -> restore the reclaim policy
+func (c Cluster) Adopt(ctx context.Context, o Adoption) error {
+	a := &adopter{Cluster: c, Adoption: o}
+	if err := a.read(ctx); err != nil {
+		return err
+	}
+	if err := a.check(ctx); err != nil {
+		return err
+	}
+	for _, f := range a.chosen {
+		if err := a.ask(ctx, f, volumedata.Keep); err != nil {
+			return err
+		}
+	}
+	if err := a.pointRecords(ctx); err != nil {
+		return fmt.Errorf("%w\nNo data was changed, and you can run the command again", err)
+	}
+	if a.v.snapshot() {
+		a.notef("The %s now uses the data on node %s.", a.v, a.v.node())
+		return nil
+	}
+	if err := a.bind(ctx); err != nil {
+		return fmt.Errorf("%w\nNo data was changed, and you can run the command again", err)
+	}
+	return a.finish(ctx)
+}
+
+func (a *adopter) read(ctx context.Context) (err error) {
+	if a.disks, err = a.survey(ctx); err != nil {
+		return err
+	}
+	if a.v, err = a.lookUp(ctx, a.Volume); err != nil {
+		return err
+	}
+	if a.v.beingDeleted() {
+		return fmt.Errorf("volume %s is still being deleted; run the command again when holt volume list shows it as Trashed", a.Volume)
+	}
+	a.chosen, err = a.choose()
+	if err != nil || a.v.snapshot() {
+		return err
+	}
+	if ref := a.v.claim(); a.Claim == "" && ref != nil {
+		a.Namespace = ref.Namespace
+		a.Claim = ref.Name
+	}
+	if a.Claim == "" {
+		return fmt.Errorf("volume %s has no PVC; choose one with: holt volume adopt %[1]s CLAIM -n NAMESPACE", a.Volume)
+	}
+	a.claim, err = a.findClaim(ctx, a.Namespace, a.Claim)
+	return err
+}
+
+// choose selects the data to adopt.
+func (a *adopter) choose() ([]volumedata.Found, error) {
+	records := a.v.records()
+	unused := a.disks.Unused(records)
+	candidates := slices.DeleteFunc(slices.Clone(unused), func(f volumedata.Found) bool { return a.Node != "" && f.Node != a.Node })
+	hasData := records.Exists() && !a.disks.Lost(records)
+	usable := hasData && a.disks.Health(records).Health != copies.Unavailable
+	switch {
+	case usable && a.Node == "" && !a.Replace:
+		return nil, nil
+	case len(candidates) == 0 && hasData && (a.Node == "" || a.v.isOn(a.Node)):
+		return nil, nil
+	case len(candidates) == 0 && len(unused) > 0:
+		return nil, fmt.Errorf("node %s reports no data for volume %s, but there is some on %s", a.Node, a.Volume, nodesOf(unused))
+	case len(candidates) == 0:
+		return nil, fmt.Errorf("no node reports data for volume %s; see holt volume list, and start any node that is off", a.Volume)
+	case usable && !a.Replace:
+		return nil, fmt.Errorf("volume %s is using its data on node %s; to use the data on node %s instead, pass --replace, which keeps both",
+			a.Volume, a.v.node(), a.Node)
+	case a.v.replicated() || a.v.record == nil && candidates[0].IsReplica():
+		return a.chooseReplicas(candidates, usable)
+	case len(candidates) > 1:
+		return nil, fmt.Errorf("there is data for volume %s on %s; choose one with --node", a.Volume, nodesOf(candidates))
+	}
+	return candidates, nil
+}
+
+func nodesOf(all []volumedata.Found) string {
+	var names []string
+	for _, f := range all {
+		names = append(names, "node "+f.Node)
+	}
+	return strings.Join(names, " and ")
+}
+
+// replacesClaim reports whether the claim is bound to another volume.
+func (a *adopter) replacesClaim() bool {
+	return a.claim != nil && a.claim.Spec.VolumeName != "" && a.claim.Spec.VolumeName != a.Volume
+}
+
+// check fails if the adoption cannot succeed, or would take data away from a claim without the user's consent.
+func (a *adopter) check(ctx context.Context) error {
+	for _, f := range a.chosen {
+		if !a.disks.Ready(f.Node) {
+			return fmt.Errorf("node %s has the data, but is not Ready; see holt why node/%[1]s", f.Node)
+		}
+	}
+	if a.v.snapshot() {
+		return nil
+	}
+	if err := a.checkNotTaken(ctx); err != nil {
+		return err
+	}
+	if a.claim == nil {
+		return a.checkNamespace(ctx)
+	}
+	mode := ptr.Deref(a.claim.Spec.VolumeMode, corev1.PersistentVolumeFilesystem)
+	switch {
+	case a.claim.DeletionTimestamp != nil:
+		return fmt.Errorf("PVC %s is being deleted; delete the pods that use it, and run the command again", a.Claim)
+	case mode != a.volumeMode():
+		return fmt.Errorf("PVC %s has volumeMode %s, but the data needs %s; choose another PVC", a.Claim, mode, a.volumeMode())
+	case a.replacesClaim() && !a.Replace:
+		return fmt.Errorf("PVC %s is bound to volume %s; to give it volume %s instead, pass --replace, which keeps the data of both",
+			a.Claim, a.claim.Spec.VolumeName, a.Volume)
+	case a.replacesClaim():
+		return a.checkReplaceable(ctx, a.claim)
+	case a.Replace && len(a.chosen) > 0:
+		return a.checkUnused(ctx, a.Namespace, a.Claim)
+	}
+	return nil
+}
+
+// checkNotTaken fails if the volume belongs to another claim that still exists.
+func (a *adopter) checkNotTaken(ctx context.Context) error {
+	ref := a.v.claim()
+	if ref == nil || ref.Namespace == a.Namespace && ref.Name == a.Claim {
+		return nil
+	}
+	owner, err := a.findClaim(ctx, ref.Namespace, ref.Name)
+	if owner != nil && owner.UID == ref.UID {
+		return fmt.Errorf("volume %s belongs to PVC %s/%s; to point that PVC to the data, run: holt volume adopt %[1]s %[3]s -n %[2]s",
+			a.Volume, ref.Namespace, ref.Name)
+	}
+	return err
+}
+
+func (a *adopter) checkNamespace(ctx context.Context) error {
+	var namespace corev1.Namespace
+	err := a.API.Get(ctx, namespaces, "", a.Namespace, &namespace)
+	if apierrors.IsNotFound(err) {
+		return fmt.Errorf("the namespace %s does not exist; create it first with: kubectl create namespace %[1]s", a.Namespace)
+	}
+	if namespace.DeletionTimestamp != nil {
+		return fmt.Errorf("the namespace %s is being deleted; wait until it is gone and create it again, or choose another with -n", a.Namespace)
+	}
+	return err
+}
+
+// bind gives the claim the volume, and waits until it is Bound.
+func (a *adopter) bind(ctx context.Context) error {
+	switch {
+	case a.claim == nil:
+		if err := a.API.Create(ctx, claims, a.newClaim()); err != nil && !apierrors.IsAlreadyExists(err) {
+			return err
+		}
+	case a.replacesClaim():
+		if err := a.replace(ctx); err != nil {
+			return err
+		}
+	}
+	return await(ctx, stepTimeout, func(ctx context.Context) error {
+		claim, err := a.Cluster.claim(ctx, a.Namespace, a.Claim)
+		switch {
+		case err != nil:
+			return err
+		case claim.Spec.VolumeName != "" && claim.Spec.VolumeName != a.Volume:
+			return finalError{fmt.Errorf("PVC %s got volume %s in the meantime; stop its pods, and pass --replace", a.Claim, claim.Spec.VolumeName)}
+		case claim.Status.Phase != corev1.ClaimBound:
+			return fmt.Errorf("PVC %s is still %s; see holt why -n %s pvc/%[1]s", a.Claim, claim.Status.Phase, a.Namespace)
+		}
+		return nil
+	})
+}
+
+func (a *adopter) newClaim() *corev1.PersistentVolumeClaim {
+	spec := &a.v.pv.Spec
+	return &corev1.PersistentVolumeClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: a.Namespace, Name: a.Claim},
+		Spec: corev1.PersistentVolumeClaimSpec{VolumeName: a.Volume, StorageClassName: &spec.StorageClassName, VolumeMode: spec.VolumeMode,
+			AccessModes: spec.AccessModes, Resources: corev1.VolumeResourceRequirements{Requests: spec.Capacity}},
+	}
+}
+
+// replace creates the claim again for the adopted volume. It retains the claim's old volume first.
+func (a *adopter) replace(ctx context.Context) error {
+	old := a.claim.Spec.VolumeName
+	err := a.changeVolume(ctx, old, func(pv *corev1.PersistentVolume) {
+		pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
+	})
+	if err == nil {
+		a.notef("Keeping volume %s, which PVC %s has used so far. If you do not need it, run: holt volume discard %[1]s", old, a.Claim)
+	} else if !apierrors.IsNotFound(err) {
+		return err
+	}
+	next := successor(a.claim)
+	next.Spec.VolumeName = a.Volume
+	return a.replaceClaim(ctx, a.claim, next)
+}
+
+// finish restores the volume's reclaim policy, and deals with the pods that are waiting for the volume on a node without it.
+func (a *adopter) finish(ctx context.Context) error {
+	if a.v.pv.Annotations[adoptingAnnotation] != "" {
+		err := a.changeVolume(ctx, a.Volume, func(pv *corev1.PersistentVolume) {
+			policy := corev1.PersistentVolumeReclaimPolicy(pv.Annotations[adoptingAnnotation])
+			pv.Spec.PersistentVolumeReclaimPolicy = cmp.Or(policy, pv.Spec.PersistentVolumeReclaimPolicy)
+			delete(pv.Annotations, adoptingAnnotation)
+		})
+		if err != nil {
+			return fmt.Errorf("restore the reclaim policy: %w; run the command again", err)
+		}
+	}
+	a.notef("PVC %s/%s now uses volume %s on %s.", a.Namespace, a.Claim, a.Volume, strings.Join(a.v.nodes(), " and "))
+	if a.v.replicated() && a.v.record.Spec.Mirror.Restored {
+		a.Note("Pods can use it once the two replicas have connected and agreed on which is newer; see holt volume list.")
+	}
+
+	users, err := a.podsOf(ctx, a.Namespace, a.Claim)
+	for _, pod := range users {
+		if podrules.HasEnded(&pod) || pod.DeletionTimestamp != nil || a.v.isOn(pod.Spec.NodeName) {
+			continue
+		}
+		if metav1.GetControllerOf(&pod) == nil {
+			a.notef("Pod %s is on node %s, which does not have the data. Delete it and create it again.", pod.Name, pod.Spec.NodeName)
+			continue
+		}
+		a.notef("Deleting pod %s on node %s, so that its replacement runs where the data is.", pod.Name, pod.Spec.NodeName)
+		deleteErr := a.API.Delete(ctx, pods, pod.Namespace, pod.Name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &pod.UID}})
+		if !apierrors.IsNotFound(deleteErr) && !apierrors.IsConflict(deleteErr) {
+			err = errors.Join(err, deleteErr)
+		}
+	}
+	return err
+}

@@ -1,0 +1,273 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"path"
+
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumedata"
+)
+
+// This file creates and changes the records of an adoption.
+
+const (
+	// adoptingAnnotation of a PersistentVolume has the reclaim policy that it gets once its claim is bound. Until then the
+	// policy is Retain, because the leader deletes a volume whose claim has been bound to another one in the meantime.
+	adoptingAnnotation = "volumes.holt.dev/adopting"
+	// unknownBytes is the capacity of a directory that has neither a label nor a claim. A directory has no real limit.
+	unknownBytes = 1 << 30
+	mib          = 1 << 20
+)
+
+// pointRecords makes the volume's records point to the chosen data, and reserves its PersistentVolume for the claim.
+// Afterwards, a.v has the stored records.
+func (a *adopter) pointRecords(ctx context.Context) error {
+	var err error
+	switch {
+	case len(a.chosen) == 0:
+	case a.chosen[0].Image != nil:
+		err = a.pointRecord(ctx)
+	case a.v.pv != nil:
+		err = a.pointDirectory(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	switch {
+	case a.v.snapshot():
+	case a.v.pv == nil:
+		err = a.createVolume(ctx)
+	default:
+		err = a.reserveVolume(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	a.v, err = a.lookUp(ctx, a.Volume)
+	if err == nil && a.v.pv == nil && !a.v.snapshot() {
+		return fmt.Errorf("volume %s was deleted in the meantime", a.Volume)
+	}
+	return err
+}
+
+// volumesDir returns the directory in which the chosen node keeps its local volumes.
+func (a *adopter) volumesDir() (string, error) {
+	node := a.chosen[0].Node
+	dir := a.disks.nodes[node].Annotations[localvolume.PathAnnotation]
+	if dir == "" {
+		return "", fmt.Errorf("node %s does not report where it keeps local volumes; restart its agent", node)
+	}
+	return dir, nil
+}
+
+func (a *adopter) pointDirectory(ctx context.Context) error {
+	dir, err := a.volumesDir()
+	if err != nil {
+		return err
+	}
+	id := rand.Text()
+	return a.changeVolume(ctx, a.Volume, func(pv *corev1.PersistentVolume) {
+		if localvolume.MoveOf(pv).ID != id {
+			*pv = *localvolume.Adopted(pv, id, a.chosen[0].Node, dir)
+		}
+	})
+}
+
+// pointRecord creates the VolumeCopies object, or replaces its copies. The agents of the old copies keep their disk images.
+func (a *adopter) pointRecord(ctx context.Context) error {
+	image := a.chosen[0].Image
+	record := &copies.VolumeCopies{
+		ObjectMeta: metav1.ObjectMeta{Name: a.Volume, Annotations: map[string]string{volumedata.LabelAnnotation: a.chosen[0].Label.Encode()}},
+		Spec:       copies.Spec{FSType: image.FSType, Capacity: image.Capacity},
+	}
+	if a.v.record != nil {
+		record = a.v.record.DeepCopy()
+	}
+	spec := &record.Spec
+	spec.Request = max(spec.Request, roundToMiB(max(image.Size, a.claimBytes())))
+	if spec.Mirror != nil || a.v.record == nil && image.Replica {
+		if err := a.setReplicas(ctx, spec); err != nil {
+			return err
+		}
+	} else {
+		spec.LastMove = max(spec.NextID(), image.ID+1)
+		spec.Copies = []copies.Copy{{Node: a.chosen[0].Node, ID: spec.LastMove, State: copies.Current, Size: image.Size}}
+	}
+
+	// Do not retry after a conflict, because the choice of the data was made for the record as it was read.
+	var err error
+	if a.v.record == nil {
+		err = a.API.Create(ctx, copies.Resource, record)
+	} else {
+		err = a.API.Update(ctx, copies.Resource, record, "")
+	}
+	a.v.record = record
+	return err
+}
+
+func roundToMiB(bytes int64) int64 { return (bytes + mib - 1) / mib * mib }
+
+// claimBytes returns the claim's request, or 0 if the claim has to be created.
+func (a *adopter) claimBytes() int64 {
+	if a.claim == nil {
+		return 0
+	}
+	return a.claim.Spec.Resources.Requests.Storage().Value()
+}
+
+// label returns what is known about the data's former use.
+func (a *adopter) label() volumedata.Label {
+	if len(a.chosen) > 0 {
+		return a.chosen[0].Label
+	}
+	return volumedata.LabelOfRecord(a.v.record)
+}
+
+func (a *adopter) volumeMode() corev1.PersistentVolumeMode {
+	isBlock := false
+	switch {
+	case a.v.record != nil:
+		isBlock = a.v.record.Spec.FSType == ""
+	case len(a.chosen) > 0 && a.chosen[0].Image != nil:
+		isBlock = a.chosen[0].Image.FSType == ""
+	}
+	if isBlock {
+		return corev1.PersistentVolumeBlock
+	}
+	return corev1.PersistentVolumeFilesystem
+}
+
+// claimRef reserves a volume for the claim. It has no UID if the claim is yet to be created.
+func (a *adopter) claimRef() *corev1.ObjectReference {
+	ref := &corev1.ObjectReference{APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: a.Namespace, Name: a.Claim}
+	if a.claim != nil && !a.replacesClaim() {
+		ref.UID = a.claim.UID
+	}
+	return ref
+}
+
+// fitClaim makes a PersistentVolume satisfy the claim's access modes and size. A disk image grows once its claim is bound.
+func (a *adopter) fitClaim(pv *corev1.PersistentVolume) {
+	pv.Spec.ClaimRef = a.claimRef()
+	if a.claim == nil {
+		return
+	}
+	pv.Spec.AccessModes = a.claim.Spec.AccessModes
+	if pv.Spec.Capacity.Storage().Value() < a.claimBytes() {
+		pv.Spec.Capacity = storage(a.claimBytes())
+	}
+}
+
+func storage(bytes int64) corev1.ResourceList {
+	return corev1.ResourceList{corev1.ResourceStorage: *resource.NewQuantity(bytes, resource.BinarySI)}
+}
+
+// reserveVolume reserves an existing PersistentVolume for the claim, unless the claim has it already.
+func (a *adopter) reserveVolume(ctx context.Context) error {
+	if ref := a.v.pv.Spec.ClaimRef; ref != nil && a.claim != nil && ref.UID == a.claim.UID {
+		return nil
+	}
+	if err := a.growRecord(ctx); err != nil {
+		return err
+	}
+	return a.changeVolume(ctx, a.Volume, func(pv *corev1.PersistentVolume) {
+		if pv.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimRetain {
+			pv.Annotations[adoptingAnnotation] = string(pv.Spec.PersistentVolumeReclaimPolicy)
+			pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
+		}
+		a.fitClaim(pv)
+	})
+}
+
+// growRecord makes a disk image as large as the claim asks for, so that the PersistentVolume's capacity becomes true.
+func (a *adopter) growRecord(ctx context.Context) error {
+	request := roundToMiB(a.claimBytes())
+	if a.v.record == nil || a.v.record.Spec.Request >= request {
+		return nil
+	}
+	return a.change(ctx, a.Volume, func(s *copies.Spec) error {
+		s.Request = max(s.Request, request)
+		return nil
+	})
+}
+
+// createVolume creates the PersistentVolume as the leader would have provisioned it.
+func (a *adopter) createVolume(ctx context.Context) error {
+	if err := a.growRecord(ctx); err != nil {
+		return err
+	}
+	label := a.label()
+	pv := &corev1.PersistentVolume{
+		ObjectMeta: metav1.ObjectMeta{Name: a.Volume, Annotations: map[string]string{}},
+		Spec: corev1.PersistentVolumeSpec{
+			AccessModes:                   []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce},
+			PersistentVolumeReclaimPolicy: corev1.PersistentVolumeReclaimRetain,
+			VolumeMode:                    new(a.volumeMode()),
+		},
+	}
+	if label.Class != "" && !label.Retain { // data without a label stays Retain, because that may have been its policy
+		pv.Annotations[adoptingAnnotation] = string(corev1.PersistentVolumeReclaimDelete)
+	}
+	var err error
+	if a.v.record == nil {
+		err = a.describeDirectory(pv, label)
+	} else {
+		err = a.describeImage(ctx, pv, label)
+	}
+	if err != nil {
+		return err
+	}
+	a.fitClaim(pv)
+	return a.API.Create(ctx, volumes, pv)
+}
+
+func (a *adopter) describeDirectory(pv *corev1.PersistentVolume, label volumedata.Label) error {
+	dir, err := a.volumesDir()
+	if err != nil {
+		return err
+	}
+	node := a.chosen[0].Node
+	pv.Finalizers = []string{localvolume.Finalizer}
+	pv.Annotations[localvolume.ProvisionedBy] = localvolume.Provisioner
+	pv.Annotations[localvolume.NodeAnnotation] = node
+	pv.Annotations[localvolume.MadeAnnotation] = "true"
+	pv.Spec.StorageClassName = cmp.Or(label.Class, localvolume.Class)
+	pv.Spec.Capacity = storage(cmp.Or(max(label.Bytes, 0), a.claimBytes(), unknownBytes))
+	pv.Spec.Local = &corev1.LocalVolumeSource{Path: path.Join(dir, a.Volume)}
+	pv.Spec.NodeAffinity = localvolume.Affinity(node)
+	return nil
+}
+
+func (a *adopter) describeImage(ctx context.Context, pv *corev1.PersistentVolume, label volumedata.Label) error {
+	spec := &a.v.record.Spec
+	builtIn := copies.SizedClass
+	if spec.Mirror != nil {
+		builtIn = copies.ReplicatedClass
+	}
+	pv.Finalizers = []string{copies.Finalizer}
+	pv.Annotations[localvolume.ProvisionedBy] = copies.Driver
+	pv.Spec.StorageClassName = cmp.Or(label.Class, builtIn)
+	pv.Spec.Capacity = storage(spec.Request)
+	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: copies.Driver, VolumeHandle: a.Volume, FSType: spec.FSType}
+
+	var class storagev1.StorageClass
+	err := a.API.Get(ctx, storageClasses, "", pv.Spec.StorageClassName, &class)
+	if err != nil && !apierrors.IsNotFound(err) {
+		return err
+	}
+	if ptr.Deref(pv.Spec.VolumeMode, "") != corev1.PersistentVolumeBlock {
+		pv.Spec.MountOptions = class.MountOptions
+	}
+	return nil
+}

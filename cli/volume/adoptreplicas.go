@@ -1,0 +1,126 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
+)
+
+// This file adopts the data of a replicated volume. No record can say which replica has the latest writes, but DRBD's metadata
+// can. So two replicas are adopted as if their record came from a backup, and stay closed until DRBD has compared them.
+
+// chooseReplicas selects two replicas, or a single one if the user accepts the loss. usable is true if the volume works as it
+// is, in which case its present replicas are left out.
+func (a *adopter) chooseReplicas(candidates []volumedata.Found, usable bool) ([]volumedata.Found, error) {
+	if a.Node == "" && !usable {
+		candidates = append(candidates, a.survivors()...)
+	}
+	switch {
+	case len(candidates) == 2:
+		return candidates, nil
+	case len(candidates) > 2:
+		return nil, fmt.Errorf("there are replicas of volume %s on %s; remove all but two with holt volume discard, "+
+			"or choose one with --node and --accept-loss", a.Volume, nodesOf(candidates))
+	case a.AcceptLoss:
+		return candidates, nil
+	}
+	alternative := "start the node that has the other replica"
+	if a.Node != "" {
+		alternative = "omit --node, so that two replicas are compared"
+	}
+	return nil, fmt.Errorf("the replica on node %s may lack writes that only another replica has; %s, or pass --accept-loss to use it anyway",
+		candidates[0].Node, alternative)
+}
+
+// survivors returns the replicas that the record lists and that their nodes still have.
+func (a *adopter) survivors() (all []volumedata.Found) {
+	if a.v.record == nil {
+		return nil
+	}
+	spec := a.disks.Actual(a.v.records())
+	for _, c := range spec.Copies {
+		if c.State != copies.Retired && c.Size > 0 && !c.Failed && a.disks.Ready(c.Node) {
+			image := &volumedata.Image{ID: c.ID, Size: c.Size, Replica: true}
+			all = append(all, volumedata.Found{Node: c.Node, Data: volumedata.Data{Volume: a.Volume, Kind: transfer.Image, Image: image}})
+		}
+	}
+	return all
+}
+
+// setReplicas replaces the copies of a replicated volume with the chosen ones.
+func (a *adopter) setReplicas(ctx context.Context, spec *copies.Spec) error {
+	all, err := a.records(ctx, "")
+	if err != nil {
+		return err
+	}
+	// The server generates a new secret, which keeps the old replicas from connecting.
+	mirror := &copies.Mirror{Primary: a.chosen[0].Node}
+	if spec.Mirror != nil {
+		mirror.Port = spec.Mirror.Port
+		mirror.Counter = spec.Mirror.Counter + 1
+	} else if mirror.Port, err = lastFreePort(all); err != nil {
+		return err
+	}
+	spec.Mirror = mirror
+
+	// The IDs 1 and 2 mean that both replicas begin as zeros, and that their first resync may skip most blocks.
+	const firstFullySyncedID = 3
+	id := max(spec.NextID(), firstFullySyncedID)
+	for _, f := range a.chosen {
+		id = max(id, f.Image.ID+1)
+	}
+	var replicas []copies.Copy
+	for i, f := range a.chosen {
+		replicas = append(replicas, copies.Copy{Node: f.Node, ID: id + int64(i), State: copies.Current, Size: f.Image.Size})
+	}
+	if len(replicas) == 2 {
+		mirror.Restored = true
+		spec.Copies = replicas
+		return nil
+	}
+	standby, err := a.standby(spec, all)
+	if err != nil {
+		return err
+	}
+	mirror.LossAccepted = true
+	spec.Copies = append(replicas, copies.Copy{Node: standby, ID: id + 1, State: copies.Stale})
+	return nil
+}
+
+// lastFreePort counts down, because the leader hands out ports from the other end at the same time.
+func lastFreePort(all []copies.VolumeCopies) (int32, error) {
+	used := map[int32]bool{}
+	for _, record := range all {
+		if record.Spec.Mirror != nil {
+			used[record.Spec.Mirror.Port] = true
+		}
+	}
+	for port := int32(ports.LastMirror); port >= ports.FirstMirror; port-- {
+		if !used[port] {
+			return port, nil
+		}
+	}
+	return 0, errors.New("all ports for replicated volumes are in use; delete one of those volumes")
+}
+
+// standby returns a node for the second replica. It has no data for the volume, because the resync would overwrite that.
+func (a *adopter) standby(spec *copies.Spec, all []copies.VolumeCopies) (string, error) {
+	holders := slices.Concat(a.disks.Unused(a.v.records()), a.survivors())
+	others := slices.DeleteFunc(all, func(record copies.VolumeCopies) bool { return record.Name == a.Volume })
+	for _, name := range slices.Sorted(maps.Keys(a.disks.nodes)) {
+		node := a.disks.nodes[name]
+		hasData := slices.ContainsFunc(holders, func(f volumedata.Found) bool { return f.Node == name })
+		if isReady(node) && !node.Spec.Unschedulable && !hasData && checkRoom(&copies.VolumeCopies{Spec: *spec}, node, others) == nil {
+			return name, nil
+		}
+	}
+	return "", errors.New("a replicated volume needs a second node that is Ready, has the DRBD kernel module and enough room, " +
+		"and has no other data for this volume; add such a node, or remove the other data with holt volume discard")
+}

@@ -1,0 +1,114 @@
+package volume
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
+)
+
+// stored is a volume or a volume snapshot whose data Holt keeps on nodes.
+//
+// record is nil for a local volume, which is a plain directory. pv is nil for a volume snapshot, for a volume that is still
+// being copied, and for a retained volume whose PersistentVolume was deleted.
+type stored struct {
+	name   string
+	pv     *corev1.PersistentVolume
+	record *copies.VolumeCopies
+}
+
+func hasRecord(pv *corev1.PersistentVolume) bool {
+	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == copies.Driver
+}
+
+func isLocal(pv *corev1.PersistentVolume) bool { return localvolume.NodeOf(pv) != "" }
+
+func errForeign(name string) error {
+	return fmt.Errorf("volume %s does not use the \"local\", \"sized\" or \"replicated\" storage class; use the tools of its storage provider", name)
+}
+
+func (v stored) records() volumedata.Volume {
+	return volumedata.Volume{Name: v.name, PV: v.pv, Record: v.record}
+}
+
+func (v stored) replicated() bool { return v.record != nil && v.record.Spec.Mirror != nil }
+
+func (v stored) snapshot() bool { return v.record != nil && v.record.Spec.Snapshot }
+
+// claim returns the volume's PersistentVolumeClaim, or nil if it has none.
+func (v stored) claim() *corev1.ObjectReference { return v.records().Claim() }
+
+func (v stored) beingDeleted() bool {
+	return v.record != nil && v.record.DeletionTimestamp != nil || v.pv != nil && v.pv.DeletionTimestamp != nil && v.claim() == nil
+}
+
+// nodes returns the nodes that have a copy which is not Retired.
+func (v stored) nodes() (names []string) {
+	for _, c := range v.records().Spec().Copies {
+		if c.State != copies.Retired {
+			names = append(names, c.Node)
+		}
+	}
+	return names
+}
+
+func (v stored) isOn(node string) bool { return slices.Contains(v.nodes(), node) }
+
+// node returns the node that can open the volume.
+func (v stored) node() string {
+	switch {
+	case v.record == nil:
+		return localvolume.NodeOf(v.pv)
+	case v.replicated():
+		return v.record.Spec.Mirror.Primary
+	}
+	for _, c := range v.record.Spec.Copies {
+		if c.State == copies.Current {
+			return c.Node
+		}
+	}
+	return ""
+}
+
+// String describes the volume by the name that its user knows.
+func (v stored) String() string {
+	if v.snapshot() {
+		return "volume snapshot " + v.name
+	}
+	if ref := v.claim(); ref != nil {
+		return "claim " + ref.Namespace + "/" + ref.Name
+	}
+	return "volume " + v.name
+}
+
+func (v stored) request(method, node, operation string, query url.Values) client.Request {
+	kind := transfer.Directory
+	if v.record != nil {
+		kind = transfer.Image
+	}
+	return client.Request{Method: method, Query: query.Encode(), ContentType: "application/x-tar",
+		Path: client.Path(nodes, "", node, "proxy") + transfer.Prefix + string(kind) + "/" + v.name + "/" + operation}
+}
+
+func describeCopies(s *copies.Spec) string {
+	var parts []string
+	for _, c := range s.Copies {
+		part := c.Node + " is " + string(c.State)
+		if c.MoveTo != "" {
+			part += " and moving to " + c.MoveTo
+		}
+		if c.Problem != "" {
+			part += " (" + c.Problem + ")"
+		}
+		parts = append(parts, part)
+	}
+	return strings.Join(parts, ", ")
+}

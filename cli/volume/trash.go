@@ -1,0 +1,229 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumedata"
+)
+
+// Confirm gets a description of what is about to happen, and returns an error unless the user agrees.
+type Confirm func(plan string) error
+
+// Trash describes the trash of deleted volumes.
+type Trash struct {
+	On bool `json:"on"`
+	// Keep is how long newly deleted data stays, as in "24h0m0s". It is empty if the trash is off.
+	Keep    string `json:"keep,omitempty"`
+	Volumes []Row  `json:"volumes"`
+}
+
+// Trash returns the setting and the content of the trash.
+func (c Cluster) Trash(ctx context.Context) (Trash, error) {
+	keep, err := c.trashKeep(ctx)
+	if err != nil {
+		return Trash{}, err
+	}
+	rows, err := c.List(ctx, "")
+	if err != nil {
+		return Trash{}, err
+	}
+	trash := Trash{On: keep > 0, Volumes: slices.DeleteFunc(rows, func(r Row) bool { return r.Expires.IsZero() })}
+	if trash.On {
+		trash.Keep = keep.String()
+	}
+	return trash, nil
+}
+
+// trashKeep returns how long the trash keeps deleted data, or zero if it is off.
+func (c Cluster) trashKeep(ctx context.Context) (time.Duration, error) {
+	var setting corev1.ConfigMap
+	err := c.API.Get(ctx, configMaps, volumedata.TrashNamespace, volumedata.TrashName, &setting)
+	if apierrors.IsNotFound(err) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	keep, err := volumedata.KeepOf(&setting)
+	if err != nil {
+		c.notef("The trash uses its default time, because %v", err)
+	}
+	return keep, nil
+}
+
+// TurnTrashOn makes the nodes keep the data of deleted volumes. It fails if a node would erase it all the same.
+func (c Cluster) TurnTrashOn(ctx context.Context, keep time.Duration) error {
+	disks, err := c.survey(ctx)
+	if err != nil {
+		return err
+	}
+	var outdated []string
+	for name := range disks.nodes {
+		if _, reported := disks.Report(name); !reported && disks.Ready(name) {
+			outdated = append(outdated, name)
+		}
+	}
+	if len(outdated) > 0 {
+		slices.Sort(outdated)
+		return fmt.Errorf("the agents of these nodes have no trash: %s; upgrade the whole cluster first, with holt upgrade --to FILE",
+			strings.Join(outdated, ", "))
+	}
+
+	setting := volumedata.TrashSetting(keep)
+	err = c.API.Create(ctx, configMaps, setting.DeepCopy())
+	if apierrors.IsAlreadyExists(err) {
+		err = c.API.Update(ctx, configMaps, setting, "")
+	}
+	return err
+}
+
+// TurnTrashOff makes the nodes erase the data of a deleted volume at once. What is in the trash stays until its time is up.
+func (c Cluster) TurnTrashOff(ctx context.Context) error {
+	err := c.API.Delete(ctx, configMaps, volumedata.TrashNamespace, volumedata.TrashName, metav1.DeleteOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	return err
+}
+
+// EmptyTrash erases the trash. If name or node is not empty, it erases only the data of that volume or on that node. It
+// continues after a failure, and returns all errors.
+func (c Cluster) EmptyTrash(ctx context.Context, name, node string, confirm Confirm) error {
+	disks, err := c.survey(ctx)
+	if err != nil {
+		return err
+	}
+	if node != "" && !disks.Exists(node) {
+		return errNoNode(node)
+	}
+	doomed := disks.trash(name, node)
+	if len(doomed) == 0 && name != "" {
+		return fmt.Errorf("volume %s is not in the trash; see holt volume trash", name)
+	}
+	if len(doomed) == 0 {
+		c.Note("The trash is empty.")
+		return nil
+	}
+	plan := "This erases the following data, which cannot be undone:"
+	for _, f := range doomed {
+		plan += "\n  " + describeData(f)
+	}
+	if err := confirm(plan); err != nil {
+		return err
+	}
+
+	var errs []error
+	for _, f := range doomed {
+		if !disks.Ready(f.Node) {
+			errs = append(errs, fmt.Errorf("volume %s stays, because node %s is not Ready", f.Volume, f.Node))
+		} else if err := c.ask(ctx, f, volumedata.Erase); err != nil {
+			errs = append(errs, err)
+		}
+	}
+	c.notef("Erased %d of %d volumes.", len(doomed)-len(errs), len(doomed))
+	c.noteIncompleteReports(disks)
+	return errors.Join(errs...)
+}
+
+// trash returns the data in the trash. An empty name or node selects all.
+func (s survey) trash(name, node string) (all []volumedata.Found) {
+	for _, holder := range s.Nodes() {
+		report, _ := s.Report(holder)
+		for _, data := range report.Data {
+			if data.InTrash() && (name == "" || data.Volume == name) && (node == "" || holder == node) {
+				all = append(all, volumedata.Found{Node: holder, Data: data})
+			}
+		}
+	}
+	return all
+}
+
+func describeData(f volumedata.Found) string {
+	text := f.Volume + " on node " + f.Node
+	if f.Claim != "" {
+		text += " (PVC " + f.Namespace + "/" + f.Claim + ")"
+	}
+	return text
+}
+
+// Discard treats data that no claim uses as deleted, so it goes to the trash if that is on. node may be empty, unless the
+// volume has a claim.
+func (c Cluster) Discard(ctx context.Context, name, node string, confirm Confirm) error {
+	disks, err := c.survey(ctx)
+	if err != nil {
+		return err
+	}
+	v, err := c.lookUp(ctx, name)
+	if err != nil {
+		return err
+	}
+	keep, err := c.trashKeep(ctx)
+	if err != nil {
+		return err
+	}
+	action := "The trash is off, so this erases"
+	if keep > 0 {
+		action = "This moves to the trash"
+	}
+
+	unused := slices.DeleteFunc(disks.Unused(v.records()), func(f volumedata.Found) bool { return node != "" && f.Node != node })
+	if len(unused) == 0 {
+		return c.discardRecords(ctx, v, node, func() error { return confirm(action + " the data of volume " + name + ".") })
+	}
+	plan := action + ":"
+	for _, f := range unused {
+		plan += "\n  " + describeData(f)
+	}
+	if v.records().Exists() && disks.Health(v.records()).Health == copies.Unavailable {
+		plan += "\nWARNING: the " + v.String() + " is Unavailable, so this may be its only data."
+	}
+	if err := confirm(plan); err != nil {
+		return err
+	}
+	for _, f := range unused {
+		if err := c.ask(ctx, f, volumedata.Discard); err != nil {
+			return err
+		}
+		c.notef("Discarded %s.", describeData(f))
+	}
+	return nil
+}
+
+// discardRecords deletes a retained volume whose claim is gone.
+func (c Cluster) discardRecords(ctx context.Context, v stored, node string, confirm func() error) error {
+	switch {
+	case !v.records().Exists() || node != "" && !v.isOn(node):
+		return fmt.Errorf("there is no unused data of volume %s to discard; see holt volume list", v.name)
+	case v.snapshot():
+		return fmt.Errorf("volume %s is a volume snapshot; delete its VolumeSnapshot instead", v.name)
+	case v.pv != nil && v.pv.Status.Phase != corev1.VolumeReleased:
+		return fmt.Errorf("volume %s is %s, not Released; delete its PVC first", v.name, v.pv.Status.Phase)
+	}
+	if err := confirm(); err != nil {
+		return err
+	}
+	// Do not retry after a conflict, because the volume may have been bound again.
+	var err error
+	if v.pv == nil {
+		unchanged := &metav1.Preconditions{ResourceVersion: &v.record.ResourceVersion}
+		err = c.API.Delete(ctx, copies.Resource, "", v.name, metav1.DeleteOptions{Preconditions: unchanged})
+	} else {
+		v.pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimDelete
+		err = c.API.Update(ctx, volumes, v.pv, "")
+	}
+	if err != nil {
+		return err
+	}
+	c.notef("Discarded volume %s.", v.name)
+	return nil
+}
