@@ -134,15 +134,23 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 }
 
-// restore reads the user ranges and admissions of an earlier agent's pods, before a new pod can take them. It skips a record
-// that cannot be read; the pod's worker reports that and kills the pod's containers.
+// restore reads the user ranges and admissions of an earlier agent's pods, before a new pod can take them. If a record
+// cannot be read, the pod's worker reports that and tries again.
 func (m *Manager) restore(known []types.UID) {
 	for _, uid := range known {
-		if rec, err := readRecord(podDir(m.cfg.DataDir, uid)); err == nil && rec != nil {
-			m.users.keep(rec.Users, uid)
-			m.admitter.update(uid, rec)
+		rec, err := readRecord(podDir(m.cfg.DataDir, uid))
+		if isUnreadable(err) {
+			m.users.markUnknown(uid)
+		}
+		if rec != nil {
+			m.restorePod(uid, rec)
 		}
 	}
+}
+
+func (m *Manager) restorePod(uid types.UID, rec *podRecord) {
+	m.users.keep(rec.Users, uid)
+	m.admitter.update(uid, rec)
 }
 
 // startWorkers starts a worker for each desired pod, and then for each pod of an earlier agent that is no longer desired.

@@ -89,6 +89,10 @@ func readRecord(dir string) (*podRecord, error) {
 	return out, nil
 }
 
+// isUnreadable reports whether an error of readRecord leaves the record's content unknown. Unlike a missing or damaged
+// record, such a record may be intact.
+func isUnreadable(err error) bool { return err != nil && !errors.Is(err, record.ErrDamaged) }
+
 func (r *podRecord) write(dir string, put func(path string, value any) error) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

@@ -367,6 +367,15 @@ func (t *terminator) killSandbox(ctx context.Context) error {
 
 // releaseDisk removes everything but the record and the CSI volumes.
 func (t *terminator) releaseDisk(ctx context.Context) error {
+	// This must succeed first, or RemoveAll could descend into a volume that is still mounted.
+	if err := t.releaseSandboxFiles(ctx); err != nil {
+		return err
+	}
+	return os.RemoveAll(t.box.files.volumes())
+}
+
+// releaseSandboxFiles unmounts everything but the CSI volumes, and removes the files that a new sandbox creates again.
+func (t *terminator) releaseSandboxFiles(ctx context.Context) error {
 	entries, err := os.ReadDir(filepath.Join(t.state.dataDir, "c"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -379,7 +388,7 @@ func (t *terminator) releaseDisk(ctx context.Context) error {
 	if err := t.volumes.Unmount(ctx, t.state.dataDir); err != nil {
 		return err
 	}
-	for _, name := range []string{"c", "volumes", "etc", "message"} {
+	for _, name := range []string{"c", "etc", "message"} {
 		if err := os.RemoveAll(filepath.Join(t.state.dataDir, name)); err != nil {
 			return err
 		}

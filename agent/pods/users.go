@@ -2,6 +2,8 @@ package pods
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
@@ -24,12 +26,18 @@ const (
 type idRanges struct {
 	mu   sync.Mutex
 	pods map[uint32]types.UID // by their first user; guarded by mu
+	// unknown lists the pods that may have any range, because their records are unreadable. It is guarded by mu.
+	unknown []types.UID
 }
 
 // take allocates a free range to the pod, and returns its first ID.
 func (r *idRanges) take(uid types.UID) (uint32, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if len(r.unknown) > 0 {
+		return 0, fmt.Errorf("hostUsers=false: the node cannot tell which user IDs are free, because it cannot read its record of "+
+			"the pod with UID %s; check the node's disk, or delete that pod", r.unknown[0])
+	}
 	for first := uint32(firstPodUser); first < lastPodUser; first += usersPerPod {
 		if _, taken := r.pods[first]; !taken {
 			r.pods[first] = uid
@@ -39,10 +47,18 @@ func (r *idRanges) take(uid types.UID) (uint32, error) {
 	return 0, errors.New("hostUsers=false: the node has no free user ID range left for the pod")
 }
 
-// keep records a range that an earlier agent allocated.
+// markUnknown stops all allocations until keep is called for the pod.
+func (r *idRanges) markUnknown(uid types.UID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.unknown = append(r.unknown, uid)
+}
+
+// keep records a range that an earlier agent allocated. first is 0 if the pod has no range.
 func (r *idRanges) keep(first uint32, uid types.UID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.unknown = slices.DeleteFunc(r.unknown, func(other types.UID) bool { return other == uid })
 	if first != 0 {
 		r.pods[first] = uid
 	}

@@ -223,15 +223,21 @@ func (w *worker) syncPod(ctx context.Context, pod *corev1.Pod, gone bool, shimEr
 
 // recover reads the record that an earlier agent left, and finds the pod's shim.
 func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error {
-	// An unreadable record is treated like a missing one: rec is nil, and begin starts the pod from scratch.
 	rec, err := readRecord(w.state.dataDir)
+	deleted := gone || pod.DeletionTimestamp != nil
+	if isUnreadable(err) && !deleted {
+		w.state.event("record", corev1.EventTypeWarning, "FailedSync",
+			"The node cannot read its record of the pod, and leaves the pod as it is. Check the node's disk, or delete the pod: "+err.Error())
+		return err
+	}
 	if err != nil {
 		w.state.log.Error("failed to read the pod's record; killing any containers that are still running", "error", err)
 	}
 	if rec == nil {
 		return w.begin(ctx, pod, gone)
 	}
-	if rec.Stage == terminated { // an agent of an older release frees no devices
+	w.m.restorePod(w.state.uid, rec) // the record may have been unreadable when the agent started
+	if rec.Stage == terminated {     // an agent of an older release frees no devices
 		if err := w.state.releaseDevices(ctx); err != nil {
 			return err
 		}
@@ -255,7 +261,8 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 	return nil
 }
 
-// begin creates the record of a pod that has none, after removing anything that is left of the pod on the node.
+// begin creates the record of a pod that has none, after removing the containers and mounts that are left of the pod. Its
+// emptyDir volumes on the disk stay until the pod terminates, as they do after a reboot.
 func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
 	left, _ := client.Recorded(w.state.runDir) // an error only costs the Event below
 	if slices.ContainsFunc(left, func(s protocol.ContainerStatus) bool { return s.Status == protocol.Running }) {
@@ -264,6 +271,7 @@ func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
 	if err := client.Cleanup(ctx, w.state.runDir); err != nil {
 		return err
 	}
+	w.m.users.keep(0, w.state.uid) // none of its processes is left
 	if gone {
 		pod = &corev1.Pod{}
 		pod.UID = w.state.uid
@@ -273,7 +281,7 @@ func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
 		w.state.skipStatus = true
 		rec.Stage = terminating // nothing is running, so the pod is released immediately
 	}
-	if err := w.terminator.releaseDisk(ctx); err != nil {
+	if err := w.terminator.releaseSandboxFiles(ctx); err != nil {
 		return err
 	}
 	if !w.state.skipStatus {

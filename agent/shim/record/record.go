@@ -32,6 +32,9 @@ func write(path string, value any, put func(string, []byte) error) error {
 	return nil
 }
 
+// ErrDamaged means that a record was read but cannot be decoded, so reading it again will not help.
+var ErrDamaged = errors.New("damaged")
+
 // Read fills in value from path.
 func Read(path string, value any) error {
 	data, err := os.ReadFile(path)
@@ -39,7 +42,7 @@ func Read(path string, value any) error {
 		return err
 	}
 	if err := json.Unmarshal(data, value); err != nil {
-		return fmt.Errorf("record %s: %w", filepath.Base(path), err)
+		return fmt.Errorf("record %s: %w: %w", filepath.Base(path), ErrDamaged, err)
 	}
 	return nil
 }
