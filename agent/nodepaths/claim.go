@@ -1,11 +1,13 @@
 package nodepaths
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
@@ -33,7 +35,7 @@ func Directories() [2]Directory {
 // Of returns the directory's path.
 func (f Directory) Of(p Paths) string { return *f.in(&p) }
 
-// Taken returns an error if a kubelet or another agent uses dir.
+// Taken returns an error if a kubelet or another agent uses dir, or if that cannot be ruled out.
 func (f Directory) Taken(dir, dataDir string) error {
 	other := f.claimant(dir)
 	if sameFile(other, dataDir) {
@@ -42,29 +44,49 @@ func (f Directory) Taken(dir, dataDir string) error {
 	if last, _ := Recorded(other); other != "" && f.Of(last) == dir { // a damaged record claims nothing
 		return fmt.Errorf("another agent (data directory %s) is already using %s", other, dir)
 	}
-	pods, _ := os.ReadDir(filepath.Join(dir, "pods")) // claim reports a directory that cannot be used
-	switch {
-	case len(pods) > 0:
+	pods, err := listForClaim(filepath.Join(dir, "pods"))
+	if err != nil {
+		return err
+	}
+	if len(pods) > 0 {
 		return fmt.Errorf("%s contains pods from another Kubernetes installation", filepath.Join(dir, "pods"))
-	case f.mark == Mark && hasKubelet(dir):
+	}
+	switch {
+	case f.mark == Mark:
+		if found, err := hasKubelet(dir); !found {
+			return err
+		}
 		return fmt.Errorf("%s contains a kubelet's files", dir)
-	case dir == DefaultLogs && hasKubelet(DefaultKubelet):
+	case dir == DefaultLogs:
+		if found, err := hasKubelet(DefaultKubelet); !found {
+			return err
+		}
 		return fmt.Errorf("a kubelet (root directory %s) already writes its logs to %s", DefaultKubelet, dir)
 	}
 	return nil
 }
 
-// HasOwnKubelet reports whether the agent of dataDir has the directory Kubelet for itself.
+// HasOwnKubelet reports whether the agent of dataDir has the directory Kubelet for itself. It is false if it cannot tell.
 func (p Paths) HasOwnKubelet(dataDir string) bool {
-	return sameFile(Directory{mark: Mark}.claimant(p.Kubelet), dataDir) && !hasKubelet(p.Kubelet)
+	shared, err := hasKubelet(p.Kubelet)
+	return err == nil && !shared && sameFile(Directory{mark: Mark}.claimant(p.Kubelet), dataDir)
 }
 
 // hasKubelet reports whether a kubelet is installed in dir or has run there. It leaves files that Holt never creates.
-func hasKubelet(dir string) bool {
-	entries, _ := os.ReadDir(dir) // a missing directory has no kubelet
+func hasKubelet(dir string) (bool, error) {
+	entries, err := listForClaim(dir)
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		return slices.Contains([]string{"cpu_manager_state", "config.yaml", "kubeconfig", "kubeadm-flags.env", ".kubelet-keep", "pki"}, e.Name())
-	})
+	}), err
+}
+
+// listForClaim lists dir. A path that is missing or is not a directory counts as empty, because nobody has files in it.
+func listForClaim(dir string) ([]fs.DirEntry, error) {
+	entries, err := os.ReadDir(dir)
+	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return entries, nil
+	}
+	return nil, fmt.Errorf("cannot check whether another Kubernetes installation uses the directory: %w", err)
 }
 
 // claimant returns the data directory that the mark in dir names, or "".
