@@ -6,7 +6,9 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 
@@ -82,8 +84,12 @@ func (s *Store) LookupFor(ref string, auth Auth) (Image, bool) {
 
 // readSalt returns the salt for credential hashes. It creates a salt if the store has none yet, or lost it in a power cut.
 func (d storeDir) readSalt() ([]byte, error) {
+	data, err := os.ReadFile(d.salt())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("image store: %w; check the disk, or delete the file so that the agent creates a new one", err)
+	}
 	var salt string
-	if data, err := os.ReadFile(d.salt()); err == nil && json.Unmarshal(data, &salt) == nil && salt != "" {
+	if json.Unmarshal(data, &salt) == nil && salt != "" {
 		return []byte(salt), nil
 	}
 	salt = rand.Text()

@@ -47,12 +47,16 @@ func newUnsyncedLayers(dir storeDir, log *slog.Logger) (*unsyncedLayers, error) 
 		return nil, fmt.Errorf("image store: %w", err)
 	}
 	for _, mark := range marks {
-		// A mark that cannot be read is treated like one from an earlier boot.
-		if boot, err := os.Readlink(mark); err == nil && boot == s.boot {
+		layerDir := filepath.Dir(mark)
+		boot, err := os.Readlink(mark)
+		if err != nil { // the layer may be from this boot, and containers may be running from it
+			s.close()
+			return nil, fmt.Errorf("image store: %w; check the disk, or reboot and delete %s", err, layerDir)
+		}
+		if boot == s.boot {
 			s.scheduleSync()
 			continue
 		}
-		layerDir := filepath.Dir(mark)
 		log.Warn("removing a layer that may not have reached the disk before the machine stopped", "layer", filepath.Base(layerDir))
 		if err := os.RemoveAll(layerDir); err != nil {
 			s.close() // cancels the sync that an earlier mark has scheduled
