@@ -36,11 +36,10 @@ func openToBind(ctx context.Context, open func() (*os.File, error)) (opened, err
 }
 
 // bind bind-mounts source at one of the agent's paths, unless something is already mounted there. Later mounts under source
-// propagate to that path, but not the other way around, so removing a pod's volumes never unmounts anything on the node. If
-// the mount check fails, the path counts as not mounted, and at worst gets a second mount.
+// propagate to that path, but not the other way around, so removing a pod's volumes never unmounts anything on the node.
 func bind(ctx context.Context, source, at string, options ...string) error {
-	if mounts.At(at) {
-		return nil
+	if mounted, err := mounts.Check(at); err != nil || mounted {
+		return err
 	}
 	f, err := openToBind(ctx, func() (*os.File, error) { return os.OpenFile(source, unix.O_PATH|unix.O_CLOEXEC, 0) })
 	if err != nil {
