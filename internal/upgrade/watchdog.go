@@ -39,7 +39,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	// There is no reason, and so no rollback, if ctx is canceled or the staged binary is gone or cannot be checked.
+	// There is no reason, and so no rollback, if ctx is canceled or the staged binary is gone.
 	reason := awaitFailure(ctx, staging, t, staged)
 	if reason == "" {
 		return nil
@@ -79,12 +79,11 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 	return fmt.Errorf("execute %s: %w", t.Previous, err)
 }
 
-// awaitFailure waits for the trial to fail and returns the reason. It returns "" if the trial is committed or canceled. A
-// staged binary that cannot be checked counts as gone, which also returns "".
+// awaitFailure waits for the trial to fail and returns the reason. It returns "" if the trial is committed or canceled.
 func awaitFailure(ctx context.Context, staging stagingDir, t trial, staged fs.FileInfo) (reason string) {
 	deadline := time.Now().Add(StopTimeout)
 	started := false
-	for sleep.For(ctx, pollInterval) && isFile(staging.binary(), staged) {
+	for sleep.For(ctx, pollInterval) && mayBeStaged(staging, staged) {
 		switch {
 		case os.Getppid() != t.PID:
 			return "the new binary exited during startup"
@@ -99,6 +98,16 @@ func awaitFailure(ctx context.Context, staging stagingDir, t trial, staged fs.Fi
 		}
 	}
 	return ""
+}
+
+// mayBeStaged reports whether the binary is still in the staging directory. It is also true if that cannot be checked,
+// because a failed trial would otherwise never be rolled back.
+func mayBeStaged(staging stagingDir, staged fs.FileInfo) bool {
+	info, err := os.Stat(staging.binary())
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	return os.SameFile(info, staged)
 }
 
 func runs(pid int, binary fs.FileInfo) bool { return isFile(fmt.Sprintf("/proc/%d/exe", pid), binary) }
