@@ -176,6 +176,7 @@ func (v visit) placed(pod *corev1.Pod) {
 		v.diskImagesOf(pod)
 		return
 	}
+	v.blockedRestart(pod)
 	for c, s := range containers(pod) {
 		v.container(pod, c, s)
 		v.unhealthyDevices(c, s)
@@ -191,6 +192,28 @@ func (v visit) placed(pod *corev1.Pod) {
 	}
 	v.resizesOf(pod)
 	v.egress(pod)
+}
+
+// blockedRestart reports the Event that keeps a pod from starting again after it has lost its shim. The containers' states
+// only show why they stopped.
+func (v visit) blockedRestart(pod *corev1.Pod) {
+	if !hasLostShim(pod) {
+		return
+	}
+	if last := v.lastEvent(pod); last != nil && last.Type == corev1.EventTypeWarning && setupAdvice[last.Reason] != nil {
+		v.fail(whyapi.Joined(last.Reason, last.Message), v.adviceForPodSetup(pod, last), v.kubectl("describe"))
+	}
+}
+
+// hasLostShim reports whether a container has stopped along with the pod's shim, and has not run since.
+func hasLostShim(pod *corev1.Pod) bool {
+	for _, s := range containers(pod) {
+		end := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated)
+		if s.State.Running == nil && end != nil && (end.Reason == "ShimDied" || end.Reason == "Fenced") {
+			return true
+		}
+	}
+	return false
 }
 
 // lostNode adds a finding if the pod's node is missing or not ready, and reports whether it did.
