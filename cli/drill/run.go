@@ -141,7 +141,8 @@ func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	if err != nil || connected || os.Getpid() != 1 || json.NewDecoder(stdin).Decode(&in) != nil {
 		return errors.New("this command is internal: run holt snapshot drill FILE instead")
 	}
-	err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
+	// With private mounts, the drill would keep the volumes of pods busy after the node has unmounted them.
+	err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "")
 	if err == nil {
 		err = unix.Mount("holt-drill", privateDir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0700")
 	}
