@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/linux/mounts"
+	"github.com/holt-project/holt/internal/linux/thread"
 )
 
 // Mount mounts a container's root file system: an overlay of the image's layers, with the container's writes stored in dir.
@@ -166,31 +166,25 @@ func chmodNew(upper string) error {
 	return os.Chmod(upper, 0o755)
 }
 
-// mountOverlay mounts with paths relative to dir, so it needs its own working directory. It unshares one on a locked
-// thread. The thread is never unlocked, so it exits with the goroutine.
+// mountOverlay mounts with paths relative to dir, so it needs a thread with its own working directory.
 func mountOverlay(dir, layers string, lowers int) error {
-	result := make(chan error)
-	go func() {
-		runtime.LockOSThread()
-		result <- func() error {
-			if err := unix.Unshare(unix.CLONE_FS); err != nil {
-				return fmt.Errorf("unshare: %w", err)
-			}
-			if err := unix.Chdir(filepath.Join(dir, layers)); err != nil {
-				return fmt.Errorf("enter the directory of the layers: %w", err)
-			}
-			names := make([]string, lowers)
-			for i := range names {
-				names[i] = strconv.Itoa(i)
-			}
-			// A layer is part of many mounts at once, and successive containers reuse the same upper directory. So the
-			// features that link inodes across layers must be off, regardless of the kernel's defaults. Without volatile,
-			// each unmount would sync the node's whole disk.
-			opts := "index=off,metacopy=off,volatile,lowerdir=" + strings.Join(names, ":") + ",upperdir=../upper,workdir=../work"
-			return unix.Mount("overlay", "../rootfs", "overlay", 0, opts)
-		}()
-	}()
-	return <-result
+	names := make([]string, lowers)
+	for i := range names {
+		names[i] = strconv.Itoa(i)
+	}
+	// A layer is part of many mounts at once, and successive containers reuse the same upper directory. So the features
+	// that link inodes across layers must be off, regardless of the kernel's defaults. Without volatile, each unmount would
+	// sync the node's whole disk.
+	opts := "index=off,metacopy=off,volatile,lowerdir=" + strings.Join(names, ":") + ",upperdir=../upper,workdir=../work"
+	return thread.Run(func() error {
+		if err := unix.Unshare(unix.CLONE_FS); err != nil {
+			return fmt.Errorf("unshare: %w", err)
+		}
+		if err := unix.Chdir(filepath.Join(dir, layers)); err != nil {
+			return fmt.Errorf("enter the directory of the layers: %w", err)
+		}
+		return unix.Mount("overlay", "../rootfs", "overlay", 0, opts)
+	})
 }
 
 // Unmount undoes Mount and removes dir, including everything that the container wrote. It succeeds if dir does not exist.

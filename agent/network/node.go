@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"runtime"
 
 	rawnetlink "github.com/mdlayher/netlink"
 	"github.com/vishvananda/netlink"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/linux/netdump"
+	"github.com/holt-project/holt/internal/linux/thread"
 )
 
 // node is the node's network namespace and the handles that are used to configure it.
@@ -53,28 +53,7 @@ func (n *node) close() {
 
 // enter runs f on a thread in the node's namespace. It returns the error of f, or fails without calling f if the namespace
 // cannot be entered.
-func (n *node) enter(f func() error) error {
-	result := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread()
-		home, err := netns.Get()
-		if err == nil {
-			defer home.Close()
-			err = netns.Set(n.ns)
-		}
-		if err != nil {
-			runtime.UnlockOSThread()
-			result <- fmt.Errorf("enter the node's namespace: %w", err)
-			return
-		}
-		err = f()
-		if netns.Set(home) == nil { // otherwise the thread stays locked, and Go discards it
-			runtime.UnlockOSThread()
-		}
-		result <- err
-	}()
-	return <-result
-}
+func (n *node) enter(f func() error) error { return thread.InNetwork(int(n.ns), f) }
 
 func setLoopbackUp(h *netlink.Handle) error {
 	link, err := h.LinkByIndex(loopbackIndex)

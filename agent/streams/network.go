@@ -7,10 +7,9 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"runtime"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/holt-project/holt/internal/linux/thread"
 )
 
 // dialTimeout bounds a connection to a process on this node.
@@ -46,42 +45,16 @@ func (n network) dialInside(ctx context.Context, to netip.AddrPort) (*net.TCPCon
 	if n.namespace == "" {
 		return dialTCP(ctx, to)
 	}
-	type result struct {
-		conn *net.TCPConn
-		err  error
-	}
-	out := make(chan result, 1)
-	go func() { // a separate goroutine, so that its thread is discarded if it cannot switch back
-		conn, err := dialInNamespace(ctx, n.namespace, to)
-		out <- result{conn, err}
-	}()
-	r := <-out
-	return r.conn, r.err
-}
-
-// dialInNamespace switches the calling thread to another network namespace while it dials. If it cannot switch back, the
-// thread stays locked, so that it exits with the goroutine.
-func dialInNamespace(ctx context.Context, path string, to netip.AddrPort) (*net.TCPConn, error) {
-	podNS, err := os.Open(path)
+	podNS, err := os.Open(n.namespace)
 	if err != nil {
 		return nil, err
 	}
 	defer podNS.Close()
-	runtime.LockOSThread()
-	originalNS, err := os.Open("/proc/thread-self/ns/net")
-	if err != nil {
-		runtime.UnlockOSThread()
-		return nil, err
-	}
-	defer originalNS.Close()
-	if err := unix.Setns(int(podNS.Fd()), unix.CLONE_NEWNET); err != nil {
-		runtime.UnlockOSThread()
-		return nil, fmt.Errorf("enter %s: %w", path, err)
-	}
-	conn, err := dialTCP(ctx, to)
-	if unix.Setns(int(originalNS.Fd()), unix.CLONE_NEWNET) == nil {
-		runtime.UnlockOSThread()
-	}
+	var conn *net.TCPConn
+	err = thread.InNetwork(int(podNS.Fd()), func() (err error) {
+		conn, err = dialTCP(ctx, to)
+		return err
+	})
 	return conn, err
 }
 

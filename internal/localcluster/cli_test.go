@@ -5,12 +5,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/linux/thread"
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -75,16 +75,13 @@ func TestOnlyRootMayMakeOrChangeACluster(t *testing.T) {
 // asNobody runs f on a thread without root's rights; the thread ends with it.
 func asNobody(t *testing.T, f func()) {
 	t.Helper()
-	failed := make(chan error)
-	go func() {
-		runtime.LockOSThread()
+	err := thread.Run(func() error {
 		const nobody = 65534
 		if _, _, errno := unix.RawSyscall(unix.SYS_SETRESUID, nobody, nobody, nobody); errno != 0 {
-			failed <- errno
-			return
+			return errno
 		}
 		f()
-		close(failed)
-	}()
-	testkit.Must(t, <-failed)
+		return nil
+	})
+	testkit.Must(t, err)
 }

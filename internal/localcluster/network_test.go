@@ -5,7 +5,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/linux/thread"
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -28,43 +28,20 @@ func inHost(t *testing.T, h localcluster.Host, f func()) {
 
 func inNamespace(t *testing.T, ns netns.NsHandle, f func()) {
 	t.Helper()
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread()
-		own, err := netns.Get()
-		if err != nil {
-			done <- err
-			return
-		}
-		defer func() { _ = own.Close() }()
-		if err := netns.Set(ns); err != nil {
-			done <- err
-			return
-		}
+	testkit.Must(t, thread.InNetwork(int(ns), func() error {
 		f()
-		err = netns.Set(own)
-		runtime.UnlockOSThread()
-		done <- err
-	}()
-	testkit.Must(t, <-done)
+		return nil
+	}))
 }
 
 // newOutside makes a network beyond the machine, 192.0.2.2 behind the machine's 192.0.2.1, and listens there.
 func newOutside(t *testing.T) net.Listener {
 	t.Helper()
 	testkit.RequireRoot(t)
-	var ns netns.NsHandle
 	var listener net.Listener
-	own, err := netns.Get()
+	created, err := thread.NewNetwork()
 	testkit.Must(t, err)
-	t.Cleanup(func() { _ = own.Close() })
-	inNamespace(t, own, func() {
-		ns, err = netns.New()
-		if err == nil {
-			err = netns.Set(own)
-		}
-	})
-	testkit.Must(t, err)
+	ns := netns.NsHandle(created)
 	t.Cleanup(func() { _ = ns.Close() })
 	link := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "wan0"}, PeerName: "wan1", PeerNamespace: netlink.NsFd(ns)}
 	testkit.Must(t, netlink.LinkAdd(link))

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/agent/shim/profile"
 	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/internal/linux/thread"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -331,9 +331,12 @@ func TestEveryProcessHasBothPartsOfTheDefaultProfile(t *testing.T) {
 
 func TestAContainerHasTheDefaultTimerSlack(t *testing.T) {
 	t.Parallel()
-	runtime.LockOSThread() // the thread starts the shim, and ends with the test
-	testkit.Must(t, unix.Prctl(unix.PR_SET_TIMERSLACK, 250_000, 0, 0, 0))
-	p := newPod(t)
+	p := preparePod(t)
+	testkit.Must(t, thread.Run(func() error {
+		testkit.Must(t, unix.Prctl(unix.PR_SET_TIMERSLACK, 250_000, 0, 0, 0))
+		p.start() // the shim inherits the slack of this thread
+		return nil
+	}))
 	c := p.container("slack", "slack")
 	p.runToEnd(c)
 	if diff := cmp.Diff([]string{"stdout F 50000"}, p.lines(c)); diff != "" {

@@ -17,12 +17,13 @@ import (
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/shim/record"
+	"github.com/holt-project/holt/internal/linux/thread"
 )
 
 // container is one container of the pod.
 type container struct {
 	name    string
-	fork    *thread        // forks its processes
+	fork    *thread.Thread // forks its processes
 	engine  engine         // nil before it is forked
 	spec    *specs.Process // the template for exec'd processes
 	process process        // nil before it is forked

@@ -9,6 +9,7 @@
 //   - A status only moves forward, and its times never change once set.
 //   - All containers are forked from one thread that lives as long as the shim.
 //     The kernel ties the parent-death signal to the thread, not to the process.
+//   - The main thread stays in the host's namespaces, because package thread reserves it for the main goroutine.
 //   - The shim is in its own cgroup before it creates a container.
 //   - If the shim dies for any reason, its containers are killed.
 //   - An exec'd process is killed when its connection closes, its container exits or the shim dies.

@@ -21,6 +21,7 @@ import (
 
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/internal/linux/thread"
 )
 
 // namespaces lists the namespaces that a pod's containers share, by their names in /proc.
@@ -37,10 +38,10 @@ func namespacePath(dir, name string) string {
 // Ahead holds the namespaces that most pods need, on a dedicated thread. The kernel is slow to create namespaces, so the
 // shim does that before it has a pod.
 type Ahead struct {
-	thread *thread
+	thread *thread.Thread
 	err    error
 
-	filtered *thread // for the Supervisor
+	filtered *thread.Thread // for the Supervisor
 }
 
 // Prepare creates the namespaces, and does the other setup that is the same for every pod. Serve uses the result for its
@@ -50,7 +51,7 @@ type Ahead struct {
 func Prepare() *Ahead {
 	warmUp()
 	a := &Ahead{thread: newThread(), filtered: newFilteredThread()}
-	a.thread.do(func() {
+	a.thread.Do(func() {
 		a.err = enterNamespaces(protocol.Pod{}, 0)
 		if a.err == nil {
 			a.err = bringUpLoopback()
@@ -77,14 +78,14 @@ func createNamespaces(dir string, pod protocol.Pod, ahead *Ahead, first int) (er
 	if err := os.MkdirAll(filepath.Join(dir, protocol.NamespaceIn), 0o700); err != nil {
 		return err
 	}
-	defer ahead.thread.end()
+	defer ahead.thread.End()
 	if ahead.err == nil && !pod.HostNetwork && !pod.HostIPC && pod.Users == nil {
-		ahead.thread.do(func() { err = setUpNamespaces(dir, pod, first) })
+		ahead.thread.Do(func() { err = setUpNamespaces(dir, pod, first) })
 		return err
 	}
 	own := newThread()
-	defer own.end()
-	own.do(func() {
+	defer own.End()
+	own.Do(func() {
 		err = enterNamespaces(pod, first)
 		if err == nil {
 			err = setUpNamespaces(dir, pod, first)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/internal/linux/thread"
 )
 
 // PauseCommand is the argument that makes the shim's binary run as the pause process, after Seclude has isolated it.
@@ -33,7 +34,7 @@ type pause struct {
 
 // startPause forks the pause process from the containers' thread, so that it dies with the shim. The process joins the
 // namespaces that are pinned in dir. For a pod with a user namespace, it creates the namespaces instead.
-func startPause(fork *thread, pod protocol.Pod, dir string) (*pause, error) {
+func startPause(fork *thread.Thread, pod protocol.Pod, dir string) (*pause, error) {
 	cmd := exec.Command("/proc/self/exe", SecludeCommand, dir)
 	cmd.Args[0] = PauseName
 	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off"}
@@ -53,14 +54,14 @@ func startPause(fork *thread, pod protocol.Pod, dir string) (*pause, error) {
 }
 
 // startSecluded starts cmd, and returns once it has given up its access to the host. See Seclude.
-func startSecluded(fork *thread, cmd *exec.Cmd) error {
+func startSecluded(fork *thread.Thread, cmd *exec.Cmd) error {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return err
 	}
 	defer r.Close()
 	cmd.ExtraFiles = []*os.File{w} // protocol.ReadyFD
-	fork.do(func() { err = cmd.Start() })
+	fork.Do(func() { err = cmd.Start() })
 	w.Close()
 	if err != nil {
 		return err

@@ -9,16 +9,17 @@ import (
 
 	"github.com/holt-project/holt/agent/shim/basefilter"
 	"github.com/holt-project/holt/agent/shim/profile"
+	"github.com/holt-project/holt/internal/linux/thread"
 )
 
 // newFilteredThread returns a thread whose children inherit profile.Base, or nil if this build or machine cannot load that
 // filter.
-func newFilteredThread() *thread {
+func newFilteredThread() *thread.Thread {
 	t := newThread()
 	var err error
-	t.do(func() { err = basefilter.Load() })
+	t.Do(func() { err = basefilter.Load() })
 	if err != nil {
-		t.end()
+		t.End()
 		return nil
 	}
 	return t
@@ -26,7 +27,7 @@ func newFilteredThread() *thread {
 
 // splitSeccomp returns the thread that must fork all processes of a container. If that is the filtered thread, it leaves only
 // profile.Rest in the spec. Hooks and other runtimes may need any call, so their containers keep the whole profile.
-func (s *Supervisor) splitSeccomp(spec *specs.Spec) *thread {
+func (s *Supervisor) splitSeccomp(spec *specs.Spec) *thread.Thread {
 	var caps []string
 	if spec.Process.Capabilities != nil {
 		caps = spec.Process.Capabilities.Bounding

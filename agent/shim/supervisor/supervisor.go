@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/crilog"
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/shim/record"
+	"github.com/holt-project/holt/internal/linux/thread"
 )
 
 // killTimeout limits how long killed processes may take to exit. If one is stuck in the kernel, the operation fails and can
@@ -36,12 +37,12 @@ type Supervisor struct {
 	pod   protocol.Pod
 	group *cgroup.Group
 	log   *slog.Logger
-	fork  *thread       // forks the pause, and the containers that filtered does not fork
-	ended chan struct{} // closed by end
-	pause *pause        // nil unless the containers share a PID namespace; set before anything is served
+	fork  *thread.Thread // forks the pause, and the containers that filtered does not fork
+	ended chan struct{}  // closed by end
+	pause *pause         // nil unless the containers share a PID namespace; set before anything is served
 
-	filtered *thread   // forks containers with the default seccomp profile, unless it is nil; set before anything is served
-	deadline *deadline // set before anything is served
+	filtered *thread.Thread // forks containers with the default seccomp profile, unless it is nil; set before anything is served
+	deadline *deadline      // set before anything is served
 
 	endOnce   sync.Once
 	idleTimer idleTimer // set before anything is served

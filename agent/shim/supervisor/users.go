@@ -55,7 +55,7 @@ const stagingDir = "/dev/shm"
 // mount namespace that has rootfs below stagingDir, and the container inherits that view. rootfs may be empty if the
 // container is already running.
 func onForkThread(s *Supervisor, c *container, rootfs string, do func() error) (err error) {
-	c.fork.do(func() {
+	c.fork.Do(func() {
 		if s.pod.Users == nil {
 			err = do()
 			return

@@ -2,13 +2,14 @@ package kernel
 
 import (
 	"log/slog"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/thread"
 )
 
 func TestThisKernelPasses(t *testing.T) {
@@ -19,7 +20,6 @@ func TestThisKernelPasses(t *testing.T) {
 
 // A seccomp filter makes the test's thread see Linux 5.10, which has no mount_setattr.
 func TestAnOldKernelIsRefused(t *testing.T) {
-	runtime.LockOSThread() // never unlocked, so no other goroutine gets the filter
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the call
 		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_MOUNT_SETATTR, Jf: 1},
@@ -27,13 +27,15 @@ func TestAnOldKernelIsRefused(t *testing.T) {
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
 	}
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(&program))); errno != 0 {
-		t.Fatal(errno)
-	}
-	err := Check(slog.New(slog.DiscardHandler))
+	err := thread.Run(func() error {
+		if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+			return err
+		}
+		if _, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(&program))); errno != 0 {
+			return errno
+		}
+		return Check(slog.New(slog.DiscardHandler))
+	})
 	if err == nil || !strings.HasSuffix(err.Error(), ") lacks mount_setattr (for volumes); boot Linux 5.12 or newer") {
 		t.Errorf("got %v", err)
 	}

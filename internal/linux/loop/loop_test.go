@@ -4,11 +4,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/linux/thread"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -107,13 +107,15 @@ func TestDetachBelowFindsDeletedFiles(t *testing.T) {
 
 func TestInAContainerWithoutDeviceFiles(t *testing.T) {
 	path := newFile(t)
-	runtime.LockOSThread() // the thread ends with the test
-	testkit.Must(t, unix.Unshare(unix.CLONE_NEWNS))
-	testkit.Must(t, unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))
-	testkit.Must(t, unix.Mount("tmpfs", "/dev", "tmpfs", 0, ""))
-	if Check() == nil {
-		t.Error("Check misses that /dev has no loop-control")
-	}
-	testkit.Must(t, unix.Mknod(control, unix.S_IFCHR|0o600, int(unix.Mkdev(10, 237))))
-	wantDevice(t, path, attach(t, path))
+	testkit.Must(t, thread.Run(func() error {
+		testkit.Must(t, unix.Unshare(unix.CLONE_NEWNS))
+		testkit.Must(t, unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))
+		testkit.Must(t, unix.Mount("tmpfs", "/dev", "tmpfs", 0, ""))
+		if Check() == nil {
+			t.Error("Check misses that /dev has no loop-control")
+		}
+		testkit.Must(t, unix.Mknod(control, unix.S_IFCHR|0o600, int(unix.Mkdev(10, 237))))
+		wantDevice(t, path, attach(t, path))
+		return nil
+	}))
 }

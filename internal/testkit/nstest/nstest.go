@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/linux/thread"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -29,10 +29,11 @@ type NS struct {
 func New(t testing.TB) *NS {
 	t.Helper()
 	testkit.RequireRoot(t)
-	fd, err := create()
+	created, err := thread.NewNetwork()
 	if err != nil {
 		t.Fatalf("make a network namespace: %v", err)
 	}
+	fd := netns.NsHandle(created)
 	nl, err := netlink.NewHandleAt(fd, unix.NETLINK_ROUTE)
 	if err != nil {
 		t.Fatalf("open netlink in the namespace: %v", err)
@@ -52,23 +53,6 @@ func New(t testing.TB) *NS {
 	return n
 }
 
-func create() (netns.NsHandle, error) {
-	runtime.LockOSThread()
-	home, err := netns.Get()
-	if err != nil {
-		runtime.UnlockOSThread()
-		return netns.None(), err
-	}
-	defer home.Close()
-	fd, err := netns.New()
-	if back := netns.Set(home); back != nil {
-		// The thread stays locked, so that the runtime ends it with this goroutine.
-		return fd, fmt.Errorf("return to the first namespace: %w", back)
-	}
-	runtime.UnlockOSThread()
-	return fd, err
-}
-
 // Path names the namespace for code in this process that wants a file.
 func (n *NS) Path() string { return fmt.Sprintf("/proc/self/fd/%d", int(n.fd)) }
 
@@ -77,25 +61,7 @@ func (n *NS) Links() *netlink.Handle { return n.nl }
 
 // Do runs f on a thread inside the namespace and returns its error. Sockets opened by f itself stay in
 // the namespace; goroutines started by f do not run in it.
-func (n *NS) Do(f func() error) error {
-	runtime.LockOSThread()
-	home, err := netns.Get()
-	if err != nil {
-		runtime.UnlockOSThread()
-		return err
-	}
-	defer home.Close()
-	if err := netns.Set(n.fd); err != nil {
-		runtime.UnlockOSThread()
-		return err
-	}
-	err = f()
-	if back := netns.Set(home); back != nil {
-		return fmt.Errorf("return to the first namespace: %w", back)
-	}
-	runtime.UnlockOSThread()
-	return err
-}
+func (n *NS) Do(f func() error) error { return thread.InNetwork(int(n.fd), f) }
 
 // version makes a listener serve one family: "[::]:80" only IPv6, and ":80" only IPv4.
 func version(addr string) string {

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"runtime"
 	"syscall"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/linux/thread"
 )
 
 // cloudAgents gives each of three zones two nodes, which the tests of traffic distribution need.
@@ -29,16 +29,12 @@ func likeInCloud(ctx context.Context, c *harness.Cluster, test func() error) err
 			return err
 		}
 	}
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // the thread ends with the goroutine
+	return thread.Run(func() error {
 		if err := enterOutsideHost(c); err != nil {
-			done <- fmt.Errorf("making a host for the suite: %w", err)
-			return
+			return fmt.Errorf("making a host for the suite: %w", err)
 		}
-		done <- test()
-	}()
-	return <-done
+		return test()
+	})
 }
 
 // enterOutsideHost moves the calling thread into a new namespace on the cluster's bridge.
