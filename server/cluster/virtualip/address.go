@@ -26,6 +26,8 @@ type Cluster struct {
 	KnowsLeader func() bool
 	// Members returns each server's own address, with a TCP port that is open while its process lives.
 	Members func() []netip.AddrPort
+	// Created is roughly when the cluster was created. With the zero value, the cluster never counts as new.
+	Created time.Time
 }
 
 // Address is this server's part in holding a virtual IP.
@@ -49,8 +51,9 @@ func Open(ip, own netip.Addr, log *slog.Logger) (*Address, error) {
 // If the link fails, Run logs the error, reopens the link and competes again.
 func (a *Address) Run(ctx context.Context, cluster Cluster) {
 	lastLogged := ""
+	outside := &outsiders{members: cluster.Members, created: cluster.Created, log: a.log}
 	for {
-		err := a.compete(ctx, cluster)
+		err := a.compete(ctx, cluster, outside)
 		if err != nil && err.Error() != lastLogged {
 			lastLogged = err.Error()
 			a.log.Warn("this server cannot hold the virtual IP; retrying", "error", err)
@@ -68,14 +71,15 @@ func (a *Address) Run(ctx context.Context, cluster Cluster) {
 }
 
 // compete takes part in the election until ctx ends or the link fails.
-func (a *Address) compete(ctx context.Context, cluster Cluster) (err error) {
+func (a *Address) compete(ctx context.Context, cluster Cluster, outside *outsiders) (err error) {
 	others := servers{}
 	processes := grace.Processes{Ports: cluster.Members}
 	c := contender{
-		election: election{self: a.link.ethernet.MAC, delay: rand.N(maxDelay), ended: processes.Ended},
-		ip:       a.ip,
-		own:      a.own,
-		send:     func(m neighbor.Message) error { return a.link.conn.Send(m, others.receivers()...) },
+		election:  election{self: a.link.ethernet.MAC, delay: rand.N(maxDelay), ended: processes.Ended},
+		ip:        a.ip,
+		own:       a.own,
+		send:      func(m neighbor.Message) error { return a.link.conn.Send(m, others.receivers()...) },
+		outsiders: outside,
 	}
 	var lastRenewal, lastTick time.Time
 	for ctx.Err() == nil && err == nil {
@@ -91,7 +95,7 @@ func (a *Address) compete(ctx context.Context, cluster Cluster) (err error) {
 		// Drain queued messages before the next tick, but do not let a flood of them delay it forever.
 		if receiveErr != nil || now.Sub(lastTick) > heartbeatInterval {
 			lastTick = now
-			c.tick(now, cluster.KnowsLeader())
+			c.decide(now, cluster.KnowsLeader())
 		}
 		if c.holds != wasHolder || now.Sub(lastRenewal) >= renewInterval {
 			lastRenewal = now
@@ -118,6 +122,8 @@ func (a *Address) follow(c *contender, wasHolder bool) error {
 		a.log.Warn("another machine also answers for the virtual IP; remove the address from that machine", "mac", rival.String())
 	}
 	switch {
+	case wasHolder && !c.holds && c.outsiders.yielding: // outsiders has logged the reason
+		return a.link.release()
 	case wasHolder && !c.holds:
 		a.log.Info("another server holds the virtual IP", "mac", c.holder.String(), "extraTime", c.grace.Extra(time.Now()))
 		return a.link.release()

@@ -22,6 +22,8 @@ type contender struct {
 	ip, own netip.Addr
 	// send sends a frame to all servers too.
 	send func(neighbor.Message) error
+	// outsiders outlives the contender, which starts again when the link fails.
+	outsiders *outsiders
 
 	budget                                      neighbor.Budget
 	conflict                                    neighbor.Conflict
@@ -38,6 +40,17 @@ func (c *contender) hear(now time.Time, m neighbor.Message) {
 		c.conflict.Answered(m.Peer)
 	}
 	c.receive(now, m)
+	keepsClaim := m.Kind == claiming && c.holds
+	c.outsiders.hear(now, m, keepsClaim)
+}
+
+// decide advances the election by one tick.
+func (c *contender) decide(now time.Time, knowsLeader bool) {
+	c.outsiders.update(now)
+	if c.outsiders.yielding {
+		c.standAside(now)
+	}
+	c.tick(now, knowsLeader)
 }
 
 // speak sends the messages that are due. It stops sending at the first error, but still updates its state before it returns
@@ -95,6 +108,7 @@ func (c *contender) heartbeat(now time.Time, state neighbor.Kind) error {
 	return c.send(neighbor.Message{
 		Kind:      state,
 		Target:    c.ip,
+		Peer:      c.outsiders.receiver(),
 		Frame:     true,
 		Multicast: c.holds,
 		Sender:    c.own,

@@ -9,5 +9,11 @@
 // The holder need not be the leader, so an election breaks no connection. Two holders for a moment are harmless to the
 // state, because every server serves the whole API.
 //
+// A first server that has lost all its disks creates a second cluster with the same virtual IP. Frames do not say which
+// cluster they are from, but their sender is either a member or an outsider (outsiders.go). A cluster that is less than a
+// day old and has had one server since the process started leaves the address to outsiders, until they have been silent
+// for a minute. It hears them even if it took the address first, because servers send their heartbeats to the addresses of
+// all their members, and to an outsider that claims the address. Release v0.3.0 does only the former.
+//
 // An Address belongs to one goroutine, but any goroutine may call Rival.
 package virtualip

@@ -111,6 +111,13 @@ func (e *election) tick(now time.Time, knowsLeader bool) {
 	}
 }
 
+// standAside gives up the address, and keeps the next tick from taking it.
+func (e *election) standAside(now time.Time) {
+	e.holds = false
+	e.claims = false
+	e.heard = now
+}
+
 // receive takes a message about the address.
 func (e *election) receive(now time.Time, m neighbor.Message) {
 	e.noticeStall(now)

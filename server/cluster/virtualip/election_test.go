@@ -1,6 +1,7 @@
 package virtualip
 
 import (
+	"log/slog"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -31,12 +32,14 @@ func inNetwork(t *testing.T, faults neighbortest.Faults, test func(*testing.T, *
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{Switch: neighbortest.Switch{Faults: faults}}
 		var all []neighbor.MAC
+		members := func() []netip.AddrPort { return membersAt(0, 1, 2) }
 		for i := range n.peers {
 			p := &n.peers[i]
 			p.Port = n.Plug()
 			p.ip = netip.MustParseAddr("192.0.2.10")
 			p.own = netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
 			p.self = p.MAC
+			p.outsiders = &outsiders{members: members, created: time.Now(), log: slog.New(slog.DiscardHandler)}
 			p.delay = maxDelay
 			all = append(all, p.MAC)
 			p.ended = func(_ time.Time, server netip.Addr) bool { return n.peers[server.As4()[3]].killed }
@@ -64,7 +67,7 @@ func (n *network) run(d time.Duration) (holders []int) {
 				p.hear(time.Now(), p.Inbox[0])
 			}
 			held := p.holds
-			p.tick(time.Now(), !p.Cut && !p.leaderless)
+			p.decide(time.Now(), !p.Cut && !p.leaderless)
 			if p.holds && !held {
 				n.takeovers++
 			}
