@@ -72,6 +72,11 @@ func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 	if err != nil {
 		return nil, err
 	}
+	mounts, err := i.mountFiles(services)
+	if err != nil {
+		return nil, err
+	}
+	writes = append(writes, mounts...)
 	if len(i.UpgradeKeys) > 0 {
 		writes = append(writes, file{path: upgrade.KeyFile, content: []byte(strings.Join(i.UpgradeKeys, "\n") + "\n"), mode: 0o644})
 	}
