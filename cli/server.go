@@ -7,11 +7,13 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
+	"github.com/holt-project/holt/internal/clusterrecord"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/terminal"
 	"github.com/holt-project/holt/server"
@@ -31,7 +33,8 @@ func newServer() *cobra.Command {
 		Long: `Run a server, which serves the API as a member of the cluster's Raft group.
 
 Without --join, a server with an empty data directory starts a new cluster. It writes admin.kubeconfig to that
-directory, along with server-token and agent-token, which other servers and agents use to join.
+directory, along with server-token and agent-token, which other servers and agents use to join. A server that has
+belonged to a cluster, according to /etc/holt/server.cluster, refuses to start a new one.
 
 With --agent, the machine also runs pods. Three such machines make a highly available cluster.`,
 		Example: `  # Start a new cluster.
@@ -51,6 +54,7 @@ With --agent, the machine also runs pods. Three such machines make a highly avai
 				return err
 			}
 			c.Join = n.join
+			c.ClusterRecord = clusterRecordPath(n.config, c.DataDir)
 			c.GossipPort = n.gossipPort
 			c.Log = n.logger(cmd)
 			c.Ready = n.markReady
@@ -111,6 +115,11 @@ With --agent, the machine also runs pods. Three such machines make a highly avai
 	addConsole(cmd, &c.Console)
 	addOIDC(cmd, &c.Authentication)
 	return cmd
+}
+
+// clusterRecordPath returns where a server records its cluster, or "" if it does not. configFile may be empty.
+func clusterRecordPath(configFile, dataDir string) string {
+	return clusterrecord.Path(configFile, filepath.Clean(dataDir) == server.DefaultDataDir)
 }
 
 // runServer runs a server without an agent.

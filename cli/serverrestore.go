@@ -30,9 +30,9 @@ The cluster comes back with its original CA, tokens and address ranges, so exist
 keep working. Afterwards, start holt server with the same --name, --bind, --port and --data-dir, and without
 --join. FILE can also be s3://BUCKET/NAME.
 
-The command fails if the directory already has data, or if one of the old servers still responds. If it is
-interrupted, you can run it again. If a server's disk has survived, use holt server recover instead, because
-it loses less data.`,
+The command fails if the directory already has data, or if anything is listening at the address of one of the
+old servers. If it is interrupted, you can run it again. If a server's disk has survived, use holt server
+recover instead, because it loses less data.`,
 		Example: "  sudo holt server restore state.holt --keyring keyring.json",
 		Args:    arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -46,6 +46,7 @@ it loses less data.`,
 			if c.Bind, _, err = n.addresses("--bind", c.DataDir, netip.Addr{}); err != nil {
 				return err
 			}
+			c.ClusterRecord = clusterRecordPath("", c.DataDir)
 			c.Log = warningLogger(cmd)
 			var restored server.Restored
 			err = readBackup(cmd, store, args[0], "restoring", func(file io.Reader) (err error) {
@@ -67,6 +68,8 @@ it loses less data.`,
 	f.StringVar(&n.address, "bind", "",
 		"address at which clients and other nodes reach the server (default: the address of the default route)")
 	f.Uint16Var(&c.Port, "port", server.DefaultPort, "port for the API and for traffic between servers")
+	f.StringSliceVar(&c.IgnoredListeners, "ignore-listener", nil,
+		"`IP:PORT` of an old server at which a program that is not one of the cluster's servers is listening")
 	s3Flags(cmd, &store)
 	return cmd
 }

@@ -36,7 +36,7 @@ import (
 const (
 	// unfinishedRaftDir marks a restore in progress. Restore creates it first, and renames it to raftDir as its last step.
 	unfinishedRaftDir = raftDir + datadir.HalfSuffix
-	// oldServerTimeout bounds the attempt to reach one server of the backup.
+	// oldServerTimeout bounds the connection to one server of the backup, and then the handshake.
 	oldServerTimeout = 2 * time.Second
 )
 
@@ -51,7 +51,7 @@ type Restored struct {
 
 // Restore writes a backup into the empty directory c.DataDir. A server that starts from that directory is the cluster's only
 // server, with the backup's CA, tokens and address ranges. keys decrypt the backup, and become the server's keys. Restore uses
-// only the fields Name, Bind, Port, DataDir, Keyring and Log of c.
+// only the fields Name, Bind, Port, DataDir, Keyring, ClusterRecord, IgnoredListeners and Log of c.
 //
 // If Restore crashes, the directory has no state, and Restore can be repeated. Run refuses to start from such a directory.
 func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring) (Restored, error) {
@@ -93,6 +93,7 @@ func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring
 	if err := r.write(keys); err != nil {
 		return Restored{}, fmt.Errorf("%w; the directory has no state yet, so you can run the command again", err)
 	}
+	recordCluster(&c, r.cluster.Trust)
 	done.Revision = r.store.View().Revision()
 	return done, nil
 }
@@ -196,24 +197,57 @@ func oldServers(v fsm.View) (addresses []string) {
 	return addresses
 }
 
-// checkGone fails if one of the old servers is still running. Agents would trust both it and the restored server, and so
-// follow two different states.
+// checkGone fails if one of the old servers is still running, or may be. Agents would trust both it and the restored server,
+// and so follow two different states.
 func (r *restore) checkGone(ctx context.Context, addresses []string) error {
 	config, err := r.identity.ClientTLS()
 	if err != nil {
 		return err
 	}
-	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: oldServerTimeout}, Config: config}
 	for _, address := range addresses {
-		// Any failure to connect, including a timeout or a failed handshake, counts as a server that is gone.
-		if conn, err := dialer.DialContext(ctx, "tcp", address); err == nil {
-			_ = conn.Close() // nothing was sent
+		listens, handshakeErr := probeOldServer(ctx, address, config)
+		switch {
+		case ctx.Err() != nil: // a failed connection proves nothing
+			return ctx.Err()
+		case !listens:
+		case handshakeErr == nil || isServerOf(r.cluster.Trust, handshakeErr):
 			return fmt.Errorf("a server of this cluster is still running at %s and may have newer state: use holt snapshot restore FILE, "+
 				"use holt server recover if the cluster has lost its majority, or stop that server", address)
+		case !slices.Contains(r.cfg.IgnoredListeners, address):
+			return fmt.Errorf("a program that cannot be identified (%w) is listening at %s, where this cluster had a server: if it is "+
+				"holt server, stop it, because it may have newer state; otherwise repeat the command with --ignore-listener %[2]s",
+				handshakeErr, address)
 		}
 	}
-	// If ctx was canceled, the failed connections prove nothing.
-	return ctx.Err()
+	return nil
+}
+
+// probeOldServer reports whether something accepts connections at the address, and if so, how the TLS handshake ends. A
+// machine that cannot be reached looks the same as one that is gone.
+func probeOldServer(ctx context.Context, address string, config *tls.Config) (listens bool, handshakeErr error) {
+	dialer := net.Dialer{Timeout: oldServerTimeout}
+	conn, err := dialer.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return false, nil
+	}
+	defer conn.Close()
+	config = config.Clone()
+	config.ServerName, _, _ = net.SplitHostPort(address) // the address is valid, because it was dialed
+	ctx, cancel := context.WithTimeout(ctx, oldServerTimeout)
+	defer cancel()
+	return true, tls.Client(conn, config).HandshakeContext(ctx)
+}
+
+// isServerOf reports whether a handshake has failed on the certificate of one of the cluster's servers, such as an expired
+// one. After a rotation of the CA, a server also sends cross certificates, which the earlier CAs have signed.
+func isServerOf(trust pki.Trust, handshakeErr error) bool {
+	var rejected *tls.CertificateVerificationError
+	if !errors.As(handshakeErr, &rejected) {
+		return false
+	}
+	chain := rejected.UnverifiedCertificates
+	hasServerRole := pki.OnlyServers(tls.ConnectionState{PeerCertificates: chain}) == nil
+	return hasServerRole && slices.ContainsFunc(chain, trust.EverTrusted)
 }
 
 // write builds the state in a temporary directory, and renames that into place last. If it fails before the rename, the

@@ -56,6 +56,10 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
+	// Check before locking, which would create files in the mount point of a missing disk.
+	if err := checkDataNotLost(&cfg); err != nil {
+		return err
+	}
 	release, err := datadir.Lock(cfg.DataDir, "server")
 	if err != nil {
 		return err
@@ -64,10 +68,15 @@ func Run(ctx context.Context, cfg Config) error {
 	if err := checkRestoreFinished(&cfg); err != nil {
 		return err
 	}
+	createsCluster := len(cfg.Join) == 0 && hasNoData(&cfg)
 	creds, err := cfg.loadCredentials(ctx) // sets the cluster's address ranges; cfg does not change after this
 	if err != nil {
 		return err
 	}
+	if createsCluster {
+		logNewCluster(&cfg, creds.Trust())
+	}
+	recordCluster(&cfg, creds.Trust())
 	observed, err := openObservability(&cfg)
 	if err != nil {
 		return err

@@ -45,6 +45,11 @@ func (p *plan) add(title string, items []string, run func(context.Context) error
 	}
 }
 
+// lists reports whether a step has this item.
+func (p *plan) lists(item string) bool {
+	return slices.ContainsFunc(p.steps, func(s step) bool { return slices.Contains(s.items, item) })
+}
+
 func (p *plan) keep(format string, args ...any) {
 	p.kept = append(p.kept, fmt.Sprintf(format, args...))
 }
@@ -89,6 +94,7 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 		return err
 	}
 	if m.Main {
+		planClusterRecord(&p, m.Server)
 		if err := planUninstall(&p); err != nil {
 			return err
 		}

@@ -66,7 +66,7 @@ func planUninstall(p *plan) error {
 	}
 	configuration, _ := filepath.Glob(machine.ConfigDir + "/*") // the pattern is well-formed
 	for _, file := range configuration {
-		if !slices.Contains(paths, file) {
+		if !slices.Contains(paths, file) && !p.lists(file) {
 			p.keep("%s: holt install did not create it", file)
 		}
 	}

@@ -177,6 +177,9 @@ func (s *Cluster) RunDir(host string) string { return hostPaths(s.dir, host).run
 // UpgradeKeyFile takes the place of /etc/holt/upgrade.pub for a host. Up does not create it.
 func (s *Cluster) UpgradeKeyFile(host string) string { return hostPaths(s.dir, host).upgradeKeys }
 
+// ClusterRecord takes the place of /etc/holt/server.cluster for a host. The host's server writes it.
+func (s *Cluster) ClusterRecord(host string) string { return hostPaths(s.dir, host).clusterRecord }
+
 // Hosts lists the hosts, servers first. A server is shown as the leader only if it responds within two seconds. After an
 // error, the list is incomplete.
 func (s *Cluster) Hosts(ctx context.Context) ([]Host, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/clusterrecord"
 	"github.com/holt-project/holt/internal/upgrade"
 )
 
@@ -39,6 +40,7 @@ func (h *host) spawn() error {
 	upgraded := filepath.Join(h.paths.dir, "holt")
 	cmd.Env = append(cmd.Env, upgrade.InstallVariable+"="+upgraded)
 	cmd.Env = append(cmd.Env, upgrade.KeyFileVariable+"="+h.paths.upgradeKeys)
+	cmd.Env = append(cmd.Env, clusterrecord.Variable+"="+h.paths.clusterRecord)
 	// If there is no such file, or it cannot be checked, the host runs the shared binary.
 	if _, err := os.Stat(upgraded); err == nil {
 		cmd.Path = upgraded

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/holt-project/holt/internal/clusterrecord"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
@@ -207,19 +208,20 @@ const (
 	hostsDir        = "hosts"
 )
 
-type paths struct{ dir, data, log, run, logFile, cutMark, agentConfig, upgradeKeys string }
+type paths struct{ dir, data, log, run, logFile, cutMark, agentConfig, upgradeKeys, clusterRecord string }
 
 func hostPaths(dir, host string) paths {
 	base := filepath.Join(dir, hostsDir, host)
 	return paths{
-		dir:         base,
-		data:        filepath.Join(base, "data"),
-		log:         filepath.Join(base, "log"),
-		run:         filepath.Join(base, "run"),
-		logFile:     filepath.Join(base, "log", "holt.log"),
-		agentConfig: filepath.Join(base, "agent.json"),
-		upgradeKeys: filepath.Join(base, "upgrade.pub"),
-		cutMark:     filepath.Join(base, "cut"),
+		dir:           base,
+		data:          filepath.Join(base, "data"),
+		log:           filepath.Join(base, "log"),
+		run:           filepath.Join(base, "run"),
+		logFile:       filepath.Join(base, "log", "holt.log"),
+		agentConfig:   filepath.Join(base, "agent.json"),
+		upgradeKeys:   filepath.Join(base, "upgrade.pub"),
+		cutMark:       filepath.Join(base, "cut"),
+		clusterRecord: filepath.Join(base, clusterrecord.Name),
 	}
 }
 
