@@ -31,7 +31,7 @@ type member struct {
 	requests *requestMetrics
 }
 
-// joinCluster loads the node's identity, or joins the cluster to get one. It needs a server only if the node has no valid
+// joinCluster loads the node's identity, or joins the cluster to get one. It needs a server only if the node has no
 // certificate for its address. The caller must close the API client.
 func joinCluster(ctx context.Context, cfg *Config) (member, error) {
 	id, err := identity.Open(ctx, identity.Config{Name: cfg.Name, DataDir: cfg.DataDir, Token: cfg.Token, NodeIP: cfg.NodeIP,

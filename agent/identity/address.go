@@ -46,6 +46,8 @@ func (c *Config) moveCertificate(ctx context.Context, id pki.Identity, servers [
 		case err == nil:
 			c.Log.Warn("the node's address has changed, and its certificate has been updated", "address", c.NodeIP, "before", before)
 			return holder.Identity(), nil
+		case client.IsUnknownAuthority(err):
+			return id, join.ErrMissedRotation
 		case apierrors.IsBadRequest(err), apierrors.IsForbidden(err), apierrors.IsUnauthorized(err), ctx.Err() != nil:
 			return id, fmt.Errorf("the node's address has changed from %s to %s, but it cannot get a new certificate: %w", before, c.NodeIP, err)
 		case time.Since(warned) >= moveLogInterval:

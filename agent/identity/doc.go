@@ -2,7 +2,8 @@
 //
 //	first start:          join with the token
 //	later starts:         read both from the data directory, without a server
-//	expired certificate:  join again with a new token; the old key proves that the name is this machine's
+//	invalid certificate:  ask for a renewal with the old key; if no server answers, start anyway and keep asking (expired.go)
+//	rejected renewal:     join again with a new token; the old key proves that the name is this machine's
 //	missed CA rotation:   the same
 //	another node address: wait until a server signs a certificate for the new address
 //

@@ -78,11 +78,6 @@ func (i *Identity) NewClient(servers []string) (*client.Client, error) {
 	return client.NewFollowing(slices.Concat(servers, i.cfg.Join), i.ClientTLS, i.cfg.UserAgent)
 }
 
-// KeepRenewed renews and saves the certificate before it expires, until ctx ends.
-func (i *Identity) KeepRenewed(ctx context.Context, api *client.Client) {
-	i.Keep(ctx, signer(api, nil), i.cfg.saveIdentity, i.cfg.Log)
-}
-
 // SaveServers replaces the servers in the stored grant, for the next start.
 func (i *Identity) SaveServers(urls []string) error {
 	i.mu.Lock()
@@ -121,22 +116,16 @@ func (c *Config) loadOrJoin(ctx context.Context) (pki.Identity, join.Grant, erro
 	case err != nil:
 		return id, g, err
 	}
-	expired, err := id.Ended(time.Now())
-	switch {
-	case err != nil:
-		return id, g, fmt.Errorf("load the node's certificate: %w", err)
-	case expired && c.Token != "":
-		return c.joinCluster(ctx, &id)
-	case expired:
-		return id, g, errors.New("the node's certificate expired while the agent was not running: start the agent once with a new token " +
-			"from: holt token create --role agent")
-	}
 	data, err := os.ReadFile(c.data(grantFile))
 	if err != nil {
 		return id, g, fmt.Errorf("read the saved cluster settings: %w", err)
 	}
 	if err := json.Unmarshal(data, &g); err != nil {
 		return id, g, fmt.Errorf("%s: %w", c.data(grantFile), err)
+	}
+	id, g, err = c.renewIfInvalid(ctx, id, g)
+	if err != nil {
+		return id, g, err
 	}
 	if join.Address(id) != c.NodeIP {
 		g.Servers = slices.Concat(c.Join, g.Servers) // the servers may have moved too, so --join is asked first

@@ -48,8 +48,7 @@ func (i *Identity) KeepKeys(ctx context.Context, api *client.Client) {
 		case err == nil, apierrors.IsNotFound(err), apierrors.IsForbidden(err): // released servers do not rotate
 			wait = followInterval
 		case client.IsUnknownAuthority(err):
-			i.cfg.Log.Error("the cluster no longer trusts the CA of this node's certificate: start the agent once with a new token " +
-				"from: holt token create --role agent")
+			i.cfg.Log.Error(join.ErrMissedRotation.Error())
 			wait = time.Minute
 		default:
 			i.cfg.Log.Debug("failed to read the cluster's keys; will retry", "error", err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -100,6 +101,9 @@ func (r *Registrar) Register(ctx context.Context) (*corev1.Node, error) {
 		n, err := r.ensure(ctx)
 		if err == nil && n.Spec.PodCIDR != "" {
 			return n, nil
+		}
+		if client.IsUnknownAuthority(err) {
+			return nil, join.ErrMissedRotation
 		}
 		if apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) || apierrors.IsInvalid(err) {
 			return nil, fmt.Errorf("the node cannot be registered: %w", err)

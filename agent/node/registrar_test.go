@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/holt-project/holt/agent/node"
+	"github.com/holt-project/holt/internal/join"
 )
 
 var nodes = corev1.Resource("nodes")
@@ -100,6 +101,17 @@ func registrar(t *testing.T, c *cluster) *node.Registrar {
 		Version: "test", Allocatable: func(capacity corev1.ResourceList) corev1.ResourceList {
 			return node.Allocatable(capacity, corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Mi")})
 		}}, c, slog.New(slog.DiscardHandler))
+}
+
+func TestRegisterAfterAMissedRotation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		c := &cluster{err: errors.New("remote error: tls: unknown certificate authority")}
+		if _, err := registrar(t, c).Register(ctx); !errors.Is(err, join.ErrMissedRotation) {
+			t.Errorf("got %v, want the advice to use a new token", err)
+		}
+	})
 }
 
 func TestRegister(t *testing.T) {

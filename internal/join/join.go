@@ -52,6 +52,9 @@ type Request struct {
 	CSR     []byte `json:"csr"`
 	// Proof is set by an agent that joins again under its name.
 	Proof *pki.Proof `json:"proof,omitempty"`
+	// Renew asks for the renewal of the certificate in Proof, and needs no token. The answer is a Renewal instead of a Grant.
+	// Servers of v0.3.0 and older ignore it, and reject the missing token.
+	Renew bool `json:"renew,omitempty"`
 	// Rotates is false for the releases v0.1.0 and v0.2.0, which cannot follow a rotation.
 	Rotates bool `json:"rotates,omitempty"`
 }
@@ -260,7 +263,17 @@ func responseError(resp *http.Response, data []byte) error {
 		r.Error = resp.Status
 	}
 	if resp.StatusCode >= 400 && resp.StatusCode < 500 && resp.StatusCode != http.StatusTooManyRequests {
-		return fmt.Errorf("%w: %s", ErrRefused, r.Error)
+		return refusedError{resp.StatusCode, r.Error}
 	}
 	return errors.New(r.Error)
 }
+
+// refusedError is a final error response, with its HTTP status.
+type refusedError struct {
+	code int
+	text string
+}
+
+func (e refusedError) Error() string { return ErrRefused.Error() + ": " + e.text }
+
+func (e refusedError) Unwrap() error { return ErrRefused }

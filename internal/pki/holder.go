@@ -19,10 +19,13 @@ import (
 // A certificate is renewed after about two thirds of its life. That leaves months for a cluster that is switched off, or for
 // an operator to notice a fault. Nodes that joined together do not renew together.
 const (
-	renewalFraction      = 2.0 / 3
-	renewalSpread        = 1.0 / 10
-	renewalCheckInterval = time.Hour
+	renewalFraction = 2.0 / 3
+	renewalSpread   = 1.0 / 10
+	// renewalCheckInterval is short, because setting the clock can make a certificate invalid at any moment.
+	renewalCheckInterval = time.Minute
 	renewalRetryDelay    = 10 * time.Minute
+	// urgentRetryDelay applies while the certificate is not valid, because the node is locked out until it is renewed.
+	urgentRetryDelay = 10 * time.Second
 )
 
 // Signer returns a certificate for a signing request.
@@ -65,6 +68,11 @@ func (h *Holder) replace(id Identity, save func(Identity) error) error {
 	next := &held{Identity: id, leaf: peer.Certificates[0].Leaf, peer: peer}
 	next.server, _ = id.ServerTLS() // both fail only if PeerTLS fails
 	next.client, _ = id.ClientTLS()
+	// By default, a client withholds a certificate whose CA the server does not list. A node that has missed a rotation would
+	// then be anonymous, and would not learn that its CA is the problem.
+	next.client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		return &peer.Certificates[0], nil
+	}
 	if err := save(id); err != nil {
 		return err
 	}
@@ -129,27 +137,36 @@ func (h *Holder) Follow(ctx context.Context, t Trust, sign Signer, save func(Ide
 	return nil
 }
 
-// Keep renews the certificate whenever it is due, until ctx ends. save stores the new identity before it is used.
-// A failed renewal is tried again every ten minutes.
+// Keep renews the certificate whenever it is due, until ctx ends. A certificate that is not valid yet is due too. save stores
+// the new identity before it is used. A failed renewal is retried.
 func (h *Holder) Keep(ctx context.Context, sign Signer, save func(Identity) error, log *slog.Logger) {
-	due := h.renewalTime()
-	for {
-		wait := renewalCheckInterval
-		if !time.Now().Before(due) {
-			if err := h.Renew(ctx, sign, save); err != nil {
-				log.Warn("cannot renew the certificate; will retry", "expires", h.expiry(), "error", err)
-				h.failures.Add(1)
-				wait = renewalRetryDelay
-			} else {
-				due = h.renewalTime()
-				log.Info("the certificate was renewed", "expires", h.expiry())
-			}
+	renewAt := h.renewalTime()
+	isDue := func() bool { return !h.Valid() || !time.Now().Before(renewAt) }
+	for wait := time.Duration(0); sleep.For(ctx, wait); {
+		wait = renewalCheckInterval
+		if !isDue() {
+			continue
 		}
-		if !sleep.For(ctx, wait) {
-			return
+		if err := h.Renew(ctx, sign, save); err != nil {
+			log.Warn("cannot renew the certificate; will retry", "expires", h.expiry(), "error", err)
+			h.failures.Add(1)
+			wait = renewalRetryDelay
+			if !h.Valid() {
+				wait = urgentRetryDelay
+			}
+			continue
+		}
+		renewAt = h.renewalTime()
+		log.Info("the certificate was renewed", "expires", h.expiry())
+		if isDue() {
+			log.Warn("the new certificate is already due for renewal; check the clocks of this machine and of the servers")
+			wait = renewalRetryDelay
 		}
 	}
 }
+
+// Valid reports whether the certificate is valid according to this machine's clock.
+func (h *Holder) Valid() bool { return ValidAt(h.Certificate(), time.Now()) }
 
 // RenewalFailures counts the attempts of Keep that have failed.
 func (h *Holder) RenewalFailures() uint64 { return h.failures.Load() }
@@ -164,7 +181,7 @@ func (h *Holder) renewalTime() time.Time {
 	return cert.NotBefore.Add(time.Duration(fraction * float64(life)))
 }
 
-// Renew replaces the certificate now.
+// Renew replaces the certificate now, unless the clock is wrong (see Trust.CheckClock).
 func (h *Holder) Renew(ctx context.Context, sign Signer, save func(Identity) error) error {
 	h.changing.Lock()
 	defer h.changing.Unlock()
@@ -172,6 +189,9 @@ func (h *Holder) Renew(ctx context.Context, sign Signer, save func(Identity) err
 }
 
 func (h *Holder) renew(ctx context.Context, t Trust, sign Signer, save func(Identity) error) error {
+	if err := t.CheckClock(time.Now()); err != nil {
+		return err
+	}
 	csr, key, err := NewRequest()
 	if err != nil {
 		return err

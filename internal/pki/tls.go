@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"slices"
-	"time"
 )
 
 // Identity is everything that a TLS connection needs: a certificate, its key, and the CAs to verify peers with.
@@ -20,12 +19,6 @@ func NewIdentity(p Pair, t Trust) Identity { return Identity{p, t.AuthorityPEM, 
 
 // Trust returns the CAs that the identity knows.
 func (id Identity) Trust() Trust { return Trust{id.AuthorityPEM, id.Lineage} }
-
-// Ended reports whether the certificate has expired.
-func (id Identity) Ended(now time.Time) (bool, error) {
-	cert, err := ParseCertificate(id.CertPEM)
-	return err == nil && now.After(cert.NotAfter), err
-}
 
 // ServerTLS returns a configuration that accepts TLS 1.3 connections. It verifies a client certificate if there is one. A
 // client without one is anonymous, and the caller decides what it may do.

@@ -5,6 +5,9 @@
 // name. A name or an address that belongs to another machine is rejected (claim.go). Renew gives an agent a new
 // certificate, optionally for a new address. See package jointoken for the format of a token's Secret.
 //
+// An agent's certificate that has expired or is not valid yet can be renewed without a token, but only if the current CA
+// signed it, its name is not revoked, and its Node still belongs to the same machine (expired.go).
+//
 // Members adds servers to the Raft group. Group lets administrators list and remove servers and transfer leadership. A
 // ConfigMap records each server that an administrator has removed.
 //

@@ -113,11 +113,15 @@ func (h *Handler) CA(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(authority) // a client that went away needs no answer
 }
 
-// Join checks a token and grants a certificate.
+// Join checks a token and grants a certificate. It also renews expired certificates, because it needs no client certificate.
 func (h *Handler) Join(w http.ResponseWriter, r *http.Request) {
 	var req join.Request
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&req); err != nil {
 		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: "cannot read the join request: " + err.Error()})
+		return
+	}
+	if req.Renew {
+		h.renewExpired(w, r, req)
 		return
 	}
 	grant, err := h.grant(r.Context(), req, source(r))

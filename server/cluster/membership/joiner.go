@@ -43,6 +43,8 @@ type Joiner struct {
 	Store *fsm.Store
 	Raft  *consensus.Server
 	TLS   func() *tls.Config // dials other servers
+	// CheckCertificate fails if the server cannot become ready with its certificate. It may be nil.
+	CheckCertificate func() error
 	// UpdateCertificate gives the certificate the configured names.
 	UpdateCertificate func(context.Context) error
 	// WriteFiles writes the kubeconfig and the join tokens.
@@ -91,9 +93,14 @@ func (j *Joiner) becomeReady(ctx context.Context) error {
 			if err == nil {
 				break
 			}
-			// Only a rejection by the cluster is final. After any other error, the step is retried until ctx ends.
+			// A rejection by the cluster and an unusable certificate are final. Otherwise the step is retried until ctx ends.
 			if errors.Is(err, join.ErrRefused) {
 				return err
+			}
+			if j.CheckCertificate != nil {
+				if err := j.CheckCertificate(); err != nil {
+					return err
+				}
 			}
 			if failures%50 == 25 { // a few failures are normal during startup
 				j.Log.Warn("the server is not ready yet", "while", step.what, "error", err)
