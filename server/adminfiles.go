@@ -10,6 +10,9 @@ import (
 	"sync"
 	"time"
 
+	clientcmdv1 "k8s.io/client-go/tools/clientcmd/api/v1"
+	"sigs.k8s.io/yaml"
+
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/kubeconfig"
@@ -49,8 +52,12 @@ func writeAdminFiles(cfg *Config, store *fsm.Store, boot *bootstrap.Bootstrapper
 	return nil
 }
 
-// contextsInterval is how often the members are compared with the contexts that were written last.
-const contextsInterval = 2 * time.Second
+const (
+	// contextsInterval is how often the members are compared with the contexts that were written last.
+	contextsInterval = 2 * time.Second
+	// datesInterval is how often the dates of the kubeconfig's certificate are checked.
+	datesInterval = time.Minute
+)
 
 // adminKubeconfig is the administrator's kubeconfig in the data directory. It has a context for each server.
 type adminKubeconfig struct {
@@ -70,6 +77,9 @@ func (k *adminKubeconfig) write() error {
 }
 
 func (k *adminKubeconfig) issue(cluster clusterkeys.Cluster) error {
+	if err := cluster.Trust.CheckClock(time.Now()); err != nil {
+		return err
+	}
 	pair, err := cluster.Authority.Issue(pki.Subject{User: usernames.AdminUser, Groups: []string{auth.AdminGroup}}, time.Now())
 	if err != nil {
 		return err
@@ -79,9 +89,50 @@ func (k *adminKubeconfig) issue(cluster clusterkeys.Cluster) error {
 	return k.save(pki.NewIdentity(pair, cluster.Trust).Kubeconfig(k.cfg.clientURL(), usernames.AdminUser))
 }
 
-// run adds a context for each new server until ctx is canceled. It does not recreate a kubeconfig that was deleted. A failed
-// update is only logged, and is not retried until the servers change again.
+// run keeps the file usable until ctx is canceled. It does not recreate a kubeconfig that was deleted.
 func (k *adminKubeconfig) run(ctx context.Context) {
+	var wg sync.WaitGroup
+	wg.Go(func() { k.keepValid(ctx) })
+	k.followServers(ctx)
+	wg.Wait()
+}
+
+// keepValid replaces a certificate that has expired or is not valid yet. The file is normally renewed along with the server's
+// certificate, but its dates differ if it was written while the clock was wrong.
+func (k *adminKubeconfig) keepValid(ctx context.Context) {
+	for wait := time.Duration(0); sleep.For(ctx, wait); wait = datesInterval {
+		if !adminCertificateInvalid(k.cfg, time.Now()) {
+			continue
+		}
+		if err := k.write(); err != nil {
+			k.cfg.Log.Warn("cannot renew the kubeconfig; will retry", "file", k.cfg.path(kubeconfigFile), "error", err)
+		}
+	}
+}
+
+// adminCertificateInvalid reports whether the administrator's certificate in the kubeconfig has expired or is not valid yet.
+// It is false for a file that is missing or cannot be read, so that such a file is left alone.
+func adminCertificateInvalid(cfg *Config, now time.Time) bool {
+	content, err := os.ReadFile(cfg.path(kubeconfigFile))
+	if err != nil {
+		return false
+	}
+	var config clientcmdv1.Config
+	if err := yaml.Unmarshal(content, &config); err != nil {
+		return false
+	}
+	for _, user := range config.AuthInfos {
+		if user.Name == usernames.AdminUser {
+			cert, err := pki.ParseCertificate(user.AuthInfo.ClientCertificateData)
+			return err == nil && !pki.ValidAt(cert, now)
+		}
+	}
+	return false
+}
+
+// followServers adds a context for each new server. A failed update is only logged, and is not retried until the servers
+// change again.
+func (k *adminKubeconfig) followServers(ctx context.Context) {
 	written := map[string]string{}
 	for sleep.For(ctx, contextsInterval) {
 		servers := k.servers()

@@ -70,35 +70,104 @@ func moveCertificate(ctx context.Context, c *Config, creds credentials, before n
 	if err := join.CheckOriginal(ctx, creds.Identity, c.DataDir, netip.AddrPortFrom(before, c.Port)); err != nil {
 		return creds, err
 	}
-	// If there are no keys yet, the server joins again if it can. Every other error is returned below.
 	cluster, err := storedKeys(c, creds)
-	if errors.Is(err, consensus.ErrNotAServer) || errors.Is(err, clusterkeys.ErrNoCluster) { // the first start was interrupted
-		if len(c.Join) > 0 && c.Token != "" {
-			return c.joinCluster(ctx)
-		}
-		err = errors.New("this server has no state yet: start it with --join and a token from: holt token create --role server")
+	if errors.Is(err, errNoState) && c.canJoin() {
+		return c.joinCluster(ctx)
 	}
 	if err != nil {
 		return creds, fmt.Errorf("the server's address changed from %s to %s, so it needs a new certificate: %w", before, c.Bind, err)
 	}
-	identity, err := pki.NewHolder(creds.Identity)
+	creds.Identity, err = signOwnCertificate(ctx, c, creds.Identity, cluster)
+	if err == nil {
+		err = saveBeforeRaft(c, creds.Identity, cluster)
+	}
 	if err != nil {
-		return creds, err
-	}
-	self := func() []consensus.Member { return []consensus.Member{{Name: c.Name, Address: c.address()}} }
-	kubeconfig := &adminKubeconfig{cfg: c, members: self}
-	renewal := &certificateRenewal{cfg: c, writeKubeconfig: func() error { return kubeconfig.issue(cluster) }}
-	sign := func(_ context.Context, csr []byte) ([]byte, error) {
-		return cluster.Authority.Sign(csr, c.subject(), time.Now())
-	}
-	if err := identity.Renew(ctx, sign, renewal.save); err != nil {
 		return creds, fmt.Errorf("issue a certificate for address %s: %w", c.Bind, err)
 	}
 	c.Log.Warn("the server's address changed; its certificate and admin.kubeconfig were updated, but copies of that file still have the old address",
 		"address", c.Bind, "before", before)
-	creds.Identity = identity.Identity()
 	return creds, nil
 }
+
+// renewIfInvalid renews the server's certificate and admin.kubeconfig if either has expired or is not valid yet. It runs
+// before Raft starts, because servers with such certificates reject each other, and so would never elect a leader.
+func renewIfInvalid(ctx context.Context, c *Config, creds credentials) (credentials, error) {
+	own, err := pki.ParseCertificate(creds.CertPEM)
+	if err != nil {
+		return creds, err
+	}
+	now := time.Now()
+	isValid := pki.ValidAt(own, now)
+	if isValid && !adminCertificateInvalid(c, now) {
+		return creds, nil
+	}
+	if err := creds.Trust().CheckClock(now); err != nil {
+		c.Log.Error("the server's certificates are not valid, and will not be renewed at this date", "error", err)
+		return creds, nil
+	}
+	cluster, err := storedKeys(c, creds)
+	switch {
+	case err != nil && isValid:
+		c.Log.Warn("cannot renew admin.kubeconfig until the server is ready", "error", err)
+		return creds, nil
+	case errors.Is(err, errNoState) && c.canJoin():
+		return c.joinCluster(ctx)
+	case err != nil:
+		return creds, fmt.Errorf("the server's certificate has expired or is not valid yet, and cannot be renewed: %w", err)
+	}
+	creds.Identity, err = signOwnCertificate(ctx, c, creds.Identity, cluster)
+	if err != nil {
+		return creds, fmt.Errorf("renew the server's certificate: %w", err)
+	}
+	// On a full disk, the server runs with the certificate in memory, and its next start renews the certificate again.
+	if err := saveBeforeRaft(c, creds.Identity, cluster); err != nil {
+		c.Log.Error("cannot save the renewed certificates", "error", err)
+		return creds, nil
+	}
+	c.Log.Warn("the server's certificate or admin.kubeconfig had expired or was not valid yet; both were renewed, but copies of " +
+		"admin.kubeconfig were not")
+	return creds, nil
+}
+
+// checkDates fails if the certificate has become invalid before the server is ready, which happens when the clock is set
+// shortly after a boot. The CA's key is out of reach then: Raft holds the data directory, and needs a leader to fill the store.
+func (r *certificateRenewal) checkDates() error {
+	if r.identity.Valid() {
+		return nil
+	}
+	clockIsWrong := r.identity.Identity().Trust().CheckClock(time.Now()) != nil
+	if clockIsWrong { // another start would renew nothing
+		return nil
+	}
+	return errors.New("the server's certificate became invalid while the server was starting, perhaps because the clock was set: " +
+		"start the server again, and it will renew the certificate")
+}
+
+// signOwnCertificate returns id with a new certificate. It saves nothing.
+func signOwnCertificate(ctx context.Context, c *Config, id pki.Identity, cluster clusterkeys.Cluster) (pki.Identity, error) {
+	holder, err := pki.NewHolder(id)
+	if err != nil {
+		return id, err
+	}
+	sign := func(_ context.Context, csr []byte) ([]byte, error) {
+		return cluster.Authority.Sign(csr, c.subject(), time.Now())
+	}
+	err = holder.Renew(ctx, sign, func(pki.Identity) error { return nil })
+	return holder.Identity(), err
+}
+
+// saveBeforeRaft saves id and a new admin.kubeconfig. That file gets the contexts of the other servers once this one is ready.
+func saveBeforeRaft(c *Config, id pki.Identity, cluster clusterkeys.Cluster) error {
+	self := func() []consensus.Member { return []consensus.Member{{Name: c.Name, Address: c.address()}} }
+	kubeconfig := &adminKubeconfig{cfg: c, members: self}
+	renewal := &certificateRenewal{cfg: c, writeKubeconfig: func() error { return kubeconfig.issue(cluster) }}
+	return renewal.save(id)
+}
+
+func (c *Config) canJoin() bool { return len(c.Join) > 0 && c.Token != "" }
+
+// errNoState says that the data directory has no CA, because the server's first start was interrupted.
+var errNoState = errors.New("this server has no state yet: start it with --join and a token from: holt token create --role server")
 
 // storedKeys reads the CA that has signed the server's certificate from the data directory, before Raft runs.
 func storedKeys(c *Config, creds credentials) (cluster clusterkeys.Cluster, err error) {
@@ -118,8 +187,11 @@ func storedKeys(c *Config, creds credentials) (cluster clusterkeys.Cluster, err 
 		cluster, err := clusterkeys.Load(v)
 		return err == nil && cluster.Trust.IsCurrent(own)
 	})
-	if err != nil {
-		return cluster, withKeyAdvice(err, c.Keyring)
+	if err == nil {
+		cluster, err = clusterkeys.Load(store.View())
 	}
-	return clusterkeys.Load(store.View())
+	if errors.Is(err, consensus.ErrNotAServer) || errors.Is(err, clusterkeys.ErrNoCluster) {
+		return cluster, errNoState
+	}
+	return cluster, withKeyAdvice(err, c.Keyring)
 }

@@ -77,7 +77,7 @@ func (c *Config) loadCredentials(ctx context.Context) (credentials, error) {
 	if before := join.Address(id); before != c.Bind {
 		return moveCertificate(ctx, c, creds, before)
 	}
-	return creds, nil
+	return renewIfInvalid(ctx, c, creds)
 }
 
 // checkNoState fails if Raft has used the data directory, or if that cannot be determined. Creating a new cluster in such a
