@@ -15,6 +15,8 @@ import (
 
 	"github.com/holt-project/holt/agent/image"
 	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/pki"
 )
 
 func configuration(c *checker) {
@@ -62,18 +64,30 @@ func processes(c *checker) {
 		} else {
 			c.add(Warning, "the "+r.Name+" is not running", "start its systemd unit; to see why it stopped, run: journalctl -u 'holt@*'")
 		}
-		_, cert, err := r.Identity()
+		id, cert, err := r.Identity()
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // not a problem, because a node has no certificate until it has joined
 		case err != nil:
 			c.add(Failure, "the certificate in "+r.Path("tls")+" cannot be read",
 				"restore that directory from a copy, or move only that directory aside and start with --join and a new token; either way, the node keeps all its data")
-		case time.Now().Before(cert.NotBefore) || time.Now().After(cert.NotAfter):
-			// An install with a new token fixes this, so it must not stop the install.
+		case !pki.ValidAt(cert, time.Now()):
+			// Starting the process fixes this, so it must not stop the install.
 			c.add(Warning, fmt.Sprintf("the %s's certificate is valid only from %s to %s", r.Name, cert.NotBefore, cert.NotAfter),
-				"set the clock, or join again with a token from holt token create")
+				renewalAdvice(r.Name, id.Trust()))
 		}
 	}
+}
+
+// renewalAdvice says what to do about a certificate that has expired or is not valid yet.
+func renewalAdvice(role string, trust pki.Trust) string {
+	if err := trust.CheckClock(time.Now()); err != nil {
+		return err.Error()
+	}
+	if role == machine.Server {
+		return "check the clock, and start the server; it renews its certificate and admin.kubeconfig by itself"
+	}
+	return "check the clock, and start the agent; it renews its certificate as soon as the servers answer. " +
+		"If its log shows that they reject the renewal, " + join.RejoinAdvice
 }
 
 func clock(c *checker) {
