@@ -81,6 +81,11 @@ func createTemp(path string, opts Options) (*os.File, error) {
 	return os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, cmp.Or(opts.Mode, 0o600))
 }
 
+// IsFull reports whether err means that the disk is full, or that the user's quota on it is used up.
+func IsFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
 // Bytes returns a function for Write that writes data.
 func Bytes(data []byte) func(*os.File) error {
 	return func(f *os.File) error {
