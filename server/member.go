@@ -74,6 +74,7 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 	raft, err := consensus.Open(consensus.Config{
 		Name: cfg.Name, Address: cfg.address(), Cluster: cluster, DataDir: cfg.path(raftDir),
 		Transport: port.Streams(), Bootstrap: creds.initial != nil, Keys: keys, Needs: neededFeatures, Log: cfg.Log,
+		DiskReserve: consensus.DefaultDiskReserve, Decode: decoderOf(reg),
 		Timing: consensus.Timing{Heartbeat: cfg.HeartbeatTimeout, Election: cfg.ElectionTimeout},
 	}, store)
 	stopAnswering()
@@ -107,6 +108,17 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 		return nil, errors.Join(err, m.close())
 	}
 	return m, nil
+}
+
+// decoderOf returns a function that decodes the object of an op.
+func decoderOf(reg *kinds.Registry) func(fsm.Op) (fsm.Value, error) {
+	return func(op fsm.Op) (fsm.Value, error) {
+		kind := reg.ByStore(op.Resource)
+		if kind == nil {
+			return nil, fmt.Errorf("%w: %s", fsm.ErrUnknownResource, op.Resource)
+		}
+		return kind.Decode(op.Raw)
+	}
 }
 
 // servers returns a new transport to the other servers.

@@ -15,6 +15,7 @@ type answerer struct {
 	reads    *reads
 	detector *leaderFailureDetector
 	exchange *timersExchange
+	space    *diskSpace
 }
 
 // serve answers on one connection until it ends.
@@ -45,6 +46,7 @@ func (a *answerer) answer(question byte) answer {
 		Lineage: a.self.currentLineage(),
 		Term:    a.reads.raft.CurrentTerm(),
 		Last:    a.reads.raft.LastIndex(),
+		Disk:    a.space.own().Pressure,
 	}
 	switch question {
 	case askState: // the common fields are the whole answer

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/holt-project/holt/server/consensus/disk"
 )
 
 // The questions that servers ask each other, one byte each. They are on the wire and must never change.
@@ -44,6 +46,8 @@ type answer struct {
 	Lost string `json:"lost,omitempty"`
 	// Timers is only for askTimers, which release v0.2.0 answers with an error.
 	Timers *timersReport `json:"timers,omitempty"`
+	// Disk is the pressure on the server's disk. Release v0.3.0 does not report it, and exits when its disk is full.
+	Disk disk.Pressure `json:"disk,omitempty"`
 	// Error, unless empty, explains why the question could not be answered.
 	Error string `json:"error,omitempty"`
 }
@@ -58,10 +62,37 @@ type peers struct {
 
 	mu    sync.Mutex
 	calls map[peerKey]*sharedCall[answer] // guarded by mu
+	// fullDisks has the servers whose latest answer reported a full disk. timersExchange asks them all once a second.
+	fullDisks map[string]disk.Pressure // by ID; guarded by mu
 }
 
 func newPeers(life *lifetime, mux *mux, trans *transport, raft *raft.Raft, self *serverID) *peers {
-	return &peers{life: life, mux: mux, trans: trans, raft: raft, self: self, calls: map[peerKey]*sharedCall[answer]{}}
+	return &peers{life: life, mux: mux, trans: trans, raft: raft, self: self, calls: map[peerKey]*sharedCall[answer]{},
+		fullDisks: map[string]disk.Pressure{}}
+}
+
+func (p *peers) noteDisk(a answer) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if a.Disk == disk.NoPressure {
+		delete(p.fullDisks, a.ID)
+	} else {
+		p.fullDisks[a.ID] = a.Disk
+	}
+}
+
+// diskPressure returns what a server last reported about its disk.
+func (p *peers) diskPressure(id raft.ServerID) disk.Pressure {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.fullDisks[string(id)]
+}
+
+// anyDiskIsFull reports whether the last report of any other server, including a former member, was a full disk.
+func (p *peers) anyDiskIsFull() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.fullDisks) > 0
 }
 
 type peerKey struct {
@@ -139,6 +170,7 @@ func (q *questionConn) ask() (answer, error) {
 	if err != nil {
 		return a, err
 	}
+	q.peers.noteDisk(a)
 	if a.Error != "" {
 		return a, errors.New(a.Error)
 	}

@@ -78,6 +78,11 @@ type Config struct {
 	SnapshotTrailing  uint64
 	// Bytes sets the same limits in bytes. The limit that is reached first applies.
 	Bytes Bytes
+	// DiskReserve is the most disk space, in bytes, that is held back for the log. Zero keeps no reserve.
+	DiskReserve int64
+	// Decode decodes the object of an op, so that the leader can decide whether the op may use a reserve. It is required
+	// with DiskReserve.
+	Decode func(fsm.Op) (fsm.Value, error)
 	// Storage opens the stores in DataDir. Nil stands for disk.OpenFiles; a simulation brings its own.
 	Storage func(dir string, log hclog.Logger) (disk.Storage, error)
 	// Keys encrypt the data in DataDir, and their key ring may be replaced at any time. Nil keeps everything in plain text,
@@ -136,6 +141,9 @@ func (c Config) validate() error {
 	}
 	if _, _, err := net.SplitHostPort(c.Address); err != nil {
 		return errors.New("consensus: Config.Address must be host:port: " + err.Error())
+	}
+	if c.DiskReserve != 0 && c.Decode == nil {
+		return errors.New("consensus: Config.DiskReserve needs Config.Decode")
 	}
 	if strings.ContainsAny(c.Name, "/@") {
 		return errors.New("consensus: Config.Name must contain neither / nor @")

@@ -14,6 +14,7 @@
 //   - Servers at the same entry have the same state. A server whose digest differs from the majority's exits through
 //     Config.Fatal, and its data directory cannot be opened again.
 //   - If the log cannot be written or read, the process exits through Config.Fatal.
+//   - While a majority lacks disk space, the leader proposes only the ops that reserveRule accepts.
 //   - Every wait has a deadline: the caller's, or Timing.Request. The library's futures may never complete.
 //   - The log, its cache and the messages are bounded in bytes: see Bytes. Compaction deletes only entries in a snapshot.
 //   - Votes and acknowledgments come only from the disk whose ID is in the configuration: see serverID.
@@ -37,6 +38,7 @@
 //	membership             adds and removes servers; promoter and autopilot drive it
 //	reads                  Linearize, and the read index for followers
 //	kindGate               keeps new kinds from members that do not know them
+//	diskSpace              refills the reserve, and rejects writes when the disks are full; its loop uses handover
 //	proposer               queues writes and turns them into entries
 //	handover               transfers leadership
 //	leaderFailureDetector  notices that the leader's process has exited

@@ -15,7 +15,8 @@ import (
 type engine struct {
 	cfg     Config
 	storage disk.Storage
-	sealed  *disk.Sealed // the same storage; nil without encryption
+	sealed  *disk.Sealed  // the same storage; nil without encryption
+	reserve *disk.Reserve // nil if the server keeps none
 	mux     *mux
 	trans   *transport
 	raft    *raft.Raft

@@ -20,6 +20,9 @@ var (
 	ErrOverloaded = errors.New("too many writes are waiting")
 	// ErrTooLarge means that one proposal is over MaxProposal. Nothing was applied.
 	ErrTooLarge = errors.New("the write is too large")
+	// ErrDiskFull means that the servers' disks have room only for deletions and the writes that these need. Propose returns
+	// it in the result of the op, which was not applied.
+	ErrDiskFull = errors.New("the disk is full")
 	// ErrClosed means that the server is closed or about to close. Nothing was applied.
 	ErrClosed = errors.New("this server is shutting down")
 	// ErrNameTaken means that a live server with the same name exists at another address.

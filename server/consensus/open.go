@@ -26,11 +26,15 @@ func Open(cfg Config, store *fsm.Store) (*Server, error) {
 	s.life.spawn(func() { logProgress(s) })
 	if err := s.open(); err != nil {
 		stopErr := s.stop()
-		return nil, fmt.Errorf("open %s: %w", cfg.DataDir, errors.Join(err, stopErr))
+		return nil, fmt.Errorf("open %s: %w", cfg.DataDir, errors.Join(withDiskAdvice(err, cfg.DataDir), stopErr))
 	}
 	s.life.spawn(s.proposer.loop)
 	s.life.spawn(s.auditor.loop)
 	s.life.spawn(s.detector.loop)
+	if s.engine.reserve != nil {
+		s.life.spawn(s.space.refillLoop)
+		s.life.spawn(func() { s.space.handoverLoop(s.handover) })
+	}
 	s.handover.electIfOnlyVoter()
 	return s, nil
 }
@@ -54,6 +58,7 @@ func (s *Server) open() error {
 	if err := claimDataDir(s.cfg.DataDir, identity{Cluster: s.cfg.Cluster, Server: s.cfg.Name}); err != nil {
 		return err
 	}
+	s.engine.reserve = keepReserve(s.cfg, s.engine.storage)
 	s.engine.protect(diskWatch(s))
 	if err := checkQuarantine(s.cfg.DataDir); err != nil {
 		return err
@@ -153,7 +158,8 @@ func (s *Server) assemble(logs raft.LogStore) *answerer {
 	s.reads = newReads(s.members, s.store, logs)
 
 	gate := &kindGate{members: s.members, store: s.store, logs: logs, needs: s.cfg.Needs, agreed: map[string]uint64{}}
-	s.proposer = newProposer(s.leadership, gate, s.engine.trans.commits)
+	s.space = &diskSpace{cfg: s.cfg, reserve: s.engine.reserve, store: s.store, members: s.members}
+	s.proposer = newProposer(s.leadership, gate, s.space, s.engine.trans.commits)
 	s.handover = &handover{
 		life:       s.life,
 		leadership: s.leadership,
@@ -164,7 +170,7 @@ func (s *Server) assemble(logs raft.LogStore) *answerer {
 		raft:       s.engine.raft,
 	}
 	s.detector = &leaderFailureDetector{life: s.life, leadership: s.leadership, members: s.members, handover: s.handover}
-	return &answerer{cfg: s.cfg, self: s.self, reads: s.reads, detector: s.detector}
+	return &answerer{cfg: s.cfg, self: s.self, reads: s.reads, detector: s.detector, space: s.space}
 }
 
 func (c Config) raft(id raft.ServerID, log hclog.Logger) *raft.Config {

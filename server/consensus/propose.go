@@ -16,7 +16,8 @@ import (
 )
 
 // Propose replicates ops in one log entry, applies them in order on all servers, and returns one result for each. A failed
-// precondition, fsm.ErrFull or ErrUnsupportedResource fails only the op that caused it. Propose works only on the leader.
+// precondition, fsm.ErrFull, ErrDiskFull or ErrUnsupportedResource fails only the op that caused it. Propose works only on
+// the leader.
 //
 // The caller must not change ops until Propose returns. See doc.go for what each error guarantees.
 func (s *Server) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
@@ -37,6 +38,7 @@ type proposer struct {
 	raft       *raft.Raft
 	queue      *queue
 	gate       *kindGate
+	space      *diskSpace
 	commits    *announcer
 
 	sending chanMutex // held while a batch is in flight, and during a leadership transfer
@@ -45,13 +47,14 @@ type proposer struct {
 // hold waits for the batch in flight, and holds the next one back until release is called.
 func (p *proposer) hold() (release func()) { return p.sending.lock() }
 
-func newProposer(l *leadership, gate *kindGate, commits *announcer) *proposer {
+func newProposer(l *leadership, gate *kindGate, space *diskSpace, commits *announcer) *proposer {
 	return &proposer{
 		life:       l.life,
 		leadership: l,
 		raft:       l.raft,
 		queue:      newQueue(),
 		gate:       gate,
+		space:      space,
 		commits:    commits,
 		sending:    newChanMutex(),
 	}
@@ -62,13 +65,10 @@ func (p *proposer) propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, err
 		return nil, p.leadership.notLeader()
 	}
 	ops = slices.Clone(ops) // the entry may be encoded after the caller has given up
-	rejected := fsm.Refuses(p.gate.store, ops)
-	unsupported := p.gate.check(ctx, ops)
-	if rejected == nil {
-		rejected = unsupported
-	} else {
-		maps.Copy(rejected, unsupported)
-	}
+	rejected := map[int]error{}
+	maps.Copy(rejected, fsm.Refuses(p.gate.store, ops))
+	maps.Copy(rejected, p.space.check(ops))
+	maps.Copy(rejected, p.gate.check(ctx, ops))
 	if len(rejected) > 0 {
 		return p.submitRest(ctx, ops, rejected)
 	}
@@ -208,6 +208,9 @@ func (p *proposer) command(ctx context.Context, c fsm.Encoder) (fsm.Result, erro
 		return fsm.Result{}, fmt.Errorf("%w: it is %d bytes, and the limit is %d", ErrTooLarge, len(data), MaxProposal)
 	case !p.leadership.leads():
 		return fsm.Result{}, p.leadership.notLeader()
+	}
+	if err := p.space.checkCommand(c); err != nil {
+		return fsm.Result{}, err
 	}
 	if _, isReplace := c.(fsm.Replace); isReplace {
 		if err := p.gate.checkRestore(ctx); err != nil {

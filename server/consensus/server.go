@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/linux/slowness"
+	"github.com/holt-project/holt/server/consensus/disk"
 )
 
 // Server is one running member of the Raft cluster. Its methods delegate to the parts that doc.go lists.
@@ -28,6 +29,7 @@ type Server struct {
 	leadership *leadership
 	members    *membership
 	reads      *reads
+	space      *diskSpace
 	proposer   *proposer
 	auditor    *auditor
 	handover   *handover
@@ -52,6 +54,8 @@ type Status struct {
 	Digest   string
 	// Store shows how full the store is.
 	Store fsm.Stats
+	// Disk shows how full the disk is. It is the zero value if the server keeps no reserve.
+	Disk disk.Space
 	// HeartbeatTimeout is the current timeout. Elections counts the new leaders that this server has seen within
 	// ElectionWindow, and Syncs summarizes the recent small writes to its log.
 	HeartbeatTimeout time.Duration
@@ -78,6 +82,7 @@ func (s *Server) Status() Status {
 		Revision:     view.Revision(),
 		Digest:       view.Digest(),
 		Store:        s.store.Stats(),
+		Disk:         s.space.own(),
 
 		HeartbeatTimeout: s.HeartbeatTimeout(),
 		Elections:        s.elections.count(),

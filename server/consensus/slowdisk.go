@@ -16,7 +16,7 @@ func diskWatch(s *Server) disk.Watch {
 	}
 	return disk.Watch{
 		Limits: limits,
-		Fatal:  s.cfg.Fatal,
+		Fatal:  func(err error) { s.cfg.Fatal(withDiskAdvice(err, s.cfg.DataDir)) },
 		OnSlow: func() { onSlowWrite(s) },
 		Wrote:  func(took time.Duration, small bool) { noteWrite(s, took, small) },
 	}

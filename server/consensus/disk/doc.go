@@ -10,6 +10,8 @@
 //     (Entry), because bbolt does not checksum data. checkPages reads the whole log file before bbolt opens it.
 //     Snapshots have a checksum over their metadata.
 //   - Shrink replaces the log's file with a complete, synced copy. A crash or a failure at any moment loses no write.
+//   - While a Reserve is kept, the log can be written on a full disk until the reserve is used up. Snapshots and Shrink
+//     wait for free space.
 //   - With Sealed, no object is on the disk in plain text. Each entry and snapshot is bound to its index, term and
 //     cluster, so it cannot be changed or moved. Only terms, votes, and the members' names and addresses are readable.
 //   - Each entry and snapshot records the ID of its key. After a rotation, Reseal rewrites older data in small

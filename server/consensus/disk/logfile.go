@@ -9,7 +9,8 @@ import (
 
 // logFile is raft.db: raft's log and stable store. shrink replaces the file while it is in use.
 type logFile struct {
-	path string
+	path    string
+	reserve *Reserve
 
 	// writes is held during every write, and during the last phase of a shrink.
 	writes   sync.Mutex
@@ -57,12 +58,15 @@ func (f *logFile) StoreLog(l *raft.Log) error { return f.StoreLogs([]*raft.Log{l
 // StoreLogs implements raft.LogStore.
 func (f *logFile) StoreLogs(logs []*raft.Log) error {
 	return f.write(func() error {
+		var size int64
 		for _, l := range logs {
+			size += int64(len(l.Data))
 			if l.Index != f.appended+1 {
 				f.rewrites++
 			}
 			f.appended = max(f.appended, l.Index)
 		}
+		f.reserve.prepare(size)
 		return f.bolt.StoreLogs(logs)
 	})
 }
@@ -71,6 +75,7 @@ func (f *logFile) StoreLogs(logs []*raft.Log) error {
 func (f *logFile) DeleteRange(from, to uint64) error {
 	return f.write(func() error {
 		f.rewrites++
+		f.reserve.prepare(0)
 		return f.bolt.DeleteRange(from, to)
 	})
 }
@@ -89,6 +94,7 @@ func (f *logFile) GetUint64(key []byte) (uint64, error) {
 func (f *logFile) Set(key, value []byte) error {
 	return f.write(func() error {
 		f.keys[string(key)] = true
+		f.reserve.prepare(0)
 		return f.bolt.Set(key, value)
 	})
 }
@@ -97,6 +103,7 @@ func (f *logFile) Set(key, value []byte) error {
 func (f *logFile) SetUint64(key []byte, value uint64) error {
 	return f.write(func() error {
 		f.keys[string(key)] = true
+		f.reserve.prepare(0)
 		return f.bolt.SetUint64(key, value)
 	})
 }

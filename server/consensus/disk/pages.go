@@ -24,10 +24,11 @@ const (
 	bucketElement = 0x01
 
 	// Offsets within a meta page (page 0 or 1), counted from the end of its header.
-	metaRoot  = 16
-	metaPages = 40
-	metaTxID  = 48
-	metaSum   = 56
+	metaPageSize = 8
+	metaRoot     = 16
+	metaPages    = 40
+	metaTxID     = 48
+	metaSum      = 56
 )
 
 // checkPages checks every reachable page of the file before bbolt gets to use it. bbolt has checksums only for its two meta

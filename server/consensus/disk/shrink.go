@@ -29,6 +29,9 @@ const (
 // a full disk leaves the old file in place. If entries are changed or deleted during the copy, shrink gives up without an
 // error, and the next call tries again.
 func (f *logFile) shrink(ctx context.Context) error {
+	if f.reserve.isFull() {
+		return nil // there is no room for a copy, and the log needs the file's free pages
+	}
 	info, err := os.Stat(f.path)
 	if err != nil {
 		return err
@@ -126,7 +129,16 @@ func (f *logFile) finish(ctx context.Context, to *raftboltdb.BoltStore) error {
 			return fmt.Errorf("copy %s: %w", key, err)
 		}
 	}
-	return os.Rename(f.path+copySuffix, f.path)
+	// The copy needs its reserve before the old file's space is given back, because another process may take that space.
+	blocks, err := f.reserve.preallocateIn(f.path + copySuffix)
+	if err != nil {
+		return fmt.Errorf("reserve space in the copy: %w", err)
+	}
+	if err := os.Rename(f.path+copySuffix, f.path); err != nil {
+		return err
+	}
+	f.reserve.blocks = blocks
+	return nil
 }
 
 // copyEntries copies the entries that the copy lacks, and returns their size. After an error the copy may have some of

@@ -19,7 +19,8 @@ import (
 // in the metadata would skip entries, and a wrong member would let the wrong servers form a majority.
 type snapshots struct {
 	raft.SnapshotStore
-	dir string
+	dir     string
+	reserve *Reserve // may be nil
 	// reaping is held while a finished snapshot removes older ones, and while the files of a snapshot are checksummed.
 	reaping sync.Mutex
 }
@@ -48,9 +49,15 @@ func (s *snapshots) removeUnfinished() error {
 func (s *snapshots) metaPath(id string) string { return filepath.Join(s.dir, id, "meta.json") }
 func (s *snapshots) sumPath(id string) string  { return filepath.Join(s.dir, id, "meta.sum") }
 
+// errNoRoomForSnapshot keeps a snapshot from taking the space that the reserve releases for the log.
+var errNoRoomForSnapshot = errors.New("the disk is full, so no snapshot is written until it has free space")
+
 // Create implements raft.SnapshotStore.
 func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+	if s.reserve != nil && s.reserve.isFull() {
+		return nil, errNoRoomForSnapshot
+	}
 	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
 		return nil, err

@@ -39,6 +39,8 @@ type Storage struct {
 	// Shrink returns the log's free space to the file system, if there is enough of it. A failure loses no data. It may run
 	// concurrently with raft, but only one call at a time. It may be nil.
 	Shrink func(context.Context) error
+	// Reserve holds space for the log on a full disk. It may be nil.
+	Reserve *Reserve
 	// Close releases what the stores hold.
 	Close func() error
 }
@@ -46,6 +48,7 @@ type Storage struct {
 // OpenFiles opens the storage in dir, which exists. It fails with ErrInUse, ErrDamaged or an I/O error.
 func OpenFiles(dir string, log hclog.Logger) (_ Storage, err error) {
 	defer RecoverDamage(&err) // bbolt panics on some damaged files
+	MakeRoomToStart(dir)
 	file, err := openLogFile(dir, filepath.Join(dir, "raft.db"))
 	if err != nil {
 		return Storage{}, err
@@ -54,7 +57,8 @@ func OpenFiles(dir string, log hclog.Logger) (_ Storage, err error) {
 	if err != nil {
 		return Storage{}, errors.Join(err, file.close())
 	}
-	return Storage{Log: file, Stable: file, Snapshots: snapshots, Shrink: file.shrink, Close: file.close}, nil
+	snapshots.reserve = file.reserve
+	return Storage{Log: file, Stable: file, Snapshots: snapshots, Shrink: file.shrink, Reserve: file.reserve, Close: file.close}, nil
 }
 
 func newBolt(path string) (*raftboltdb.BoltStore, error) {
@@ -69,6 +73,7 @@ func newBolt(path string) (*raftboltdb.BoltStore, error) {
 // again.
 func openLogFile(dir, path string) (*logFile, error) {
 	file := &logFile{path: path, keys: map[string]bool{}}
+	file.reserve = newReserve(file)
 	err := file.checkAndOpen(dir)
 	switch {
 	case errors.Is(err, bbolterrors.ErrTimeout):

@@ -3,9 +3,11 @@ package raftlog
 import (
 	"context"
 	"errors"
+	"net/http"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/consensus"
@@ -18,11 +20,22 @@ type Log struct{ Raft *consensus.Server }
 func (l Log) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
 	results, err := l.Raft.Propose(ctx, ops)
 	for i := range results {
-		if opErr := results[i].Err; errors.Is(opErr, consensus.ErrUnsupportedResource) {
-			results[i].Err = apierrors.NewServiceUnavailable(opErr.Error())
-		}
+		results[i].Err = asAPIError(results[i].Err)
 	}
 	return results, wrapConsensusError(err)
+}
+
+// asAPIError gives an HTTP status to the errors with which the leader rejects a single op. Other errors stay as they are.
+func asAPIError(opErr error) error {
+	switch {
+	case errors.Is(opErr, consensus.ErrUnsupportedResource):
+		return apierrors.NewServiceUnavailable(opErr.Error())
+	case errors.Is(opErr, consensus.ErrDiskFull):
+		// With a Retry-After header, kubectl would repeat the request ten times before it printed the error.
+		return &apierrors.StatusError{ErrStatus: metav1.Status{Status: metav1.StatusFailure,
+			Code: http.StatusInsufficientStorage, Reason: "InsufficientStorage", Message: opErr.Error()}}
+	}
+	return opErr
 }
 
 // Linearize calls consensus.Server.LinearizeForClient and wraps its error.
