@@ -4,8 +4,8 @@
 //	/holt/v1/overview   Reporter.Overview: asks every server for that, and hands the answers to package overview
 //	/holt/v1/leader     Leader: answers once this server has reached its leader
 //
-// A server looks for problems in its own machine's speed, the virtual IP, its backups, its start and its memory. None
-// of these checks blocks, so the first two routes work without a leader.
+// A server looks for problems in its own machine's speed, the virtual IP, its backups, its start, its memory and its disk.
+// None of these checks blocks, so the first two routes work without a leader.
 //
 // Any goroutine may use a Reporter. Run is called once.
 package status

@@ -99,6 +99,7 @@ func (r *Reporter) Own() Status {
 		imageUploadProblems(r.cfg.ImageUploader.Failure(), r.cfg.Name),
 		startProblems(r.cfg.Raft),
 		capacityProblems(r.cfg.Raft),
+		diskProblems(st.Disk),
 	)
 	return out
 }
