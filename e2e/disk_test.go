@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
@@ -75,16 +78,89 @@ func TestDiskFaults(t *testing.T) {
 	}
 }
 
-// fullDisk fills the leader's disk: it ends, cannot go on either when it is started on the full disk, and comes back whole.
+// fullDisk fills the leader's disk. The server hands over leadership, and follows until its reserve is used up. It then
+// exits, does so again when it is started on the full disk, and catches up once there is space.
 func fullDisk(t *testing.T, room *diskRoom) {
 	s := room.strike(t, "full", room.leader(t), func(d *harness.Disk) error { return d.Fill() })
 	s.awaitWrite(t)
+	s.awaitWords(t, "the disk is full")
+	testkit.Must(t, harness.Await(within(t, bound), "another server leads", func(ctx context.Context) error {
+		leader, err := room.Leader(ctx)
+		if err == nil && leader == s.server {
+			return errors.New("the server with the full disk still leads")
+		}
+		return err
+	}))
+	room.awaitAnswer(t, s.server)
+	s.useUpReserve(t)
 	s.awaitEnd(t, endWords, "no space left on device")
 
 	testkit.Must(t, s.room.Local.Start(within(t, bound), s.server))
 	s.awaitEnd(t, "no space left on device")
 	testkit.Must(t, s.disk.Empty())
 	s.finish(t)
+}
+
+// useUpReserve writes through another server until the struck one has exited. It then writes some more, so that the little
+// space that a start releases is not enough to catch up. All writes replace one object, which keeps the snapshots small.
+func (s *struck) useUpReserve(t *testing.T) {
+	t.Helper()
+	const (
+		writeSize      = 512 << 10
+		writesAfterEnd = 6
+	)
+	api := s.room.At(s.other)
+	write := func() {
+		testkit.Must(t, harness.Await(within(t, bound), "a large write succeeds", func(ctx context.Context) error {
+			err := api.Delete(ctx, harness.ConfigMaps, "default", "large", metav1.DeleteOptions{})
+			if err != nil && !apierrors.IsNotFound(err) {
+				return err
+			}
+			return api.Create(ctx, harness.ConfigMaps, &corev1.ConfigMap{
+				TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
+				ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "large"},
+				Data:       map[string]string{"text": strings.Repeat("x", writeSize)},
+			})
+		}))
+	}
+	for written := 0; written < diskSize && s.room.host(t, s.server).PID != 0; written += writeSize {
+		write()
+	}
+	for range writesAfterEnd {
+		write()
+	}
+}
+
+// TestFullDiskOfTheOnlyServer checks that the operator can free space through the API, even after a restart.
+func TestFullDiskOfTheOnlyServer(t *testing.T) {
+	sideBySide(t, short)
+	room := newDiskRoom(t, 1)
+	server := room.leader(t)
+	testkit.Must(t, room.NewNamespace(within(t, bound), "doomed"))
+	kubectl(t, room.Cluster, "create", "deployment", "web", "--namespace=doomed", "--image=web", "--replicas=2")
+	attempt := 0
+	create := func(ctx context.Context) error {
+		attempt++
+		return harness.WriteConfigMap(ctx, room.At(server), "default", fmt.Sprint("attempt-", attempt))
+	}
+
+	testkit.Must(t, room.Local.Stop(within(t, bound), server))
+	testkit.Must(t, room.disks[server].Fill())
+	testkit.Must(t, room.Local.Start(within(t, bound), server))
+	room.awaitAnswer(t, server)
+	var rejection *apierrors.StatusError
+	err := create(within(t, bound))
+	if !errors.As(err, &rejection) || rejection.Status().Code != http.StatusInsufficientStorage {
+		t.Fatalf("a create on the full disk returned %v, want status 507", err)
+	}
+	if status := kubectl(t, room.Cluster, "get", "--raw", "/holt/v1/status"); !strings.Contains(status, "its disk is full") {
+		t.Errorf("the server's status does not report the full disk: %s", status)
+	}
+	kubectl(t, room.Cluster, "scale", "deployment", "web", "--namespace=doomed", "--replicas=1")
+	kubectl(t, room.Cluster, "delete", "namespace", "doomed") // waits until the controllers have deleted its objects
+
+	testkit.Must(t, room.disks[server].Empty())
+	testkit.Must(t, harness.Await(within(t, bound), "writes are accepted again", create))
 }
 
 // readOnlyDisk makes the leader's file system refuse to write, as after an error of the device.
@@ -279,13 +355,19 @@ func (s *struck) finish(t *testing.T) {
 func (r *diskRoom) sameState(t *testing.T) {
 	t.Helper()
 	for _, server := range r.Servers() {
-		testkit.Must(t, harness.Await(within(t, bound), server.Name+" answers", func(ctx context.Context) error {
-			return r.At(server.Name).Get(ctx, harness.Namespaces, "", "default", &corev1.Namespace{})
-		}))
+		r.awaitAnswer(t, server.Name)
 	}
 	status, err := r.AwaitSameState(within(t, bound))
 	testkit.Must(t, err)
 	t.Logf("all servers are at revision %d of term %d with digest %s", status.Revision, status.Term, status.Digest)
+}
+
+// awaitAnswer waits until a server has caught up and serves reads.
+func (r *diskRoom) awaitAnswer(t *testing.T, server string) {
+	t.Helper()
+	testkit.Must(t, harness.Await(within(t, bound), server+" answers", func(ctx context.Context) error {
+		return r.At(server).Get(ctx, harness.Namespaces, "", "default", &corev1.Namespace{})
+	}))
 }
 
 func (r *diskRoom) leader(t *testing.T) string {
