@@ -37,7 +37,11 @@ func New() controllers.Controller {
 			},
 		},
 		Plan: func(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
-			return plan(v, key, map[string]string{"ca.crt": string(clusterkeys.Bundle(v, clusterkeys.Key))})
+			ca := clusterkeys.Bundle(v, clusterkeys.Key)
+			if len(ca) == 0 { // the cluster's keys are missing, and an empty copy would break the clients in all pods
+				return controllers.Plan{}
+			}
+			return plan(v, key, map[string]string{"ca.crt": string(ca)})
 		},
 	}
 }

@@ -45,4 +45,6 @@ func TestEveryNamespaceHasTheCertificate(t *testing.T) {
 	check(3)
 	loop = c.Loop(rootca.New()) // of the next leader
 	check(3)
+	c.SetCA("") // without the cluster's keys, the copies stay
+	check(3)
 }

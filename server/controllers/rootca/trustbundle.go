@@ -44,6 +44,9 @@ func NewTrustBundle() controllers.Controller {
 		},
 		Plan: func(v fsm.View, _ fsm.Key, _ time.Time) (p controllers.Plan) {
 			ca := clusterkeys.Bundle(v, clusterkeys.Key)
+			if len(ca) == 0 { // the cluster's keys are missing, so keep the bundle that is published
+				return p
+			}
 			sum := sha256.Sum256(ca)
 			own := fsm.Key{Resource: bundles, Name: fmt.Sprintf("%s:%x", strings.ReplaceAll(servingSigner, "/", ":"), sum[:12])}
 			spec := certificatesv1.ClusterTrustBundleSpec{SignerName: servingSigner, TrustBundle: string(ca)}

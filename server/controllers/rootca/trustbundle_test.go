@@ -38,4 +38,6 @@ func TestTheTrustBundleHoldsOnlyThePresentCA(t *testing.T) {
 			t.Fatalf("bundles: %v", got)
 		}
 	}
+	c.SetCA("") // without the cluster's keys, the bundle stays
+	c.Idle(loop)
 }

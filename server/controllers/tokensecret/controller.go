@@ -2,6 +2,7 @@ package tokensecret
 
 import (
 	"bytes"
+	"maps"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -26,8 +27,8 @@ const (
 // the same token.
 type Signer interface {
 	Legacy(v fsm.View, sa *corev1.ServiceAccount, secret *corev1.Secret) (string, error)
-	// Outdated reports whether a key that is about to be dropped has signed the token.
-	Outdated(v fsm.View, token string) bool
+	// Outdated reports whether the Secret's token is from a key that was dropped, or is about to be.
+	Outdated(v fsm.View, sa *corev1.ServiceAccount, secret *corev1.Secret) (bool, error)
 }
 
 // New returns the controller. Its keys are Secrets.
@@ -79,38 +80,44 @@ func plan(v fsm.View, key fsm.Key, now time.Time, signer Signer) controllers.Pla
 		return p
 	}
 
-	// If the cluster's keys are missing, ca is empty. If the signing keys cannot be loaded, Outdated returns false, so an
-	// existing token stays.
-	ca := clusterkeys.Bundle(v, clusterkeys.Key)
-	have := string(secret.Data[corev1.ServiceAccountTokenKey])
-	needsToken := have == "" || signer.Outdated(v, have)
-	caCurrent := bytes.Equal(secret.Data[corev1.ServiceAccountRootCAKey], ca)
-	hasNamespace := len(secret.Data[corev1.ServiceAccountNamespaceKey]) > 0
-	hasUID := secret.Annotations[corev1.ServiceAccountUIDKey] != ""
-	if !needsToken && caCurrent && hasNamespace && hasUID {
+	token, err := tokenFor(v, sa, secret, signer)
+	if err != nil {
+		p.Record(resource, secret, corev1.EventTypeWarning, "FailedToCreateToken", err.Error())
+		p.At(now.Add(retryDelay))
 		return p
 	}
-
 	next := secret.DeepCopy()
 	if next.Data == nil {
 		next.Data = map[string][]byte{}
 	}
-	if needsToken {
-		token, err := signer.Legacy(v, sa, secret)
-		if err != nil {
-			p.Record(resource, secret, corev1.EventTypeWarning, "FailedToCreateToken", err.Error())
-			p.At(now.Add(retryDelay))
-			return p
-		}
-		next.Data[corev1.ServiceAccountTokenKey] = []byte(token)
+	next.Data[corev1.ServiceAccountTokenKey] = token
+	// Without the cluster's keys the bundle is empty. The Secret then keeps its CA, as in Kubernetes.
+	if ca := clusterkeys.Bundle(v, clusterkeys.Key); len(ca) > 0 {
+		next.Data[corev1.ServiceAccountRootCAKey] = ca
 	}
-	next.Data[corev1.ServiceAccountRootCAKey] = ca
 	if len(next.Data[corev1.ServiceAccountNamespaceKey]) == 0 {
 		next.Data[corev1.ServiceAccountNamespaceKey] = []byte(key.Namespace)
+	}
+	hasUID := secret.Annotations[corev1.ServiceAccountUIDKey] != ""
+	if hasUID && maps.EqualFunc(secret.Data, next.Data, bytes.Equal) {
+		return p
 	}
 	metav1.SetMetaDataAnnotation(&next.ObjectMeta, corev1.ServiceAccountUIDKey, string(sa.UID))
 	p.Update(resource, next)
 	return p
+}
+
+// tokenFor returns the token that the Secret should hold. That is its current token, unless it is missing or outdated.
+func tokenFor(v fsm.View, sa *corev1.ServiceAccount, secret *corev1.Secret, signer Signer) ([]byte, error) {
+	current := secret.Data[corev1.ServiceAccountTokenKey]
+	if len(current) > 0 {
+		outdated, err := signer.Outdated(v, sa, secret)
+		if err != nil || !outdated {
+			return current, err
+		}
+	}
+	token, err := signer.Legacy(v, sa, secret)
+	return []byte(token), err
 }
 
 // accountOf returns the ServiceAccount that the Secret was created for, or nil if it is gone or was replaced.

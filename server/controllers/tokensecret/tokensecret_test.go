@@ -21,7 +21,9 @@ func (s *signer) Legacy(_ fsm.View, sa *corev1.ServiceAccount, secret *corev1.Se
 	return string(sa.UID) + "/" + secret.Name, s.err
 }
 
-func (s *signer) Outdated(_ fsm.View, token string) bool { return token == "outdated" }
+func (s *signer) Outdated(_ fsm.View, _ *corev1.ServiceAccount, secret *corev1.Secret) (bool, error) {
+	return string(secret.Data["token"]) == "outdated", s.err
+}
 
 func account(name string) *corev1.ServiceAccount {
 	return &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: name}}
@@ -108,5 +110,29 @@ func TestFailureIsTold(t *testing.T) {
 	events := ct.List[*corev1.Event](c)
 	if len(events) != 1 || events[0].Message != "no keys" {
 		t.Errorf("%+v", events)
+	}
+}
+
+func TestUnreadableKeysAreReportedForAnExistingToken(t *testing.T) {
+	c := ct.New(t)
+	mine := secret("mine", "robot")
+	mine.Data = map[string][]byte{"token": []byte("kept")}
+	c.Create(account("robot"), mine)
+	c.Settle(nil, c.Loop(tokensecret.New(&signer{errors.New("no keys")})))
+	events := ct.List[*corev1.Event](c)
+	token := string(ct.Get[*corev1.Secret](c, "mine").Data["token"])
+	if len(events) != 1 || events[0].Message != "no keys" || token != "kept" {
+		t.Errorf("the token is %q, and the Events are %+v", token, events)
+	}
+}
+
+func TestTheCAStaysWithoutTheClustersKeys(t *testing.T) {
+	c := ct.New(t)
+	mine := secret("mine", "robot")
+	mine.Data = map[string][]byte{"ca.crt": []byte("PEM")}
+	c.Create(account("robot"), mine)
+	c.Settle(nil, c.Loop(tokensecret.New(&signer{})))
+	if data := ct.Get[*corev1.Secret](c, "mine").Data; string(data["ca.crt"]) != "PEM" || len(data["token"]) == 0 {
+		t.Errorf("the Secret holds %q", data)
 	}
 }
