@@ -29,9 +29,10 @@ func newSnapshotRestoreImages() *cobra.Command {
 		Short: "Upload the pushed images that the cluster is missing after a restore",
 		Long: `Upload the pushed images that the cluster is missing after a restore.
 
-DIRECTORY is where holt snapshot save --images or --snapshot-s3-images copied the images to. The command
-changes no objects, so it is safe to run again.`,
-		Example: "  holt snapshot restore-images s3://backups/images",
+DIRECTORY is where holt snapshot save --images or --snapshot-s3-images copied the images to. It can also be
+the directory images in the data directory of a damaged or removed server. The command changes no objects,
+so it is safe to run again.`,
+		Example: "  holt snapshot restore-images s3://backups/images\n  holt snapshot restore-images /mnt/old-disk/server/images",
 		Args:    arguments("DIRECTORY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cluster.withClient(cmd.Context(), func(_ context.Context, c *client.Client) error {

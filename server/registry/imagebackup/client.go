@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -70,30 +71,55 @@ func (c *Client) Save(ctx context.Context) (Result, error) {
 	})
 }
 
-// Restore uploads the blobs that the cluster lacks. On error, the Result still counts the blobs that were copied.
+// Restore uploads the blobs that the cluster lacks. It also looks in the directory's subdirectories, so it can read the
+// directory images of a server, which has one for each namespace. On error, the Result still counts the blobs that were
+// copied.
 func (c *Client) Restore(ctx context.Context) (Result, error) {
+	// An unreadable subdirectory only matters if a blob is missing, so its error is reported then.
+	nested, listErr := c.storage.nested(ctx)
 	return c.forEach(ctx, func(path string, b images.Blob) (bool, error) {
 		// Only a 404 leads to an upload. Success means that the cluster has the blob, and any other error fails the image.
 		if err := c.api.Do(ctx, client.Request{Method: http.MethodHead, Path: path + b.Digest}, nil); !apierrors.IsNotFound(err) {
 			return false, err
 		}
 		name := images.FileName(b.Digest)
-		if _, ok := c.files[name]; !ok {
-			return false, fmt.Errorf("the directory has no file %s: use another directory, or push the image again", name)
+		files := nested[name]
+		if _, ok := c.files[name]; ok {
+			files = slices.Concat([]string{name}, files)
 		}
-		open := func() (io.ReadCloser, error) {
-			content, err := c.storage.get(ctx, name)
-			if err != nil {
-				return nil, err
+		if len(files) == 0 {
+			missing := fmt.Errorf("the directory has no file %s: pass the directory that the images were saved to, or the "+
+				"directory images in a server's data directory, or push the image again", name)
+			return false, errors.Join(missing, listErr)
+		}
+		// Several namespaces may have the blob, and on a damaged disk only some of these copies may be intact.
+		var failures error
+		for _, file := range files {
+			err := c.upload(ctx, path, b, file)
+			if err == nil {
+				return true, nil
 			}
-			return struct {
-				io.Reader
-				io.Closer
-			}{c.progress.Reader(name[:19], content, b.Size), content}, nil
+			failures = errors.Join(failures, fmt.Errorf("%s: %w", file, err))
 		}
-		return true, c.api.Do(ctx, client.Request{Method: http.MethodPost, Path: path + "uploads/", Query: "digest=" + b.Digest,
-			Body: open, ContentType: "application/octet-stream", Idempotent: true}, nil)
+		return false, failures
 	})
+}
+
+// upload sends a file to the repository whose blobs are at path. The server checks the content against the digest.
+func (c *Client) upload(ctx context.Context, path string, b images.Blob, file string) error {
+	label := images.FileName(b.Digest)[:19]
+	open := func() (io.ReadCloser, error) {
+		content, err := c.storage.get(ctx, file)
+		if err != nil {
+			return nil, err
+		}
+		return struct {
+			io.Reader
+			io.Closer
+		}{c.progress.Reader(label, content, b.Size), content}, nil
+	}
+	return c.api.Do(ctx, client.Request{Method: http.MethodPost, Path: path + "uploads/", Query: "digest=" + b.Digest,
+		Body: open, ContentType: "application/octet-stream", Idempotent: true}, nil)
 }
 
 // forEach calls transfer for each blob, with the path of its repository's blobs. A failed image does not stop the others.

@@ -4,6 +4,8 @@
 //	DIR/sha256-HEX   a blob, unencrypted; all backups that use the directory share it
 //	DIR/used-TIME    only of an Uploader: the blobs that were in use during the interval that began then
 //
+// A restore also finds DIR/*/sha256-HEX, which is how package blobs stores them on a server.
+//
 // Invariants:
 //
 //   - A blob gets its name in the directory only if its content matches its digest.

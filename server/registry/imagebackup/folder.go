@@ -21,6 +21,9 @@ import (
 type blobStorage interface {
 	// sizes lists the files. A directory that does not exist is empty.
 	sizes(ctx context.Context) (map[string]int64, error)
+	// nested lists the files in the direct subdirectories. It maps a file name to the paths at which get finds it. After an
+	// error, it still returns what it has found.
+	nested(ctx context.Context) (map[string][]string, error)
 	put(ctx context.Context, b images.Blob, content io.Reader) error
 	get(ctx context.Context, name string) (io.ReadCloser, error)
 }
@@ -59,6 +62,22 @@ func (d directory) sizes(context.Context) (map[string]int64, error) {
 	return sizes, nil
 }
 
+func (d directory) nested(context.Context) (map[string][]string, error) {
+	paths := map[string][]string{}
+	entries, failures := os.ReadDir(string(d))
+	for _, subdirectory := range entries {
+		if !subdirectory.IsDir() {
+			continue
+		}
+		files, err := os.ReadDir(filepath.Join(string(d), subdirectory.Name()))
+		failures = errors.Join(failures, err)
+		for _, file := range files {
+			paths[file.Name()] = append(paths[file.Name()], filepath.Join(subdirectory.Name(), file.Name()))
+		}
+	}
+	return paths, failures
+}
+
 func (d directory) put(_ context.Context, b images.Blob, content io.Reader) error {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return err
@@ -87,6 +106,17 @@ func (s bucket) sizes(ctx context.Context) (map[string]int64, error) {
 		sizes[strings.TrimPrefix(o.Key, s.prefix)] = o.Size
 	}
 	return sizes, err
+}
+
+func (s bucket) nested(ctx context.Context) (map[string][]string, error) {
+	paths := map[string][]string{}
+	sizes, err := s.sizes(ctx)
+	for path := range sizes {
+		if _, name, ok := strings.Cut(path, "/"); ok {
+			paths[name] = append(paths[name], path)
+		}
+	}
+	return paths, err
 }
 
 // put needs a temporary file unless content is a file, because a request to S3 is signed with the hash of its body.
