@@ -92,7 +92,8 @@ func Run(ctx context.Context, o Options) (err error) {
 			return fmt.Errorf("%w; to continue, run: %s", err, r.resume())
 		}
 		if state.Phase == rotateapi.None {
-			fmt.Fprintln(o.Out, "Done. Existing backups contain the old keys, so save a new backup: holt snapshot save FILE")
+			fmt.Fprintln(o.Out, "Done. Existing backups contain the old keys. Servers with scheduled backups save a new one by themselves.\n"+
+				"To replace a backup that you saved yourself, run: holt snapshot save FILE")
 			return nil
 		}
 	}

@@ -8,10 +8,12 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -19,6 +21,9 @@ import (
 const (
 	// retryDelay is the delay after a failure, unless the interval is shorter.
 	retryDelay = time.Minute
+	// keysCheckInterval is how often the schedule checks whether the keys have changed. It is longer than a second, so that
+	// the backup after a rotation never gets the name of the previous file.
+	keysCheckInterval = 2 * time.Second
 	// diskReserve is the disk space that a scheduled backup leaves free, in bytes. The Raft log is often on the same disk,
 	// and a server exits if it cannot write its log.
 	diskReserve = 256 << 20
@@ -29,7 +34,7 @@ const (
 // ErrDiskFull means that a file was not written because it would have filled the disk.
 var ErrDiskFull = errors.New("too little space is left on the disk")
 
-// Schedule writes a backup at regular intervals, and keeps only the newest ones.
+// Schedule writes a backup at regular intervals and after each rotation of keys, and removes old ones.
 type Schedule struct {
 	// Dir is the directory of the files; Run creates it. Files with other names in it are left alone.
 	Dir string
@@ -37,6 +42,9 @@ type Schedule struct {
 	Interval time.Duration
 	Keep     int
 	Saver    *Saver
+	// KeysRevision, unless nil, returns the revision at which the keys in the state last changed. It returns 0 during a
+	// rotation.
+	KeysRevision func(fsm.View) uint64
 	// Uploader, unless nil, copies the files to an S3 store.
 	Uploader *Uploader
 	// Free returns how many bytes the file system of a directory has left. Nil asks the kernel.
@@ -45,6 +53,7 @@ type Schedule struct {
 
 	mu        sync.Mutex
 	lastError string // why the last attempt failed; empty if it did not; guarded by mu
+	latest    Header // of the newest readable file; zero if there is none; guarded by mu
 }
 
 // Entry is one scheduled file.
@@ -62,6 +71,8 @@ type Status struct {
 	Dir string `json:"dir"`
 	// Newest is when the newest file was made; zero if there is none.
 	Newest time.Time `json:"newest,omitzero"`
+	// Key is the ID of the key that encrypts the newest readable file. It is empty if that is not known.
+	Key string `json:"key,omitempty"`
 	// Error is why the last attempt failed; empty if it did not.
 	Error string `json:"error,omitempty"`
 	// S3 is the status of the copies in an S3 store. It is nil without a store.
@@ -78,6 +89,7 @@ func (s *Schedule) Run(ctx context.Context) {
 	if err != nil {
 		s.Log.Error("cannot use the directory for scheduled snapshots", "error", err)
 	}
+	s.setLatest(s.newestHeader())
 	if s.Uploader != nil {
 		var wg sync.WaitGroup
 		defer wg.Wait()
@@ -85,24 +97,65 @@ func (s *Schedule) Run(ctx context.Context) {
 	}
 	// If the directory is empty or unreadable, newest returns the zero time, so the first snapshot is due at once.
 	wait := min(time.Until(s.newest().Add(s.Interval)), s.Interval) // the clock may have been set back
-	for {
-		if !sleep.For(ctx, wait) {
-			return
-		}
+	s.waitUntilDue(ctx, wait)
+	for ctx.Err() == nil {
 		err := s.backUp(ctx)
 		if ctx.Err() != nil {
 			return
-		}
-		wait = s.Interval
-		if err != nil {
-			s.Log.Error("the scheduled snapshot failed; retrying", "error", err)
-			wait = min(s.Interval, retryDelay)
 		}
 		s.recordResult(err)
 		if s.Uploader != nil {
 			s.Uploader.wake()
 		}
+		if err != nil {
+			s.Log.Error("the scheduled snapshot failed; retrying", "error", err)
+			sleep.For(ctx, min(s.Interval, retryDelay))
+		} else {
+			s.waitUntilDue(ctx, s.Interval)
+		}
 	}
+}
+
+// waitUntilDue returns when the wait is over, the keys have changed, or ctx ends.
+func (s *Schedule) waitUntilDue(ctx context.Context, wait time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for sleep.For(ctx, keysCheckInterval) {
+		if s.predatesKeys() {
+			return
+		}
+	}
+}
+
+// predatesKeys reports whether the newest backup is from before a rotation. It compares the file's header with the
+// current keys, so a server also notices a rotation that happened while it was down.
+func (s *Schedule) predatesKeys() bool {
+	s.mu.Lock()
+	latest := s.latest
+	s.mu.Unlock()
+	if latest.Key != s.Saver.ring().Primary() {
+		return true
+	}
+	return s.KeysRevision != nil && latest.Revision < s.KeysRevision(s.Saver.state.View())
+}
+
+// newestHeader returns the header of the newest readable file. Without one it returns the zero header, which predates all
+// keys.
+func (s *Schedule) newestHeader() Header {
+	names, _ := s.names() // an incomplete listing can only cause an additional backup
+	for _, name := range slices.Backward(names) {
+		entry := s.entry(name)
+		if entry.Error == "" {
+			return entry.Header
+		}
+	}
+	return Header{}
+}
+
+func (s *Schedule) setLatest(h Header) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.latest = h
 }
 
 // removePartialFiles removes the scheduled files that a crash has left half-written.
@@ -135,15 +188,18 @@ func (s *Schedule) backUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	written := saved.Header
+	written.Key = saved.ring.Primary()
+	s.setLatest(written)
 	s.Log.Info("a scheduled snapshot was written", "name", name, "revision", saved.Revision)
 	return s.prune()
 }
 
-// prune removes all but the newest Keep files. It continues past any failure, and returns all errors together. An
+// prune removes all but Keep files. It continues past any failure, and returns all errors together. An
 // incomplete listing is safe, because it can only lead to fewer removals.
 func (s *Schedule) prune() error {
 	names, err := s.names()
-	for _, name := range names[:max(0, len(names)-s.Keep)] {
+	for _, name := range surplus(names, s.Keep, s.Interval, nil) {
 		err = errors.Join(err, os.Remove(filepath.Join(s.Dir, name)))
 	}
 	return err
@@ -233,7 +289,7 @@ func (s *Schedule) recordResult(err error) {
 func (s *Schedule) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := Status{Dir: s.Dir, Newest: s.newest(), Error: s.lastError}
+	st := Status{Dir: s.Dir, Newest: s.newest(), Key: s.latest.Key, Error: s.lastError}
 	if s.Uploader != nil {
 		st.S3 = s.Uploader.report()
 	}

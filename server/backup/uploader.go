@@ -18,10 +18,11 @@ import (
 
 // Uploader copies the files of a Schedule to an S3 store, and removes the oldest there. The schedule never waits for it.
 type Uploader struct {
-	bucket  *s3.Bucket
-	dir     string
-	keep    int
-	written chan struct{}
+	bucket *s3.Bucket
+	// clusterDir holds the directories of all servers, and dir is this server's. Both end with a slash.
+	clusterDir, dir string
+	keep            int
+	written         chan struct{}
 
 	mu     sync.Mutex
 	status Status // guarded by mu
@@ -30,13 +31,15 @@ type Uploader struct {
 // NewUploader creates an uploader that keeps keep files in prefix/CLUSTER/SERVER/. It touches no other directory, so
 // clusters can share a prefix, and a server with a wrong clock cannot remove another server's files.
 func NewUploader(bucket *s3.Bucket, prefix string, here Header, keep int) *Uploader {
-	dir := path.Join("/", prefix, fmt.Sprintf("%.16s", here.Cluster), here.Server)[1:] + "/"
+	clusterDir := path.Join("/", prefix, fmt.Sprintf("%.16s", here.Cluster))[1:] + "/"
+	dir := path.Join(clusterDir, here.Server) + "/"
 	return &Uploader{
-		bucket:  bucket,
-		dir:     dir,
-		keep:    keep,
-		written: make(chan struct{}, 1),
-		status:  Status{Dir: bucket.Address(dir)},
+		bucket:     bucket,
+		clusterDir: clusterDir,
+		dir:        dir,
+		keep:       keep,
+		written:    make(chan struct{}, 1),
+		status:     Status{Dir: bucket.Address(dir)},
 	}
 }
 
@@ -87,8 +90,11 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 	}
 	var current []string // the local files that the store has
 	var damaged error
-	newest := local[max(0, len(local)-u.keep):]
-	for _, name := range slices.Backward(newest) {
+	skipped := surplus(local, u.keep, s.Interval, nil)
+	for _, name := range slices.Backward(local) {
+		if slices.Contains(skipped, name) {
+			continue
+		}
 		if !slices.Contains(stored, name) {
 			file := filepath.Join(s.Dir, name)
 			// A damaged file is skipped, and its error is returned after the rest of the work. A missing file is handled
@@ -110,13 +116,13 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 		}
 		current = append(current, name)
 		if len(current) == 1 {
-			u.noteNewest(name)
+			u.noteNewest(s.entry(name))
 		}
 	}
 
-	older := slices.DeleteFunc(stored, func(name string) bool { return slices.Contains(current, name) })
-	surplus := max(0, len(older)+len(current)-u.keep)
-	for _, name := range older[:surplus] {
+	all := slices.Concat(stored, current)
+	sortByAge(all)
+	for _, name := range surplus(slices.Compact(all), u.keep, s.Interval, current) {
 		if err := u.bucket.Delete(ctx, u.dir+name); err != nil {
 			return err
 		}
@@ -140,10 +146,11 @@ func (u *Uploader) names(ctx context.Context) (names []string, err error) {
 	return slices.Compact(names), nil
 }
 
-func (u *Uploader) noteNewest(name string) {
+func (u *Uploader) noteNewest(file Entry) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.status.Newest, _ = timeOf(name)
+	u.status.Newest, _ = timeOf(file.Name)
+	u.status.Key = file.Key
 }
 
 func (u *Uploader) report() *Status {

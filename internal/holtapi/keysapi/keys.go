@@ -8,6 +8,16 @@ const (
 	PathRing = PathKeys + "/ring"
 	// PathMarks takes the query of Marks by POST, and answers with the Listing. Release v0.2.0 answers with 405.
 	PathMarks = PathKeys + "/marks"
+	// PathBackups answers GET with a list of the server's own BackupStores. Release v0.3.0 answers with 405.
+	PathBackups = PathKeys + "/backups"
+)
+
+// Query parameters, which take the value "true". Release v0.3.0 ignores them.
+const (
+	// ParamBackups makes PathKeys fill in Server.Backups, which may take several seconds.
+	ParamBackups = "backups"
+	// ParamComplete makes PathRing wait briefly for the listed keys that the server has not fetched yet.
+	ParamComplete = "complete"
 )
 
 // Rotation is the answer to a rotation.
@@ -28,6 +38,8 @@ type Server struct {
 	Use
 	// Error says why the server could not be asked. It is empty if the server responded.
 	Error string `json:"error,omitempty"`
+	// Backups is empty if the request did not ask for it, or if the server did not report its backups.
+	Backups []BackupStore `json:"backups,omitempty"`
 }
 
 // Use lists the keys that a server uses. It is also part of the response of /holt/v1/status.

@@ -34,6 +34,20 @@ type Marks struct{ Saved, Exported []string }
 // Query is the query of a request to PathMarks.
 func (m Marks) Query() string { return url.Values{"saved": m.Saved, "exported": m.Exported}.Encode() }
 
+// Marks returns the marks that are set in the listing.
+func (l Listing) Marks() Marks {
+	var m Marks
+	for _, e := range l {
+		if e.Saved {
+			m.Saved = append(m.Saved, e.ID)
+		}
+		if e.Exported {
+			m.Exported = append(m.Exported, e.ID)
+		}
+	}
+	return m
+}
+
 // Marked returns the listing with the marks set. Keys that are not listed are ignored.
 func (l Listing) Marked(m Marks) Listing {
 	l = slices.Clone(l)

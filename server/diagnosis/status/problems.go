@@ -7,9 +7,11 @@ import (
 	"net/netip"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/holtapi/keysapi"
 	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/cluster/virtualip"
 	"github.com/holt-project/holt/server/consensus"
@@ -65,4 +67,22 @@ func backupProblems(v fsm.View, uploads, leads bool) []statusapi.OwnProblem {
 			Reason: fmt.Sprintf("%s with key %s, which has never been exported: if you lose the servers, you cannot restore these backups", where, key.ID)}}
 	}
 	return nil
+}
+
+// droppedKeyProblems warns if the cluster cannot decrypt this server's latest scheduled backup, on its disk or in S3.
+// backups is nil without a schedule.
+func droppedKeyProblems(backups *backup.Status, ring encryption.Ring) []statusapi.OwnProblem {
+	if backups == nil {
+		return nil
+	}
+	var problems []statusapi.OwnProblem
+	for _, store := range []*backup.Status{backups, backups.S3} {
+		if store == nil || store.Key == "" || ring.Has(store.Key) {
+			continue
+		}
+		reason := fmt.Sprintf("the latest backup in %s is encrypted with key %s, which the cluster has dropped: "+
+			"you can restore it only with an export that has this key, so save a new backup", store.Dir, store.Key)
+		problems = append(problems, statusapi.OwnProblem{Severity: whyapi.Warning, Reason: reason, Command: "holt snapshot save FILE"})
+	}
+	return problems
 }

@@ -95,6 +95,7 @@ func (r *Reporter) Own() Status {
 		r.speed.problems(r.cfg.Name, st.Syncs),
 		virtualIPProblems(r.cfg.Holder, r.cfg.VirtualIP),
 		backupProblems(r.cfg.Store.View(), r.cfg.Backups.Uploads(), st.Leader == st.Name),
+		droppedKeyProblems(out.Backups, r.cfg.Keyring.Keys.Ring()),
 		imageProblems(r.cfg.Images.Missing(), st.Leader == st.Name),
 		imageUploadProblems(r.cfg.ImageUploader.Failure(), r.cfg.Name),
 		startProblems(r.cfg.Raft),
