@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,7 +16,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/holtapi/keysapi"
 )
 
@@ -28,8 +26,8 @@ func newKeys() *cobra.Command {
 		Long: `Manage the keys that encrypt the servers' data.
 
 Every server encrypts its log and its snapshots, which include all Secrets, with the first key in the
-cluster's key ring. To replace that key, run rotate, wait until list shows that no server needs the old key,
-and then drop the old key.
+cluster's key ring. To replace that key, run rotate and export, wait until list shows that no server needs the
+old key, and then drop the old key.
 
 Backups and disk copies will always need the key that they were encrypted with, so export the key ring and
 keep it for as long as you keep them.`,
@@ -57,13 +55,13 @@ func newKeysList() *cobra.Command {
 	var output outputFlag
 	cmd := &cobra.Command{
 		Use:     "list",
-		Short:   "List the keys, their age, and the servers that use them",
+		Short:   "List the keys, their age, and the servers and backups that need them",
 		Example: "  holt keys list",
 		Args:    arguments(),
 	}
 	output.add(cmd)
 	return keysCommand(cmd, func(cmd *cobra.Command, c *client.Client, _ []string) error {
-		report, err := fetchKeys(cmd.Context(), c)
+		report, err := fetchKeys(cmd.Context(), c, keysapi.ParamBackups+"=true")
 		if err != nil {
 			return err
 		}
@@ -74,15 +72,16 @@ func newKeysList() *cobra.Command {
 	})
 }
 
-func fetchKeys(ctx context.Context, c *client.Client) (keysapi.Report, error) {
+func fetchKeys(ctx context.Context, c *client.Client, query string) (keysapi.Report, error) {
 	var report keysapi.Report
-	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: keysapi.PathKeys}, &report)
+	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: keysapi.PathKeys, Query: query}, &report)
 	return report, err
 }
 
 func printKeys(out io.Writer, r keysapi.Report, now time.Time) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(w, "KEY\tAGE\tPRIMARY ON\tNEEDED BY")
+	fmt.Fprintln(w, "KEY\tAGE\tPRIMARY ON\tNEEDED BY\tEXPORTED")
+	stores := r.BackupStores()
 	for i, key := range r.Keys {
 		var primaryOn, neededBy []string
 		for _, s := range r.Servers {
@@ -97,7 +96,12 @@ func printKeys(out io.Writer, r keysapi.Report, now time.Time) error {
 		if i == 0 {
 			age += " (primary)"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", key.ID, age, listOrNone(primaryOn), listOrNone(neededBy))
+		neededBy = append(neededBy, backupsThatNeed(key, stores)...)
+		exported := "no"
+		if key.Exported {
+			exported = "yes"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", key.ID, age, listOrNone(primaryOn), listOrNone(neededBy), exported)
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -108,7 +112,32 @@ func printKeys(out io.Writer, r keysapi.Report, now time.Time) error {
 			fmt.Fprintf(out, "server %s did not respond: %s\n", s.Name, s.Error)
 		}
 	}
+	for _, store := range stores {
+		if store.Error != "" {
+			fmt.Fprintf(out, "the backups at %s cannot be checked: %s\n", store.Location, store.Error)
+		}
+	}
 	return nil
+}
+
+// backupsThatNeed describes the backups that may be encrypted with the key, for the column NEEDED BY.
+func backupsThatNeed(key keysapi.Entry, stores []keysapi.BackupStore) (needs []string) {
+	count := 0
+	unchecked := false
+	for _, store := range stores {
+		count += store.Keys[key.ID]
+		unchecked = unchecked || store.Error != ""
+	}
+	if count > 0 {
+		needs = append(needs, fmt.Sprintf("backups(%d)", count))
+	}
+	if key.Saved {
+		needs = append(needs, "backups(manual)")
+	}
+	if unchecked {
+		needs = append(needs, "backups(unknown)")
+	}
+	return needs
 }
 
 func listOrNone(list []string) string { return cmp.Or(strings.Join(list, ","), "<none>") }
@@ -127,10 +156,15 @@ func newKeysRotate() *cobra.Command {
 		if err := c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: keysapi.PathKeys}, &r); err != nil {
 			return err
 		}
+		var err error
 		if output.isJSON() {
-			return printJSON(cmd, r)
+			err = printJSON(cmd, r)
+		} else {
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "key %s is now the primary key; run holt keys list to see the servers switch to it\n", r.Primary)
 		}
-		_, err := fmt.Fprintf(cmd.OutOrStdout(), "key %s is now the primary key; run holt keys list to see the servers switch to it\n", r.Primary)
+		// The key is in use, so give the advice even if stdout has failed.
+		fmt.Fprintf(cmd.ErrOrStderr(), "New backups are encrypted with this key, and your earlier exports do not have it. "+
+			"Export the keys again: %s\n", keysapi.ExportCommand(r.Primary))
 		return err
 	})
 }
@@ -147,8 +181,9 @@ func newKeysDrop() *cobra.Command {
 		Short: "Remove an old key from the key ring once no server needs it",
 		Long: `Remove an old key from the key ring once no server needs it.
 
-A backup that was encrypted with the key can then be restored only with an older export of the key ring. If
-you keep such backups, run holt keys export before you drop the key.`,
+A backup that was encrypted with the key can then be restored only with an older export of the key ring. The
+command therefore rejects a key that has never been exported if a backup may need it. That includes the
+backups on the servers' disks and in S3, and the files from holt snapshot save. Run holt keys export first.`,
 		Example:           "  # Use an ID that holt keys list shows.\n  holt keys drop 3f9a1c2e5b7d8064",
 		Args:              arguments("ID"),
 		ValidArgsFunction: completeArgument(fromCluster(keyIDs)),
@@ -160,17 +195,8 @@ you keep such backups, run holt keys export before you drop the key.`,
 }
 
 func keyIDs(ctx context.Context, c *client.Client, _ string) ([]string, error) {
-	report, err := fetchKeys(ctx, c)
+	report, err := fetchKeys(ctx, c, "")
 	return report.Keys.IDs(), err
-}
-
-func newKeysExport() *cobra.Command {
-	return keysCommand(&cobra.Command{
-		Use:     "export",
-		Short:   "Print the key ring, including its secrets, so that you can restore backups later",
-		Example: "  holt keys export > keyring.json",
-		Args:    arguments(),
-	}, exportKeys)
 }
 
 func dropKey(cmd *cobra.Command, c *client.Client, id string, output outputFlag) error {
@@ -190,27 +216,6 @@ func dropKey(cmd *cobra.Command, c *client.Client, id string, output outputFlag)
 	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: a backup that was encrypted with key %s can be restored only with an older export "+
 		"of the key ring. Keep that export for as long as you keep such backups.\n", id)
 	return err
-}
-
-func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
-	ring, err := c.Fetch(cmd.Context(), keysapi.PathRing)
-	if err != nil {
-		return err
-	}
-	// This is only advice, so a failed write to stderr does not stop the export.
-	fmt.Fprintln(cmd.ErrOrStderr(), "This key ring decrypts the servers' disks and the backups that were encrypted with it.\n"+
-		"Keep it for as long as you keep the backups, but store it somewhere else. "+
-		"If a server has lost its key ring, start it with this file as its --keyring.")
-	if _, err = fmt.Fprintf(rawOutput(cmd), "%s\n", strings.TrimSpace(string(ring))); err != nil {
-		return err
-	}
-	var printed encryption.Ring
-	if err := json.Unmarshal(ring, &printed); err != nil {
-		return fmt.Errorf("the server's response is not a key ring: %w", err)
-	}
-	// markKeys only warns if it fails, because the key ring has already been printed.
-	markKeys(cmd, c, keysapi.Marks{Exported: printed.IDs()})
-	return nil
 }
 
 // markSaved records that a backup encrypted with the key id was saved, and warns if that key has never been exported.

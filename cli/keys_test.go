@@ -2,31 +2,42 @@ package cli
 
 import (
 	"bytes"
+	"encoding/json"
+	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestPrintKeys(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	r := keysapi.Report{
-		Keys: keysapi.Listing{{ID: "new", Created: now.Add(-time.Minute)}, {ID: "old", Created: now.AddDate(0, 0, -40)}},
+		Keys: keysapi.Listing{{ID: "new", Created: now.Add(-time.Minute)}, {ID: "old", Created: now.AddDate(0, 0, -40), Saved: true, Exported: true}},
 		Servers: []keysapi.Server{
 			{Name: "s1", Use: keysapi.Use{Primary: "new", Needed: []string{"new"}}},
 			{Name: "s2", Use: keysapi.Use{Primary: "new", Needed: []string{"new", "old"}}},
 			{Name: "s3", Error: "connection refused"},
 		},
 	}
+	shared := keysapi.BackupStore{Location: "s3://bucket/c/", Keys: map[string]int{"old": 3}}
+	r.Servers[0].Backups = []keysapi.BackupStore{{Location: "s1:/backups", Keys: map[string]int{"new": 1, "old": 2}}, shared}
+	r.Servers[1].Backups = []keysapi.BackupStore{{Location: "s2:/backups"}, shared}
 	var out bytes.Buffer
 	if err := printKeys(&out, r, now); err != nil {
 		t.Fatal(err)
 	}
-	want := `KEY   AGE             PRIMARY ON   NEEDED BY
-new   60s (primary)   s1,s2        s1,s2
-old   40d             <none>       s2
+	want := `KEY   AGE             PRIMARY ON   NEEDED BY                                        EXPORTED
+new   60s (primary)   s1,s2        s1,s2,backups(1),backups(unknown)                no
+old   40d             <none>       s2,backups(5),backups(manual),backups(unknown)   yes
 server s3 did not respond: connection refused
+the backups at s3 cannot be checked: the server did not report them
 `
 	if out.String() != want {
 		t.Errorf("it prints\n%s\nwant\n%s", out.String(), want)
@@ -43,5 +54,59 @@ func TestKeysMistakes(t *testing.T) {
 		if _, err := holt(strings.Fields(args)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("holt %s: %v, want %q", args, err, want)
 		}
+	}
+}
+
+func TestKeysRotateAsksForAnExport(t *testing.T) {
+	useHandler(t, func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(keysapi.Rotation{Primary: "abc"})
+	})
+	for _, line := range []string{"keys rotate", "keys rotate -o json"} {
+		var stdout, stderr strings.Builder
+		testkit.Must(t, execute(t.Context(), strings.Fields(line), &stdout, &stderr))
+		if !strings.Contains(stderr.String(), keysapi.ExportCommand("abc")) || strings.Contains(stdout.String(), "export") {
+			t.Errorf("holt %s\nstdout: %q\nstderr: %q", line, &stdout, &stderr)
+		}
+	}
+}
+
+func TestKeysCountAsExportedOnlyOnceTheyAreWritten(t *testing.T) {
+	ring, err := encryption.NewRing(time.Now())
+	testkit.Must(t, err)
+	var marked atomic.Bool
+	useHandler(t, func(w http.ResponseWriter, r *http.Request) {
+		var answer any = ring
+		if r.URL.Path == keysapi.PathMarks {
+			marked.Store(r.URL.Query().Get("exported") == ring.Primary())
+			answer = keysapi.Listing{{ID: "newer"}, {ID: ring.Primary()}}
+		}
+		_ = json.NewEncoder(w).Encode(answer)
+	})
+	file := filepath.Join(t.TempDir(), "keys.json")
+	for _, c := range []struct {
+		path          string
+		flag          int
+		fails, marked bool
+		stderr        string
+	}{
+		{path: os.DevNull, flag: os.O_WRONLY, stderr: "do not count as exported"},
+		{path: file, flag: os.O_RDONLY | os.O_CREATE, fails: true},
+		{path: file, flag: os.O_WRONLY, marked: true, stderr: "this export lacks key newer"},
+	} {
+		out, err := os.OpenFile(c.path, c.flag, 0o600)
+		testkit.Must(t, err)
+		var stderr strings.Builder
+		err = execute(t.Context(), []string{"keys", "export"}, out, &stderr)
+		testkit.Must(t, out.Close())
+		if (err != nil) != c.fails || marked.Load() != c.marked || !strings.Contains(stderr.String(), c.stderr) {
+			t.Errorf("%+v: marked is %t, the error is %v, and stderr is %q", c, marked.Load(), err, &stderr)
+		}
+	}
+	written, err := os.ReadFile(file)
+	testkit.Must(t, err)
+	var exported encryption.Ring
+	testkit.Must(t, json.Unmarshal(written, &exported))
+	if !exported.Equal(ring) {
+		t.Errorf("the file has the keys %v", exported.IDs())
 	}
 }

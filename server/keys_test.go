@@ -20,6 +20,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/cluster/keyring"
 )
@@ -291,4 +292,36 @@ func TestLostKeysAreListedNoMore(t *testing.T) {
 		r := report(t, cl)
 		return len(r.Keys) > 0 && r.Keys[0].ID == next
 	})
+}
+
+func TestAFollowersBackupsKeepAKey(t *testing.T) {
+	t.Parallel()
+	leader := config(t, "s1")
+	run(t, leader)
+	cl := api(t, leader)
+	follower := config(t, "s2")
+	follower.Token = readToken(t, leader, "server-token")
+	follower.Join = cl.Servers()
+	follower.SnapshotInterval = time.Hour
+	follower.SnapshotKeep = 3
+	run(t, follower)
+	backedUpWith := func(id string) bool { return statusOf(t, follower).Snapshots.Key == id }
+	first := ringOf(t, leader).Primary()
+	eventually(t, func() bool { return backedUpWith(first) })
+	second := rotateRing(t, cl)
+	settled(t, cl, 2, second)
+	eventually(t, func() bool { return backedUpWith(second) })
+
+	var r keysapi.Report
+	testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: keysapi.PathKeys, Query: "backups=true"}, &r))
+	stores := r.BackupStores()
+	if len(stores) != 2 || len(stores[0].Keys) != 0 || stores[0].Error != "" || stores[1].Keys[first] != 1 || stores[1].Keys[second] != 1 {
+		t.Errorf("only the follower has a schedule, but the backups are %+v", stores)
+	}
+	if err := drop(t.Context(), cl, first); !apierrors.IsConflict(err) || !strings.Contains(err.Error(), "1 of the backups at s2:") {
+		t.Errorf("before the export: %v", err)
+	}
+	marks := keysapi.Marks{Exported: []string{first}}
+	testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: keysapi.PathMarks, Query: marks.Query()}, nil))
+	testkit.Must(t, drop(t.Context(), cl, first))
 }

@@ -97,6 +97,7 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 	if err != nil {
 		return nil, errors.Join(err, pool.Close(), raft.Close(context.Background()), port.Close())
 	}
+	rotation.Backups = backup.NewInventory(cfg.Name, cfg.SnapshotDir, backups.Handler.Schedule).Stores
 	m := &member{identity: identity, clusterID: cluster, port: port,
 		kinds: reg, store: store, raft: raft, keys: keys, keyring: rotation, gossip: pool, backups: backups}
 	m.images, err = openImages(cfg, m)
@@ -187,7 +188,7 @@ func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.S
 	var schedule *backup.Schedule
 	if cfg.SnapshotInterval > 0 {
 		schedule = &backup.Schedule{Dir: cfg.SnapshotDir, Interval: cfg.SnapshotInterval, Keep: cfg.SnapshotKeep,
-			Saver: saver, Log: cfg.Log}
+			Saver: saver, KeysRevision: keysRevision, Log: cfg.Log}
 		if cfg.SnapshotS3 != "" {
 			bucket, prefix, err := cfg.S3.Open(cfg.SnapshotS3)
 			if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/api/aggregator"
 	"github.com/holt-project/holt/server/auth/tokens"
@@ -48,6 +49,17 @@ func newFollower(cfg *Config, m *member, renewal *certificateRenewal) *rotation.
 	}
 	return &rotation.Follower{Store: m.store, Linearize: m.log().Linearize, Use: use, Disconnect: m.identity.Disconnect,
 		ClusterID: m.clusterID, Log: cfg.Log}
+}
+
+// keysRevision returns the revision at which the last rotation completed, or at which the cluster got its first keys. The
+// last step of every rotation writes the cluster's Secret. During a rotation, keysRevision returns 0.
+func keysRevision(v fsm.View) uint64 {
+	secret, found := v.Get(clusterkeys.Key)
+	state, err := rotation.Load(v)
+	if !found || err != nil || state.Phase != rotateapi.None {
+		return 0
+	}
+	return secret.Revision
 }
 
 // neededFeatures returns the features that a server needs to be a member of this cluster. That keeps out older releases,

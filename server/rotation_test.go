@@ -5,23 +5,28 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"io"
+	"maps"
 	"net/http"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/cli/rotate"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/jointoken"
+	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/backup"
 )
 
 func rotateKeys(t *testing.T, c server.Config, confirm bool, keys ...string) error {
@@ -43,10 +48,8 @@ func keysOf(t *testing.T, c server.Config) map[string]string {
 	return all
 }
 
-func TestEachKeyIsRotatedAlone(t *testing.T) {
-	t.Parallel()
-	c := config(t, "s1")
-	run(t, c)
+// createRobot creates the Secret kube-system/robot, and waits for its token.
+func createRobot(t *testing.T, c server.Config) {
 	admin := api(t, c)
 	eventually(t, func() bool {
 		return admin.Get(t.Context(), corev1.SchemeGroupVersion.WithResource("serviceaccounts"), "kube-system", "default", &corev1.ServiceAccount{}) == nil
@@ -54,6 +57,13 @@ func TestEachKeyIsRotatedAlone(t *testing.T) {
 	testkit.Must(t, admin.Create(t.Context(), secrets, &corev1.Secret{Type: corev1.SecretTypeServiceAccountToken,
 		ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "robot", Annotations: map[string]string{corev1.ServiceAccountNameKey: "default"}}}))
 	eventually(t, func() bool { return keysOf(t, c)["robot/token"] != "" })
+}
+
+func TestEachKeyIsRotatedAlone(t *testing.T) {
+	t.Parallel()
+	c := config(t, "s1")
+	run(t, c)
+	createRobot(t, c)
 	for key, want := range map[string]string{
 		rotateapi.Gossip: "holt-cluster/gossip.key",
 		rotateapi.Token:  "holt-service-account-keys/keys.pem robot/token",
@@ -115,5 +125,48 @@ func TestServersAfterRotations(t *testing.T) {
 	err = pod.Do(t.Context(), client.Request{Method: http.MethodPost, Path: join.PathJoin, Body: released}, nil)
 	if err == nil || !strings.Contains(err.Error(), "install the version that the servers run") {
 		t.Errorf("a server of a release: %v", err)
+	}
+}
+
+func TestBackupsAroundARotation(t *testing.T) {
+	t.Parallel()
+	c := config(t, "s1")
+	c.SnapshotInterval = time.Hour
+	c.SnapshotKeep = 3
+	run(t, c)
+	createRobot(t, c)
+	before := keysOf(t, c)
+	file := filepath.Join(t.TempDir(), "state")
+	_, err := backup.NewClient(api(t, c)).Save(t.Context(), file, false, false)
+	testkit.Must(t, err)
+	testkit.Must(t, rotateKeys(t, c, true, rotateapi.Keys...))
+	after := keysOf(t, c)
+	admin := api(t, c)
+
+	var cluster corev1.Secret
+	testkit.Must(t, admin.Get(t.Context(), secrets, "kube-system", "holt-cluster", &cluster))
+	completed, err := strconv.ParseUint(cluster.ResourceVersion, 10, 64)
+	testkit.Must(t, err)
+	eventually(t, func() bool {
+		entries, err := (&backup.Schedule{Dir: filepath.Join(c.DataDir, "snapshots")}).List()
+		testkit.Must(t, err)
+		return len(entries) > 0 && entries[len(entries)-1].Revision >= completed
+	})
+
+	_, err = backup.NewClient(admin).Restore(t.Context(), file, encryption.Ring{})
+	testkit.Must(t, err)
+	eventually(t, func() bool { return maps.Equal(keysOf(t, c), after) })
+	eventually(t, func() bool {
+		var copied corev1.ConfigMap
+		err := admin.Get(t.Context(), configMaps, "kube-system", "kube-root-ca.crt", &copied)
+		return err == nil && copied.Data["ca.crt"] == after["holt-cluster/ca.crt"]
+	})
+	for token, valid := range map[string]bool{before["robot/token"]: false, after["robot/token"]: true} {
+		review := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token}}
+		request := client.Request{Method: http.MethodPost, Path: "/apis/authentication.k8s.io/v1/tokenreviews", Body: review}
+		testkit.Must(t, admin.Do(t.Context(), request, review))
+		if review.Status.Authenticated != valid {
+			t.Errorf("the review is %+v, want authenticated to be %t", review.Status, valid)
+		}
 	}
 }

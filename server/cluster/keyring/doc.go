@@ -2,7 +2,7 @@
 //
 //	rotate -> new key into the leader's ring file -> its ID first in the Secret holt-keyring (replicated)
 //	       -> each server: fetches the key from a peer -> its ring file -> encrypts with it -> re-encrypts older data
-//	drop   -> no server needs the key any more -> its ID out of the Secret -> the key out of the ring files
+//	drop   -> no server or backup needs the key -> its ID out of the Secret -> the key out of the ring files
 //
 // The Secret kube-system/holt-keyring lists only the IDs of the keys, the primary key first. Keys travel between servers
 // over TLS and never enter the log, a snapshot or a backup. A log entry would be encrypted with the previous key, so a
@@ -14,6 +14,8 @@
 //     leaves the file after its last use.
 //   - A server uses the primary key as soon as it has fetched it, and the previous key until then. If a new key is lost
 //     with the server that made it, the leader lists its own keys instead.
+//   - A key that has never been exported stays listed while a backup may need it. A backup store that cannot be checked
+//     counts as needing every key.
 //   - The Secret decides which keys the cluster uses. The file decides which keys a server can read. After a crash the
 //     server follows the Secret again.
 //

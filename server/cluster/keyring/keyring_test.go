@@ -44,6 +44,7 @@ type world struct {
 	refuse   error // what Propose answers
 	members  []consensus.Member
 	leader   string
+	backups  keysapi.BackupStore
 }
 
 func newWorld(t *testing.T, transport http.RoundTripper) *world {
@@ -57,6 +58,7 @@ func newWorld(t *testing.T, transport http.RoundTripper) *world {
 	w.keys = encryption.NewHolder(ring)
 	w.manager = keyring.New(keyring.Config{Name: "s1", Path: w.path, Keys: w.keys, Store: w.store, Cluster: w, Disk: w,
 		Encode: kinds.Builtin().ByStore("secrets").Encode, Transport: transport, Log: slog.New(slog.DiscardHandler),
+		Backups:   func(context.Context) []keysapi.BackupStore { return []keysapi.BackupStore{w.backups} },
 		Forwarder: admin.Forwarder{Leader: w.Leader, LeaderOverdue: func(time.Time) error { return nil }, Transport: transport}})
 	return w
 }
@@ -126,7 +128,7 @@ func (w *world) list(l keysapi.Listing) {
 }
 
 func (w *world) listed() []string {
-	return w.manager.Report(context.Background()).Keys.IDs()
+	return w.manager.Report(context.Background(), false).Keys.IDs()
 }
 
 // run runs the manager until the condition holds, or for ever.
@@ -195,6 +197,9 @@ func TestRotation(t *testing.T) {
 type peers struct {
 	ring encryption.Ring
 	use  keysapi.Use
+	// backups is the peer's only store. A released peer does not have that route.
+	backups  keysapi.BackupStore
+	released bool
 
 	mu    sync.Mutex
 	down  bool // guarded by mu
@@ -230,6 +235,10 @@ func (p *peers) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, errors.New("connection refused")
 	case r.URL.Path == keysapi.PathRing:
 		v = p.ring
+	case r.URL.Path == keysapi.PathBackups && p.released:
+		rec.WriteHeader(http.StatusMethodNotAllowed)
+	case r.URL.Path == keysapi.PathBackups:
+		v = []keysapi.BackupStore{p.backups}
 	case r.URL.Path == "/holt/v1/status":
 		v = map[string]any{"keys": p.use}
 	default:

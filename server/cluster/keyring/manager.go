@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/transport/admin"
 )
@@ -63,6 +64,8 @@ type Config struct {
 	Store   Store
 	Cluster Cluster
 	Disk    Disk
+	// Backups returns the places where this server retains backups. It must be set before Handler serves a request.
+	Backups func(context.Context) []keysapi.BackupStore
 	// Encode makes the stored form of a Secret.
 	Encode func(fsm.Value) ([]byte, error)
 	// Transport reaches the other servers, with this server's certificate.
@@ -84,7 +87,7 @@ type Manager struct {
 
 // New creates a Manager. It does nothing until Run is called.
 func New(c Config) *Manager {
-	return &Manager{Config: c, peers: peers{client: &http.Client{Transport: c.Transport, Timeout: peerTimeout}}}
+	return &Manager{Config: c, peers: peers{client: &http.Client{Transport: c.Transport}}}
 }
 
 // Run follows the listing until ctx ends. It first waits for this server to catch up, because replaying an old listing
@@ -172,7 +175,7 @@ func (m *Manager) relist(ctx context.Context, l listed, allAnswered bool) error 
 	if !allAnswered || !self {
 		return fmt.Errorf("no reachable server has the primary key; the listed keys are %v", l.IDs())
 	}
-	own := ListingOf(m.Keys.Ring())
+	own := ListingOf(m.Keys.Ring()).Marked(l.Marks())
 	m.Log.Warn("no server has the cluster's primary key; replacing the cluster's key list with this server's keys", "listed", l.IDs(), "own", own.IDs())
 	return m.propose(ctx, l, own)
 }

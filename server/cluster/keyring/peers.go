@@ -18,7 +18,9 @@ import (
 const (
 	// peerTimeout bounds one request to another server.
 	peerTimeout = 5 * time.Second
-	// maxAnswer bounds its answer, in bytes.
+	// storesTimeout bounds a server's check of its backup stores.
+	storesTimeout = 7 * time.Second
+	// maxAnswer bounds another server's answer, in bytes.
 	maxAnswer = 1 << 20
 )
 
@@ -34,7 +36,7 @@ func (p peers) rings(ctx context.Context, others []consensus.Member, wanted []st
 			break
 		}
 		var theirs encryption.Ring
-		if err := p.get(ctx, m, keysapi.PathRing, &theirs); err != nil {
+		if err := p.get(ctx, m, keysapi.PathRing, peerTimeout, &theirs); err != nil {
 			allAnswered = false
 			continue
 		}
@@ -53,7 +55,7 @@ func (p peers) use(ctx context.Context, m consensus.Member) (keysapi.Use, error)
 	var answer struct {
 		Keys *keysapi.Use `json:"keys"`
 	}
-	if err := p.get(ctx, m, join.PathStatus, &answer); err != nil {
+	if err := p.get(ctx, m, join.PathStatus, peerTimeout, &answer); err != nil {
 		return keysapi.Use{}, err
 	}
 	if answer.Keys == nil {
@@ -62,7 +64,19 @@ func (p peers) use(ctx context.Context, m consensus.Member) (keysapi.Use, error)
 	return *answer.Keys, nil
 }
 
-func (p peers) get(ctx context.Context, m consensus.Member, path string, into any) error {
+// backups asks a server where it retains backups. If that fails, it returns one store with the reason.
+func (p peers) backups(ctx context.Context, m consensus.Member) []keysapi.BackupStore {
+	var stores []keysapi.BackupStore
+	err := p.get(ctx, m, keysapi.PathBackups, storesTimeout+peerTimeout, &stores)
+	if err != nil {
+		return []keysapi.BackupStore{{Location: m.Name, Error: err.Error()}}
+	}
+	return stores
+}
+
+func (p peers) get(ctx context.Context, m consensus.Member, path string, timeout time.Duration, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+m.Address+path, nil)
 	if err != nil {
 		return err
@@ -72,6 +86,9 @@ func (p peers) get(ctx context.Context, m consensus.Member, path string, into an
 		return err
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusMethodNotAllowed {
+		return errors.New("the server runs an older version of Holt")
+	}
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s: %s", path, resp.Status)
 	}

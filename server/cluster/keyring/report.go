@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/server/consensus"
 )
 
 // Use reports which keys this server uses.
@@ -15,32 +16,46 @@ func (m *Manager) Use() (keysapi.Use, error) {
 	return keysapi.Use{Primary: m.Keys.Ring().Primary(), Needed: needed}, err
 }
 
-// Report returns the listing, and the keys that each server uses.
-func (m *Manager) Report(ctx context.Context) keysapi.Report {
-	return keysapi.Report{Keys: load(m.Store.View()).Listing, Servers: m.servers(ctx)}
-}
-
-// servers asks every member at once, this one included. The result is sorted by name.
-func (m *Manager) servers(ctx context.Context) []keysapi.Server {
+// Report returns the listing, and the keys that each server uses. It asks all members at once, and sorts them by name.
+// With withBackups, it also asks for the keys of their backups.
+func (m *Manager) Report(ctx context.Context, withBackups bool) keysapi.Report {
+	listing := load(m.Store.View()).Listing
 	members := m.Cluster.Members()
-	out := make([]keysapi.Server, len(members))
+	servers := make([]keysapi.Server, len(members))
 	var wg sync.WaitGroup
 	for i, member := range members {
-		wg.Go(func() {
-			var err error
-			out[i].Name = member.Name
-			if member.Name == m.Name {
-				out[i].Use, err = m.Use()
-			} else {
-				out[i].Use, err = m.peers.use(ctx, member)
-			}
-			// A member that cannot report stays in the result, with the reason in Error.
-			if err != nil {
-				out[i].Error = err.Error()
-			}
-		})
+		wg.Go(func() { servers[i] = m.server(ctx, member, withBackups) })
 	}
 	wg.Wait()
-	slices.SortFunc(out, func(a, b keysapi.Server) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(servers, func(a, b keysapi.Server) int { return strings.Compare(a.Name, b.Name) })
+	return keysapi.Report{Keys: listing, Servers: servers}
+}
+
+// server asks one member, which may be this server. If the member cannot report its keys, Error has the reason.
+func (m *Manager) server(ctx context.Context, member consensus.Member, withBackups bool) keysapi.Server {
+	out := keysapi.Server{Name: member.Name}
+	self := member.Name == m.Name
+	var err error
+	if self {
+		out.Use, err = m.Use()
+	} else {
+		out.Use, err = m.peers.use(ctx, member)
+	}
+	// The backups come second. In the other order, a server could write a backup with the old key and switch to the new
+	// key between the two questions.
+	switch {
+	case err != nil:
+		out.Error = err.Error()
+	case withBackups && self:
+		out.Backups = m.ownBackups(ctx)
+	case withBackups:
+		out.Backups = m.peers.backups(ctx, member)
+	}
 	return out
+}
+
+func (m *Manager) ownBackups(ctx context.Context) []keysapi.BackupStore {
+	ctx, cancel := context.WithTimeout(ctx, storesTimeout)
+	defer cancel()
+	return m.Backups(ctx)
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/holt-project/holt/fsm"
@@ -37,37 +36,6 @@ func (m *Manager) Rotate(ctx context.Context, now time.Time) (string, error) {
 	l := load(m.Store.View())
 	// If the proposal fails, the key stays in this server's ring, but it only becomes primary if the listing was committed.
 	return id, m.propose(ctx, l, slices.Concat(ListingOf(m.Keys.Ring().Only(id)), l.Listing))
-}
-
-// Drop takes a key out of the cluster's ring. It only works on the leader. It fails with ErrNeeded if the key is the primary
-// one, or if any server needs it or cannot be asked.
-func (m *Manager) Drop(ctx context.Context, id string) error {
-	if err := m.lead(ctx); err != nil {
-		return err
-	}
-	l := load(m.Store.View())
-	at := slices.Index(l.IDs(), id)
-	switch {
-	case at < 0:
-		return fmt.Errorf("%w: %s", ErrUnknown, id)
-	case at == 0:
-		return fmt.Errorf("%w: %s is the primary key: create a new one with `holt keys rotate` first", ErrNeeded, id)
-	}
-	var reasons []string
-	for _, s := range m.servers(ctx) {
-		switch {
-		case s.Error != "":
-			reasons = append(reasons, fmt.Sprintf("server %s is unreachable or cannot report its keys (%s): start it, or remove it from the cluster", s.Name, s.Error))
-		case slices.Contains(s.Needed, id):
-			reasons = append(reasons, fmt.Sprintf("server %s is still re-encrypting data that uses this key", s.Name))
-		case s.Primary != l.Listing[0].ID:
-			reasons = append(reasons, fmt.Sprintf("server %s has not switched to the primary key yet", s.Name))
-		}
-	}
-	if len(reasons) > 0 {
-		return fmt.Errorf("%w: %s: %s", ErrNeeded, id, strings.Join(reasons, "; "))
-	}
-	return m.propose(ctx, l, slices.Delete(slices.Clone(l.Listing), at, at+1))
 }
 
 // lead makes sure that this server leads, and sees everything that was written.

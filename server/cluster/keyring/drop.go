@@ -1,0 +1,97 @@
+package keyring
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
+)
+
+// Drop takes a key out of the cluster's ring. It only works on the leader. It fails with ErrNeeded if the key is the primary
+// one, if any server needs it or cannot be asked, or if it has never been exported and a backup may need it.
+func (m *Manager) Drop(ctx context.Context, id string) error {
+	if err := m.lead(ctx); err != nil {
+		return err
+	}
+	l := load(m.Store.View())
+	if err := m.checkDrop(ctx, l.Listing, id); err != nil {
+		return err
+	}
+	remaining := slices.DeleteFunc(slices.Clone(l.Listing), func(key keysapi.Entry) bool { return key.ID == id })
+	return m.propose(ctx, l, remaining)
+}
+
+// checkBeforeForwarding checks a drop on a server that is about to forward it. The leader may run release v0.3.0, which
+// does not look at backups.
+func (m *Manager) checkBeforeForwarding(ctx context.Context, id string) error {
+	if _, _, self := m.Cluster.Leader(); self {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	if err := m.Cluster.Linearize(ctx); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	listing := Listed(m.Store.View())
+	if slices.Contains(listing.Marks().Exported, id) {
+		return nil
+	}
+	return m.checkDrop(ctx, listing, id)
+}
+
+// checkDrop returns nil if nothing needs the key.
+func (m *Manager) checkDrop(ctx context.Context, listing keysapi.Listing, id string) error {
+	at := slices.Index(listing.IDs(), id)
+	switch {
+	case at < 0:
+		return fmt.Errorf("%w: %s", ErrUnknown, id)
+	case at == 0:
+		return fmt.Errorf("%w: %s is the primary key: create a new one with `holt keys rotate` first", ErrNeeded, id)
+	}
+	key := listing[at]
+	report := m.Report(ctx, !key.Exported)
+	if reasons := serversThatNeed(report, id, listing[0].ID); len(reasons) > 0 {
+		return fmt.Errorf("%w: %s: %s", ErrNeeded, id, strings.Join(reasons, "; "))
+	}
+	if key.Exported {
+		return nil
+	}
+	if reasons := backupsThatNeed(report, key); len(reasons) > 0 {
+		return fmt.Errorf("%w: %s has never been exported, and %s. Export the keys, keep that file for as long as you keep "+
+			"the backups, and then drop the key again: %s", ErrNeeded, id, strings.Join(reasons, "; "), keysapi.ExportCommand(id))
+	}
+	return nil
+}
+
+// serversThatNeed explains which servers may need the key to read their own data.
+func serversThatNeed(report keysapi.Report, id, primary string) (reasons []string) {
+	for _, s := range report.Servers {
+		switch {
+		case s.Error != "":
+			reasons = append(reasons, fmt.Sprintf("server %s is unreachable or cannot report its keys (%s): start it, or remove it from the cluster", s.Name, s.Error))
+		case slices.Contains(s.Needed, id):
+			reasons = append(reasons, fmt.Sprintf("server %s is still re-encrypting data that uses this key", s.Name))
+		case s.Primary != primary:
+			reasons = append(reasons, fmt.Sprintf("server %s has not switched to the primary key yet", s.Name))
+		}
+	}
+	return reasons
+}
+
+// backupsThatNeed explains which backups may be encrypted with the key.
+func backupsThatNeed(report keysapi.Report, key keysapi.Entry) (reasons []string) {
+	for _, store := range report.BackupStores() {
+		switch {
+		case store.Keys[key.ID] > 0:
+			reasons = append(reasons, fmt.Sprintf("it encrypts %d of the backups at %s", store.Keys[key.ID], store.Location))
+		case store.Error != "":
+			reasons = append(reasons, fmt.Sprintf("the backups at %s may need it, but cannot be checked (%s)", store.Location, store.Error))
+		}
+	}
+	if key.Saved {
+		reasons = append(reasons, "it encrypts a backup from `holt snapshot save`")
+	}
+	return reasons
+}
