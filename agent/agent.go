@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"os"
 
 	"github.com/holt-project/holt/agent/node"
@@ -12,6 +13,14 @@ import (
 
 // Run runs an agent until ctx ends. The node's pods keep running after it returns.
 func Run(ctx context.Context, cfg Config) error {
+	err := joinAndRun(ctx, cfg)
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+		return nil // a request to stop during the start is not a failure
+	}
+	return err
+}
+
+func joinAndRun(ctx context.Context, cfg Config) error {
 	if err := cfg.validate(); err != nil {
 		return err
 	}
@@ -50,7 +59,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	if err != nil {
 		return err
 	}
-	t.start(func(ctx context.Context) { self.identity.KeepRenewed(ctx, self.api) })
+	t.startVital("certificate", func(ctx context.Context) error { return self.identity.KeepRenewed(ctx, self.api) })
 	registered, err := register(t.ctx, cfg, self, pool.Port())
 	if err != nil {
 		return err

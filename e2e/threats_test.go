@@ -36,6 +36,8 @@ var threats = []threat{
 	{attacker: "a token with nodes/metrics or nodes/stats", check: (*threatCluster).tokenOfAScraper},
 	{attacker: "control of an OIDC issuer", check: (*threatCluster).controlOfAnIssuer},
 	{attacker: "root on a node", check: (*threatCluster).rootOnANode},
+	{attacker: "a node's expired certificate and its key, for example from an old disk",
+		proofs: []string{"../server/expired_test.go", "../server/cluster/membership/expired_test.go"}},
 	{attacker: "an agent's join token", check: (*threatCluster).joinTokenOfAnAgent, proofs: []string{"TestRotation"}},
 	{attacker: "the keys from before a rotation", proofs: []string{"TestRotation"}},
 	{attacker: "admin.kubeconfig, if all machines have a key for upgrades", check: (*threatCluster).unsignedBinary,

@@ -205,3 +205,24 @@ func TestAnAgentThatMissedARotationLearnsIt(t *testing.T) {
 		t.Errorf("the renewal of a certificate from the replaced CA: %v", err)
 	}
 }
+
+func TestAServerWithoutAQuorumExitsWhenItsCertificateExpires(t *testing.T) {
+	t.Parallel()
+	s1 := config(t, "s1")
+	stop1 := run(t, s1)
+	s2 := joining(t, s1, "s2")
+	s3 := joining(t, s1, "s3")
+	stop2 := run(t, s2)
+	stop3 := run(t, s3)
+	ca := authorityOf(t, s1)
+	stop3()
+	stop2()
+	stop1()
+	const lifetime = 365 * 24 * time.Hour
+	redateServer(t, ca, s1, time.Now().Add(10*time.Second-lifetime))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := server.Run(ctx, s1); err == nil || !strings.Contains(err.Error(), "start the server again") {
+		t.Errorf("the server exited with: %v", err)
+	}
+}

@@ -226,7 +226,7 @@ func openVirtualIP(cfg *Config, port *listener.Listener) (*virtualip.Address, er
 
 // competeFor returns the service that competes for the virtual IP. Like the other services, it keeps running while a
 // stopping server sends its clients away, because giving up the address would break their connections. address may be nil.
-func competeFor(address *virtualip.Address, raft *consensus.Server, gossipPort uint16) service {
+func competeFor(address *virtualip.Address, raft *consensus.Server, gossipPort uint16, created time.Time) service {
 	if address == nil {
 		return func(context.Context) {}
 	}
@@ -237,6 +237,7 @@ func competeFor(address *virtualip.Address, raft *consensus.Server, gossipPort u
 				return name != ""
 			},
 			Members: func() []netip.AddrPort { return peers.GossipPorts(raft.Members(), gossipPort) },
+			Created: created,
 		})
 	}
 }

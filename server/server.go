@@ -65,6 +65,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer release()
+	consensus.MakeRoomToStart(cfg.path(raftDir))
 	if err := checkRestoreFinished(&cfg); err != nil {
 		return err
 	}
@@ -174,6 +175,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		Store:             m.store,
 		Raft:              m.raft,
 		TLS:               m.identity.ClientTLS,
+		CheckCertificate:  renewal.checkDates,
 		UpdateCertificate: renewal.matchConfig,
 		WriteFiles:        func() error { return writeAdminFiles(cfg, m.store, boot, kubeconfig) },
 		Ready:             cfg.Ready,
@@ -199,7 +201,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		memory.ForServer().Run,
 	}
 	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run, sampleMetrics, consolePort(handler),
-		competeFor(virtualIP, m.raft, cfg.GossipPort)}
+		competeFor(virtualIP, m.raft, cfg.GossipPort, creationTime(creds.Trust()))}
 	return runServices(ctx, m, web, joiner, atStart, onceReady, cfg.Log)
 }
 

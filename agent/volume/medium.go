@@ -17,13 +17,13 @@ func disk(dir string) error { return os.MkdirAll(dir, 0o755) }
 func memory(dir string) error { return MountTmpfs(dir, "mode=755") }
 
 // MountTmpfs mounts a tmpfs on dir, unless one is mounted there already. Its pages stay out of swap if the kernel allows
-// it. If the check for a mount fails, dir counts as not mounted, and a new tmpfs hides any earlier one.
+// it.
 func MountTmpfs(dir, options string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	if mounts.At(dir) {
-		return nil
+	if mounted, err := mounts.Check(dir); err != nil || mounted {
+		return err
 	}
 	mount := func(options string) error {
 		return unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options)

@@ -75,7 +75,7 @@ func nodeDirectories(c *checker) {
 		if f.Of(used) == dir {
 			continue
 		}
-		// An error from Taken says who else uses dir. A directory that cannot be read counts as free.
+		// An error from Taken says who else uses dir, or that dir cannot be read.
 		if err := f.Taken(dir, dataDir); err != nil {
 			c.add(Warning, fmt.Sprintf("%v, so %s will not find Holt's files there", err, f.Users),
 				"uninstall the other Kubernetes, delete its files and reboot; or set --"+f.Flag+" to another directory and point "+f.Users+" to it")

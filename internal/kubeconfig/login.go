@@ -91,7 +91,7 @@ func (l *login) renew(ctx context.Context) error {
 		expires := l.pair.Leaf.NotAfter
 		if time.Now().After(expires) {
 			return fmt.Errorf("the client certificate expired at %s; get a new one with holt kubeconfig --user NAME, "+
-				"or copy a server's admin.kubeconfig again", expires.Format(time.RFC3339))
+				"or copy a server's admin.kubeconfig again; a server renews that file when it starts", expires.Format(time.RFC3339))
 		}
 	}
 	l.current = c

@@ -22,6 +22,9 @@
 // all three over HTTP to a Client. An Uploader copies a Schedule's files to an S3 store. SaveTo and Fetch reach a store
 // from the client's machine, so a new cluster needs no credentials for a restore.
 //
-// Concurrency: a Handler and a Schedule may be used by any number of goroutines; Schedule.Run is called once. Everything
-// else belongs to one goroutine at a time.
+// A Schedule also saves a backup when its newest one predates the cluster's keys. An Inventory reports which keys the
+// retained backups need, so that holt keys drop can protect them.
+//
+// Concurrency: a Handler, a Schedule and an Inventory may be used by any number of goroutines; Schedule.Run is called once.
+// Everything else belongs to one goroutine at a time.
 package backup

@@ -27,7 +27,7 @@ const (
 
 // FreeSpaceAdvice tells the operator how to free space on a server through the API.
 const FreeSpaceAdvice = "delete PersistentVolumeClaims or images that you do not need, " +
-	"and then run \"holt volume empty-trash\""
+	"and then run \"holt volume trash empty\""
 
 // MakeRoomToStart frees a little of the reserve in dataDir if its disk is full. A server that writes files before it calls
 // Open calls this first.

@@ -56,7 +56,7 @@ func (p *proxyIdentity) current(v fsm.View) (*tls.Certificate, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.revision == o.Revision && time.Since(p.issued) < reissueAfter {
+	if p.revision == o.Revision && time.Since(p.issued) < reissueAfter && pki.ValidAt(p.certificate.Leaf, time.Now()) {
 		return p.certificate, nil
 	}
 	data := o.Value.(*corev1.Secret).Data

@@ -23,7 +23,7 @@ func TestDiskProblems(t *testing.T) {
 			t.Fatalf("%+v: got %+v, want one problem", space, problems)
 		}
 		got := problems[0]
-		if !strings.Contains(got.Reason, want) || !strings.Contains(got.Reason, "holt volume empty-trash") {
+		if !strings.Contains(got.Reason, want) || !strings.Contains(got.Reason, "holt volume trash empty") {
 			t.Errorf("got %q, want %q and the next step", got.Reason, want)
 		}
 		if (got.Severity == whyapi.Error) != (space.Pressure == disk.Full) {
