@@ -37,14 +37,19 @@ func (d Disks) Health(v Volume) Verdict {
 	unused := d.Unused(v)
 	switch {
 	case len(unused) > 0:
-		verdict.Reason += "; " + describeHolders(unused)
-		verdict.Next = "point the volume to that data"
+		verdict.Reason += "; " + DescribeHolders(unused)
 		verdict.Command = AdoptCommand(v, unused)
-		verdict.ResolvesItself = false
 		verdict.Promote = ""
-		if !d.Lost(v) {
-			verdict.Next = spec.Health(d.Ready).Next + "; if that data is the one you need, point the volume to it instead"
+		if d.Lost(v) {
+			verdict.Next = "point the volume to that data"
+			verdict.ResolvesItself = false
+		} else {
+			verdict.Next += "; if that data is the one you need, point the volume to it instead"
 		}
+	case d.Lost(v) && d.awaitsReports():
+		verdict.Reason += "; some nodes have not checked their disks since the restore"
+		verdict.Next = "wait a few seconds, because one of those nodes may have the data"
+		verdict.ResolvesItself = true
 	case d.Lost(v):
 		verdict.Reason += "; no node reports any data for it"
 		verdict.Next = "if a disk is not mounted or a node is off, bring it back; otherwise fill the PVC from an archive"
@@ -73,7 +78,18 @@ func (d Disks) unverified(verdict Verdict, spec *copies.Spec) Verdict {
 	return verdict
 }
 
-func describeHolders(unused []Found) string {
+// awaitsReports reports whether a Ready node has yet to replace the report that a restore has outdated.
+func (d Disks) awaitsReports() bool {
+	for node, report := range d.reports {
+		if d.Ready(node) && !report.Restored.IsZero() {
+			return true
+		}
+	}
+	return false
+}
+
+// DescribeHolders says which nodes have the data, which must not be empty.
+func DescribeHolders(unused []Found) string {
 	var nodes []string
 	for _, f := range unused {
 		nodes = append(nodes, f.Node)

@@ -22,6 +22,8 @@ const (
 	MaxReportBytes = 128 << 10
 
 	maxProblemLength = 500
+	// keysAllowance is the room that Encode leaves for the JSON keys of Data and Omitted, and for the count.
+	keysAllowance = 64
 )
 
 // Report lists the differences between a node's disk and its records. It is empty if they agree, so it does not grow with
@@ -91,6 +93,8 @@ func ReportOf(node *corev1.Node) (report Report, reported bool) {
 		return Report{}, false
 	}
 	report.Data = slices.DeleteFunc(report.Data, func(d Data) bool { return !d.Valid() })
+	report.Missing = slices.DeleteFunc(report.Missing, func(name string) bool { return !ValidName(name) })
+	report.Omitted = max(report.Omitted, 0)
 	report.Problem = plaintext.ShortLine(report.Problem, maxProblemLength)
 	return report, true
 }
@@ -100,7 +104,7 @@ func ReportOf(node *corev1.Node) (report Report, reported bool) {
 func (r Report) Encode() string {
 	all := r.Data
 	r.Data = nil
-	size := len(encode(r))
+	size := len(encode(r)) + keysAllowance
 	for i, data := range all {
 		size += len(encode(data)) + len(",")
 		if size > MaxReportBytes {

@@ -1,0 +1,112 @@
+package volumedata
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/transfer"
+)
+
+func localOn(node string) Volume {
+	pv := &corev1.PersistentVolume{}
+	pv.Annotations = map[string]string{localvolume.ProvisionedBy: localvolume.Provisioner, localvolume.NodeAnnotation: node}
+	pv.Spec.Local = &corev1.LocalVolumeSource{}
+	pv.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "shop", Name: "db"}
+	return Volume{Name: "v", PV: pv}
+}
+
+func imageOn(mirror *copies.Mirror, all ...copies.Copy) Volume {
+	return Volume{Name: "v", Record: &copies.VolumeCopies{Spec: copies.Spec{Capacity: 1, Copies: all, Mirror: mirror}}}
+}
+
+func copyOn(node string, state copies.State) copies.Copy {
+	return copies.Copy{Node: node, State: state, Size: 1}
+}
+
+// disksOf returns the Ready nodes a, b, c and so on, with these reports.
+func disksOf(reports ...Report) Disks {
+	var nodes []*corev1.Node
+	for i, report := range reports {
+		n := annotated(report.Encode())
+		n.Name = string(rune('a' + i))
+		n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
+		nodes = append(nodes, n)
+	}
+	return NewDisks(slices.Values(nodes))
+}
+
+var (
+	missing  = Report{Missing: []string{"v"}}
+	restored = Report{Restored: time.Unix(1, 0)}
+	hasData  = Report{Data: []Data{directory("v")}}
+	replica  = Report{Data: []Data{{Volume: "v", Kind: transfer.Image, Image: &Image{Replica: true}}}}
+)
+
+func TestHealth(t *testing.T) {
+	a := copyOn("a", copies.Current)
+	b := copyOn("b", copies.Current)
+	for name, c := range map[string]struct {
+		volume  Volume
+		disks   Disks
+		health  copies.Health
+		waits   bool
+		command string
+	}{
+		"all agree":           {localOn("a"), disksOf(Report{}), copies.Healthy, false, ""},
+		"missing":             {localOn("a"), disksOf(missing), copies.Unavailable, false, "holt volume import db FILE -n shop"},
+		"moved":               {localOn("a"), disksOf(missing, hasData), copies.Unavailable, false, "holt volume adopt v db -n shop --node b"},
+		"node renamed":        {localOn("old"), disksOf(hasData), copies.Unavailable, false, "holt volume adopt v db -n shop --node a"},
+		"two candidates":      {localOn("old"), disksOf(hasData, hasData), copies.Unavailable, false, "holt volume adopt v db -n shop"},
+		"reports outstanding": {localOn("a"), disksOf(missing, restored), copies.Unavailable, true, ""},
+		"just restored":       {localOn("a"), disksOf(restored), Unknown, true, ""},
+		"unreadable":          {localOn("a"), disksOf(Report{Problem: "I/O error"}), Unknown, false, ""},
+		"one replica missing": {imageOn(&copies.Mirror{Primary: "a"}, a, b), disksOf(Report{}, missing), copies.Degraded, false, ""},
+		"reconnecting": {imageOn(&copies.Mirror{Primary: "a", Restored: true}, a, b), disksOf(Report{}, Report{}, replica),
+			copies.Unavailable, true, "holt volume adopt v CLAIM -n NAMESPACE"},
+	} {
+		got := c.disks.Health(c.volume)
+		if got.Health != c.health || got.Command != c.command || got.ResolvesItself != c.waits || strings.HasPrefix(got.Next, "wait") != c.waits {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestUnusedData(t *testing.T) {
+	trashed := directory("v")
+	trashed.Deleted = time.Unix(1, 0)
+	inTrash := Report{Data: []Data{trashed}}
+	moving := localOn("a")
+	moving.PV = localvolume.WithMove(moving.PV, localvolume.Move{From: "a", To: "b", Active: true})
+	afterMove := imageOn(nil, copyOn("a", copies.Current), copyOn("b", copies.Retired))
+	const adopt = "holt volume adopt v db -n shop --node "
+	for name, c := range map[string]struct {
+		volume Volume
+		disks  Disks
+		want   []string
+	}{
+		"no record":                  {Volume{Name: "v"}, disksOf(hasData), []string{"Unclaimed " + adopt + "a"}},
+		"trash":                      {Volume{Name: "v"}, disksOf(inTrash), []string{"Trashed " + adopt + "a"}},
+		"trash that a record needs":  {localOn("a"), disksOf(missing, inTrash), []string{"Unclaimed " + adopt + "b"}},
+		"a report before its record": {localOn("a"), disksOf(hasData), nil},
+		"a second copy":              {localOn("a"), disksOf(Report{}, hasData), []string{"Unclaimed " + adopt + "b --replace"}},
+		"a move's target":            {moving, disksOf(Report{}, hasData), nil},
+		"a lost move's target":       {moving, disksOf(missing, hasData), []string{"Unclaimed " + adopt + "b"}},
+		"a retired copy":             {afterMove, disksOf(Report{}, hasData), nil},
+		"a retired last copy":        {afterMove, disksOf(missing, hasData), []string{"Unclaimed " + adopt + "b"}},
+	} {
+		var got []string
+		for _, found := range c.disks.Unused(c.volume) {
+			verdict := c.disks.Judge(c.volume, found)
+			got = append(got, string(verdict.Health)+" "+verdict.Command)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
