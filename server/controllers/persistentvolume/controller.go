@@ -8,6 +8,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/volumeevents"
@@ -114,8 +115,8 @@ func ofPod(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keys
 }
 
-// ofNode returns the records that have a copy on a node that is not Ready. For a deleted node, it adds the local volumes
-// there and the claims that may have selected the node.
+// ofNode returns the records that have a copy on a node that is not Ready, and the unbound claims if the node's disk report
+// has changed. For a deleted node, it adds the local volumes there and the claims that may have selected the node.
 func ofNode(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
 	node := volumeutil.Node(v, o.Name)
 	if node == nil || !podrules.NodeReady(node) {
@@ -124,6 +125,10 @@ func ofNode(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
 		}
 	}
 	if node != nil {
+		// The function also gets the old version of a changed Node, so comparing the texts finds a new report without parsing it.
+		if o.Value.GetAnnotations()[volumedata.ReportAnnotation] != node.Annotations[volumedata.ReportAnnotation] {
+			keys = append(keys, unbound(v)...)
+		}
 		return keys
 	}
 	keys = append(keys, unbound(v)...)

@@ -15,6 +15,9 @@ import (
 
 // provisionImage plans the next step toward a disk image volume: first the record, then the PersistentVolume.
 func (p provisioner) provisionImage(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) {
+	if p.held(c) {
+		return
+	}
 	switch record := volumeutil.Record(p.view, volumeutil.VolumeName(c)); {
 	case record == nil:
 		if order, _ := p.order(volumeutil.NewRoom(p.view), c, class); order != nil {
@@ -26,7 +29,7 @@ func (p provisioner) provisionImage(c *corev1.PersistentVolumeClaim, class *stor
 		p.events.recordOnClaim(c, corev1.EventTypeNormal, "Provisioning", "Copying the data source "+record.Spec.Source)
 		p.reportProblems(c, record, "ProvisioningFailed")
 	default:
-		p.create(c, imageFor(c, class, record))
+		p.create(c, p.imageFor(c, class, record))
 	}
 }
 
@@ -87,8 +90,8 @@ func (p provisioner) reportProblems(c *corev1.PersistentVolumeClaim, record *cop
 	}
 }
 
-func imageFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, record *copies.VolumeCopies) *corev1.PersistentVolume {
-	pv := volumeFor(c, class, copies.Finalizer)
+func (p provisioner) imageFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, record *copies.VolumeCopies) *corev1.PersistentVolume {
+	pv := p.volumeFor(c, class, copies.Finalizer)
 	pv.Spec.Capacity = storage(record.Spec.Request)
 	pv.Spec.MountOptions = slices.Clone(class.MountOptions)
 	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: copies.Driver, VolumeHandle: record.Name, FSType: record.Spec.FSType}

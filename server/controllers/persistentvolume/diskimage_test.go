@@ -3,6 +3,7 @@ package persistentvolume_test
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -96,7 +97,7 @@ func TestADiskImageLivesAsLongAsItsClaim(t *testing.T) {
 	f.expect("c=Bound:" + id + " " + id + "=Bound:c")
 	pv := ct.Get[*volume](f.Cluster, id)
 	r := ct.Get[*record](f.Cluster, id)
-	if got := fmt.Sprintf("%d %s %s %v", r.Spec.Request>>20, r.Spec.FSType, pv.Spec.Capacity.Storage(), r.Annotations); got != "954 ext4 954Mi map[]" ||
+	if got := fmt.Sprintf("%d %s %s %v", r.Spec.Request>>20, r.Spec.FSType, pv.Spec.Capacity.Storage(), slices.Collect(maps.Keys(r.Annotations))); got != "954 ext4 954Mi [volumes.holt.dev/label]" ||
 		!r.Spec.Serves("a") || r.Spec.Mirror != nil || volumeutil.RecordOf(f.Store.View(), pv) == nil || pv.Spec.NodeAffinity != nil {
 		t.Errorf("got %s, %+v and %+v", got, r.Spec, pv.Spec)
 	}

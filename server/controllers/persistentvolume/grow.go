@@ -22,7 +22,8 @@ func (p provisioner) grown(room *volumeutil.Room, c *corev1.PersistentVolumeClai
 	for _, one := range record.Spec.Copies {
 		if one.State != copies.Retired && room.Free(one.Node) < want-max(record.Spec.Request, one.Size) {
 			p.events.recordOnClaim(c, corev1.EventTypeWarning, "VolumeResizeFailed", fmt.Sprintf("node %s has no room for the volume to grow to %s; "+
-				"request a smaller size, delete other volumes on that node, or move the volume with holt volume move", one.Node, new(requestOf(c))))
+				"request a smaller size, move a volume off that node with holt volume move, or delete volumes whose data you no longer need",
+				one.Node, new(requestOf(c))))
 			p.plan.At(p.now.Add(retryInterval))
 			return nil
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/contract/selectednode"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -74,6 +75,9 @@ func (p provisioner) askProvisioner(c *corev1.PersistentVolumeClaim, driver stri
 // provisionDirectory creates a local volume. The selected node creates the directory itself. It only plans the writes, and
 // reports a failure in an Event on the claim.
 func (p provisioner) provisionDirectory(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) {
+	if p.held(c) {
+		return
+	}
 	if err := unsupported(c, class); err != nil {
 		p.reportFailure(c, err)
 		return
@@ -90,7 +94,7 @@ func (p provisioner) provisionDirectory(c *corev1.PersistentVolumeClaim, class *
 		p.plan.At(p.now.Add(retryInterval))
 		return
 	}
-	p.create(c, localVolumeFor(c, class, node))
+	p.create(c, p.localVolumeFor(c, class, node))
 }
 
 func (p provisioner) create(c *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) {
@@ -136,8 +140,8 @@ func unsupported(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass)
 }
 
 // localVolumeFor returns the local volume for the claim on the node.
-func localVolumeFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, node *corev1.Node) *corev1.PersistentVolume {
-	pv := volumeFor(c, class, localvolume.Finalizer)
+func (p provisioner) localVolumeFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, node *corev1.Node) *corev1.PersistentVolume {
+	pv := p.volumeFor(c, class, localvolume.Finalizer)
 	pv.Annotations[localvolume.NodeAnnotation] = node.Name
 	pv.Spec.Local = &corev1.LocalVolumeSource{Path: path.Join(node.Annotations[localvolume.PathAnnotation], pv.Name)}
 	pv.Spec.NodeAffinity = localvolume.Affinity(node.Name)
@@ -146,8 +150,8 @@ func localVolumeFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageCla
 
 // volumeFor returns the claim's volume without a source. Its name is derived from the claim's UID, so it is never created
 // twice.
-func volumeFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, finalizer string) *corev1.PersistentVolume {
-	return &corev1.PersistentVolume{
+func (p provisioner) volumeFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, finalizer string) *corev1.PersistentVolume {
+	pv := &corev1.PersistentVolume{
 		ObjectMeta: metav1.ObjectMeta{Name: volumeutil.VolumeName(c), Finalizers: []string{finalizer},
 			Annotations: map[string]string{localvolume.ProvisionedBy: class.Provisioner}},
 		Spec: corev1.PersistentVolumeSpec{
@@ -160,6 +164,28 @@ func volumeFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, f
 			ClaimRef:                      volumeutil.Reference(c),
 		},
 	}
+	if isEphemeral(p.view, c) {
+		pv.Annotations[volumedata.EphemeralAnnotation] = "true"
+	}
+	return pv
+}
+
+// isEphemeral reports whether the claim was created for a generic ephemeral volume. It is not enough that a pod owns the
+// claim, because the data of such a volume skips the trash.
+func isEphemeral(v fsm.View, c *corev1.PersistentVolumeClaim) bool {
+	owner := metav1.GetControllerOfNoCopy(c)
+	if owner == nil {
+		return false
+	}
+	o, exists := v.Get(fsm.Key{Resource: "pods", Namespace: c.Namespace, Name: owner.Name})
+	if !exists || o.Value.GetUID() != owner.UID {
+		return false
+	}
+	pod := o.Value.(*corev1.Pod)
+	return slices.ContainsFunc(pod.Spec.Volumes, func(volume corev1.Volume) bool {
+		claimName, ephemeral := volumeutil.ClaimOf(pod, &volume)
+		return ephemeral && claimName == c.Name
+	})
 }
 
 func requestOf(c *corev1.PersistentVolumeClaim) resource.Quantity {

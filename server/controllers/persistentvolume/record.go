@@ -8,6 +8,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -49,17 +50,40 @@ func (b *binder) record(record *copies.VolumeCopies) {
 		if !slices.ContainsFunc(record.Spec.Copies, func(c copies.Copy) bool { return volumeutil.Node(b.view, c.Node) != nil }) {
 			b.dropFinalizer(copies.Store, record)
 		}
-	case !pending: // nothing to clean up
 	case pv != nil && volumeutil.IsDiskImage(pv):
-		next := record.DeepCopy()
-		delete(next.Annotations, pendingClaim)
-		b.plan.Update(copies.Store, next)
-	default:
+		b.annotateRecord(record, pv)
+	case pending:
 		c := volumeutil.Claim(b.view, claim.Namespace, claim.Name)
 		if c == nil || volumeutil.VolumeName(c) != record.Name || stranded(b.view, record) {
 			b.plan.Delete(copies.Store, record)
 		}
 	}
+}
+
+// annotateRecord removes the record's pendingClaim and updates its label. It does both in one write, because each write can
+// make an agent's update of the record fail with a conflict.
+func (b *binder) annotateRecord(record *copies.VolumeCopies, pv *corev1.PersistentVolume) {
+	relabel := pv.DeletionTimestamp == nil && volumeutil.RecordOf(b.view, pv) != nil && labelIsOutdated(record, pv)
+	if !relabel && !volumeutil.Has(record, pendingClaim) {
+		return
+	}
+	next := record.DeepCopy()
+	delete(next.Annotations, pendingClaim)
+	if relabel {
+		volumeutil.Annotate(next, volumedata.LabelAnnotation, volumedata.LabelOf(pv).Encode())
+	}
+	b.plan.Update(copies.Store, next)
+}
+
+// labelIsOutdated reports whether the record's label differs from that of its volume. A new size does not count until the
+// file system has grown, because the agent writes the record at that moment.
+func labelIsOutdated(record *copies.VolumeCopies, pv *corev1.PersistentVolume) bool {
+	current := volumedata.LabelOfRecord(record)
+	desired := volumedata.LabelOf(pv)
+	if record.Spec.Capacity < record.Spec.Request {
+		current.Bytes = desired.Bytes
+	}
+	return current != desired
 }
 
 // stranded reports whether no existing node has a Current copy.

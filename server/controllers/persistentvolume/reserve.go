@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/contract/selectednode"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -62,7 +63,9 @@ func (p provisioner) waiting() (claims []*corev1.PersistentVolumeClaim) {
 		case class == nil || class.Provisioner != copies.Driver || c.DeletionTimestamp != nil || volumeutil.Has(c, volumeutil.BindCompleted):
 		case delayed && c.Annotations[selectednode.Annotation] == "":
 		case volumeutil.Record(p.view, volumeutil.VolumeName(c)) == nil && volumeutil.Best(c, volumeutil.All(p.view), delayed) == nil:
-			claims = append(claims, c)
+			if HoldOf(p.view, c, p.now) == nil { // the claim's own plan reports a hold
+				claims = append(claims, c)
+			}
 		}
 	}
 	slices.SortStableFunc(claims, func(a, b *corev1.PersistentVolumeClaim) int {
@@ -72,7 +75,8 @@ func (p provisioner) waiting() (claims []*corev1.PersistentVolumeClaim) {
 }
 
 func (p provisioner) createRecord(room *volumeutil.Room, free *mirrorPorts, c *corev1.PersistentVolumeClaim) {
-	order, node := p.order(room, c, volumeutil.Class(p.view, volumeutil.ClassName(c)))
+	class := volumeutil.Class(p.view, volumeutil.ClassName(c))
+	order, node := p.order(room, c, class)
 	if order == nil {
 		return
 	}
@@ -80,18 +84,21 @@ func (p provisioner) createRecord(room *volumeutil.Room, free *mirrorPorts, c *c
 	if spec.Mirror != nil {
 		spec.Mirror.Port = free.take()
 		if spec.Mirror.Port > ports.LastMirror {
-			p.reportFailure(c, fmt.Errorf("all ports from %d to %d are in use by replicated volumes; delete one of those volumes", ports.FirstMirror, ports.LastMirror))
+			p.reportFailure(c, fmt.Errorf("all ports from %d to %d are in use by replicated volumes; "+
+				"use another storage class, or delete a replicated volume whose data you no longer need", ports.FirstMirror, ports.LastMirror))
 			p.plan.At(p.now.Add(retryInterval))
 			return
 		}
 	}
-	p.plan.Create(copies.Store, &copies.VolumeCopies{
+	record := &copies.VolumeCopies{
 		ObjectMeta: metav1.ObjectMeta{
 			Name:        volumeutil.VolumeName(c),
 			Annotations: map[string]string{pendingClaim: c.Namespace + "/" + c.Name},
 		},
 		Spec: *spec,
-	})
+	}
+	record.Annotations[volumedata.LabelAnnotation] = volumedata.LabelOf(p.imageFor(c, class, record)).Encode()
+	p.plan.Create(copies.Store, record)
 }
 
 // mirrorPorts hands out the free ports of replicated volumes in ascending order.
