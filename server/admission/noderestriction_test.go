@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/kinds"
@@ -46,6 +47,7 @@ func TestNodeRestriction(t *testing.T) {
 	cidr := func(n *corev1.Node) { n.Spec.PodCIDR = "10.0.0.0/24" }
 	ready := func(n *corev1.Node) { n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady}} }
 	owner := func(n *corev1.Node) { n.OwnerReferences = []metav1.OwnerReference{owned} }
+	report := func(n *corev1.Node) { n.Annotations = map[string]string{volumedata.ReportAnnotation: "{}"} }
 	none := func(*corev1.Node) {}
 	const (
 		create = admission.Create
@@ -65,6 +67,8 @@ func TestNodeRestriction(t *testing.T) {
 		"registers with an owner":     {create, "nodes", "", nodeObject("n1", owner), nil, false},
 		"registers as control plane":  {create, "nodes", "", nodeObject("n1", label("node-role.kubernetes.io/control-plane")), nil, false},
 		"registers as restricted":     {create, "nodes", "", nodeObject("n1", label("x.node-restriction.kubernetes.io/a")), nil, false},
+		"reports its disk":            {update, "nodes", "", nodeObject("n1", report), nodeObject("n1"), true},
+		"reports another's disk":      {update, "nodes", "", nodeObject("n2", report), nodeObject("n2"), false},
 		"updates labels":              {update, "nodes", "", nodeObject("n1", label("example.com/a")), nodeObject("n1"), true},
 		"a label without a domain":    {update, "nodes", "", nodeObject("n1", label("disk")), nodeObject("n1"), true},
 		"a label of its zone":         {update, "nodes", "", nodeObject("n1", label(corev1.LabelTopologyZone)), nodeObject("n1"), true},

@@ -122,7 +122,8 @@ func RecordInUse(_ context.Context, a *Attributes) error {
 		return nil
 	}
 	if _, used := a.View.Get(fsm.Key{Resource: "persistentvolumes", Name: record.Name}); used {
-		return a.Forbid(fmt.Errorf("it holds the data of %s; delete the PVC and the PersistentVolume first", volumeTitle(a, record.Name)))
+		return a.Forbid(fmt.Errorf("it holds the data of %s; if you no longer need that data, delete the PVC and the PersistentVolume first",
+			volumeTitle(a, record.Name)))
 	}
 	for o := range a.View.ByIndex(copies.Store, kinds.BySource, record.Name) {
 		return a.Forbid(fmt.Errorf("%s is being copied from it; wait for the copy to finish", o.Name))

@@ -17,7 +17,7 @@ var readVerbs = []string{"get", "list", "watch"}
 // node is the node authorizer, which decides what the agent of the named node may do. The reason applies only if the
 // request is denied.
 func (z *Authorizer) node(node string, a Attributes) (allowed bool, reason string) {
-	if followsNetwork(a) {
+	if followsNetwork(a) || readsTrashSetting(a) {
 		return true, ""
 	}
 	switch a.Group + "/" + a.Resource {

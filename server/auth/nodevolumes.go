@@ -10,8 +10,15 @@ import (
 	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 )
+
+// readsTrashSetting reports whether a request gets the ConfigMap that tells nodes to keep the data of deleted volumes.
+func readsTrashSetting(a Attributes) bool {
+	getsConfigMap := a.Verb == "get" && a.Group == "" && a.Resource == "configmaps" && a.Subresource == ""
+	return getsConfigMap && a.Namespace == volumedata.TrashNamespace && a.Name == volumedata.TrashName
+}
 
 // ownVolume lets a node list, watch and update its own local volumes. Admission checks the content of an update. The node
 // may also get a volume that is moving to or from it, or whose claim one of its pods uses.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/jointoken"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
@@ -172,7 +173,7 @@ func (b *Bootstrapper) desiredObjects(view fsm.View) ([]fsm.Value, error) {
 	if secrets == nil {
 		return objs, nil
 	}
-	initial, err := b.newClusterObjects(secrets)
+	initial, err := b.newClusterObjects(view, secrets)
 	if err != nil {
 		return nil, err
 	}
@@ -180,12 +181,18 @@ func (b *Bootstrapper) desiredObjects(view fsm.View) ([]fsm.Value, error) {
 }
 
 // newClusterObjects returns the objects that are only created along with a new cluster.
-func (b *Bootstrapper) newClusterObjects(secrets *Secrets) ([]fsm.Value, error) {
+func (b *Bootstrapper) newClusterObjects(view fsm.View, secrets *Secrets) ([]fsm.Value, error) {
 	authority, err := pki.LoadAuthority(secrets.CACert, secrets.CAKey)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", b.cfg.SecretsFile, err)
 	}
-	objs := []fsm.Value{clusterkeys.Secret(authority, secrets.GossipKey)}
+	clusterSecret := clusterkeys.Secret(authority, secrets.GossipKey)
+	objs := []fsm.Value{clusterSecret}
+	// This function runs until ForgetSecrets, even after a restart. Only the first proposal may turn the trash on, because
+	// deleting the setting is how an administrator turns it off.
+	if _, bootstrapped := view.Get(b.objects.key(clusterSecret)); !bootstrapped {
+		objs = append(objs, volumedata.TrashSetting(volumedata.DefaultKeep))
+	}
 	objs = append(objs, kinds.NewClusterDefaults()...)
 	// The record must exist before any Ingress, or that Ingress's hosts would be kept.
 	objs = append(objs, external.Record{}.ConfigMap())

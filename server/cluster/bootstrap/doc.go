@@ -3,7 +3,7 @@
 //	start of each term   Run: the first namespaces, the API's Service, the keys, the default roles
 //	during the term      KeepEndpoints: the API's EndpointSlice, and the objects of Run again, except for the roles
 //	once in a cluster    AddStorageClasses: the classes sized and replicated, as soon as all servers know them
-//	a new cluster        Run also stores its Secrets: the CA, the gossip key and the join tokens
+//	a new cluster        Run also stores its Secrets (the CA, the gossip key and the join tokens), and turns the volume trash on
 //
 // These writes skip admission, because the objects that admission needs are among them.
 //
