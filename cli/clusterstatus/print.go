@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/plaintext"
@@ -72,6 +73,9 @@ func writeSummary(b *strings.Builder, r *statusapi.Report) {
 	if r.Volumes.Health != nil {
 		row("Volumes", volumesText(r.Volumes))
 	}
+	if r.Trash.Volumes > 0 {
+		row("Volume trash", fmt.Sprintf("%d deleted, %s in total; see holt volume trash", r.Trash.Volumes, whyapi.Size(r.Trash.Bytes)))
+	}
 	count("Load balancers", r.LoadBalancers, "ready")
 	count("Sites", r.Sites, "served")
 	count("API extensions", r.Extensions, "reachable")
@@ -99,7 +103,7 @@ func writeSummary(b *strings.Builder, r *statusapi.Report) {
 
 func volumesText(v statusapi.Volumes) string {
 	var counts []string
-	for _, h := range []copies.Health{copies.Healthy, copies.Degraded, copies.Unavailable} {
+	for _, h := range []copies.Health{copies.Healthy, copies.Degraded, copies.Unavailable, volumedata.Unknown} {
 		if v.Health[h] > 0 {
 			counts = append(counts, fmt.Sprint(v.Health[h], " ", h))
 		}

@@ -61,12 +61,15 @@ func (v visit) binding(c *corev1.PersistentVolumeClaim) {
 		return
 	case corev1.ClaimLost:
 		v.state("is lost")
-		v.fail("has lost its volume "+c.Spec.VolumeName, "recreate that PersistentVolume, or delete the PVC and restore the data", v.kubectl("describe"))
+		v.withoutRecord(c.Spec.VolumeName, "has lost its volume "+c.Spec.VolumeName,
+			"for a local, sized or replicated volume, "+nextFindData+"; for any other volume, recreate that PersistentVolume")
 		return
 	}
 	v.state("is pending")
 	if c.Spec.VolumeName != "" && volumeutil.Volume(v.View, c.Spec.VolumeName) == nil {
-		v.fail("its volume "+c.Spec.VolumeName+" does not exist", "create that PersistentVolume, or recreate the PVC without volumeName", "")
+		v.withoutRecord(c.Spec.VolumeName, "its volume "+c.Spec.VolumeName+" does not exist",
+			"create that PersistentVolume, or recreate the PVC without volumeName if you want an empty volume; "+
+				"for a deleted local, sized or replicated volume, "+nextFindData)
 		return
 	}
 	switch e := persistentvolume.Obstacle(v.View, c, v.Now); e.Reason {
@@ -74,6 +77,8 @@ func (v visit) binding(c *corev1.PersistentVolumeClaim) {
 		v.note("it will get a volume once its pod is scheduled")
 	case "WaitForFirstConsumer":
 		v.note("it will get a volume once a pod uses it")
+	case persistentvolume.HoldReason:
+		v.held(c)
 	case "Provisioning":
 		v.copying(c, e.Message)
 	case "ExternalProvisioning":

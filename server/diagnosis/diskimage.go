@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -23,7 +24,7 @@ func (v visit) persistentVolume(pv *corev1.PersistentVolume) {
 	v.checked("the volume's phase")
 	if pv.Status.Phase == corev1.VolumeFailed {
 		v.fail(whyapi.Joined("cannot be reclaimed", pv.Status.Message),
-			"fix the cause, or remove the data yourself and delete the volume", v.kubectl("describe"))
+			"fix the cause; if you no longer need the data, you can also remove it yourself and delete the volume", v.kubectl("describe"))
 	}
 	v.localVolume(pv)
 	v.diskImage(pv)
@@ -45,15 +46,17 @@ func (v visit) addVerdict(s whyapi.Severity, cause string, verdict copies.Verdic
 	v.addFinding(whyapi.Finding{Severity: s, Cause: cause, Next: verdict.Next, Command: command, ResolvesItself: verdict.ResolvesItself})
 }
 
-// diskImagesOf examines the sized and replicated volumes of a pod that has a node. A survey examines the claims separately,
-// so it does this only for a pod that has not started.
-func (v visit) diskImagesOf(pod *corev1.Pod) {
+// builtinVolumesOf examines the local, sized and replicated volumes of a pod that has a node. A survey examines the claims
+// separately, so it does this only for a pod that has not started.
+func (v visit) builtinVolumesOf(pod *corev1.Pod) {
 	pending := pod.Status.Phase == corev1.PodPending
 	if v.Survey && !pending {
 		return
 	}
 	for next, c := range v.boundClaims(pod) {
-		record := next.diskImage(volumeutil.Volume(v.View, c.Spec.VolumeName))
+		pv := volumeutil.Volume(v.View, c.Spec.VolumeName)
+		next.localVolume(pv)
+		record := next.diskImage(pv)
 		if record == nil || !pending {
 			continue
 		}
@@ -66,35 +69,28 @@ func (v visit) diskImagesOf(pod *corev1.Pod) {
 }
 
 // diskImage examines the health and usage of a volume, which may be nil. It returns the volume's record, or nil.
-// Further down a chain only an Unavailable volume is a finding, because nothing else keeps a pod from running.
 func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 	if pv == nil || !volumeutil.IsDiskImage(pv) {
 		return nil
 	}
 	v.checked("the volume's copies")
-	record := volumeutil.RecordOf(v.View, pv)
+	volume := volumeutil.RecordsOf(v.View, pv)
+	record := volume.Record
 	if record == nil {
-		v.fail("the volume is "+string(copies.Unavailable)+": it has no VolumeCopies", "restore a backup into a new PVC", "")
+		v.withoutRecord(pv.Name, "the volume is "+string(copies.Unavailable)+": it has no VolumeCopies",
+			nextFindData+"; if no node has it, restore a backup into a new PVC")
 		return nil
 	}
 	if record.DeletionTimestamp != nil {
 		v.deletedImages(&record.Spec)
 		return record
 	}
-	verdict := record.Spec.Health(volumeutil.NodesReady(v.View))
-	if onlyCopyHasFailed(&record.Spec) {
-		verdict.Next = nextIfMoved + "; otherwise " + verdict.Next
-	}
-	cause := whyapi.Joined("the volume is "+string(verdict.Health), verdict.Reason)
-	switch {
-	case verdict.Health == copies.Unavailable:
-		v.addVerdict(whyapi.Error, cause, verdict, promote(pv, verdict.Promote))
-	case verdict.Reason == "":
-	case len(v.chain) == 0:
-		v.addVerdict(whyapi.Warning, cause, verdict, "")
+	verdict := v.health(volume)
+	verdict.Command = cmp.Or(verdict.Command, promote(pv, verdict.Promote))
+	v.reportHealth(verdict)
+	v.otherCopies(volume, verdict)
+	if verdict.Health != copies.Unavailable && verdict.Reason != "" && len(v.chain) == 0 {
 		v.blockedRepair(pv)
-	default:
-		v.note("%s. Next: %s", cause, verdict.Next)
 	}
 	image := whyapi.DiskImage{Health: verdict.Health, Bytes: record.Spec.Capacity, UsedBytes: v.fullness(pv, &record.Spec)}
 	text := fmt.Sprintf("%s, %s", image.Health, whyapi.Size(image.Bytes))
@@ -108,11 +104,6 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 		v.note("the volume is %s", text)
 	}
 	return record
-}
-
-// onlyCopyHasFailed reports whether the disk image of a volume that is not replicated is missing or damaged.
-func onlyCopyHasFailed(spec *copies.Spec) bool {
-	return spec.Mirror == nil && slices.ContainsFunc(spec.Copies, func(c copies.Copy) bool { return c.State == copies.Current && c.Failed })
 }
 
 // deletedImages reports the nodes that are holding up the deletion of a volume.

@@ -9,6 +9,7 @@
 //	claims          the plan of the PersistentVolume controller
 //	CSI volumes     CSINodes, VolumeAttachments, and the conditions of claims
 //	disk images     the health of their VolumeCopies, and the usage that their nodes report
+//	volume data     the nodes' disk reports, joined with the records by package volumedata
 //	devices         ResourceClaims and their classes, then the scheduler's allocator
 //	containers      the statuses and Events that agents write
 //	sites           the translation, the nodes' reports, the proxy's parser of password files
@@ -31,6 +32,8 @@
 //   - A Diagnosis quotes an object only if Examiner.May allows it, and lists what it has left out. The scheduler's verdicts
 //     belong to a pod. The ports and certificates of a site belong to its Ingress. The health and usage of a volume belong to
 //     its claim.
+//   - The nodes that have data for a claim's own volume belong to the claim. The rest of a disk report belongs to its Node.
+//   - No next step erases data or starts a pod on an empty volume, unless it says so and leaves the choice to the user.
 //   - When an object loses a conflict to one in another namespace, the winner is shown only if Examiner.May allows it. So a
 //     cause that may mention a problem.Rival must pass through hideRival or conditionMessage.
 //   - Every Finding has a next step. Its texts are single lines of printable characters.

@@ -18,12 +18,14 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/netpolicy"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // Config holds the settings that all examinations of a server share.
@@ -59,6 +61,8 @@ type Examiner struct {
 	events    map[string]map[types.UID][]*corev1.Event       // by namespace
 	judges    map[string]*netpolicy.Judge                    // by namespace
 	mounted   map[string]map[nodestats.ClaimRef]nodestats.FS // by node
+	disks     *volumedata.Disks
+	unused    *[]volumeutil.UnusedData
 	sites     *ingress.Examiner
 	siteNodes []*corev1.Node
 	probes    int

@@ -27,7 +27,7 @@ var (
 	Resources = [...]corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourcePods}
 	pressures = map[corev1.NodeConditionType]struct{ cause, next string }{
 		corev1.NodeMemoryPressure:     {"low on memory", "give its pods memory limits, or move pods to other nodes"},
-		corev1.NodeDiskPressure:       {"low on disk space", "free up space on the machine, starting with volumes and imported images"},
+		corev1.NodeDiskPressure:       {"low on disk space", "free up space on the machine: remove unused images, or move volumes with holt volume move"},
 		corev1.NodePIDPressure:        {"low on process IDs", "stop the pod or program that is starting too many processes"},
 		corev1.NodeNetworkUnavailable: {"no network for pods", "check the agent's logs"},
 	}
@@ -82,6 +82,7 @@ func (v visit) node(n *corev1.Node) {
 	if !podrules.NodeReady(n) {
 		v.state("is not ready")
 		v.unreadyNode(n)
+		v.diskReport(n)
 		return
 	}
 	v.state("is ready")
@@ -96,6 +97,7 @@ func (v visit) node(n *corev1.Node) {
 			v.fail("cannot apply its network rules: "+c.Message, nextRetry, v.kubectl("describe"))
 		}
 	}
+	v.diskReport(n)
 	v.fullNode(n)
 	if n.Spec.Unschedulable {
 		v.warn("is cordoned, so it accepts no new pods", "uncordon it", "kubectl uncordon "+n.Name)

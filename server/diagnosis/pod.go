@@ -173,7 +173,7 @@ func (v visit) placed(pod *corev1.Pod) {
 	v.unchecked("the program's responses and logs")
 	before := len(v.d.Findings)
 	if ready.Status != corev1.ConditionTrue && v.lostNode(pod) {
-		v.diskImagesOf(pod)
+		v.builtinVolumesOf(pod)
 		return
 	}
 	v.blockedRestart(pod)
@@ -181,7 +181,7 @@ func (v visit) placed(pod *corev1.Pod) {
 		v.container(pod, c, s)
 		v.unhealthyDevices(c, s)
 	}
-	v.diskImagesOf(pod)
+	v.builtinVolumesOf(pod)
 	if pod.Status.Phase == corev1.PodPending && len(v.d.Findings) == before {
 		v.resourceClaimsOf(pod)
 		v.importsOf(pod)

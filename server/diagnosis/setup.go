@@ -19,21 +19,20 @@ const (
 	nextAttachError = "check the logs of the CSI driver's controller; its attacher retries automatically"
 	nextOneNode     = "delete the pod that uses the volume on that node, or run both pods on one node; in a Deployment, use the Recreate strategy so that the old pod stops first"
 	nextRetry       = "fix the cause; the agent retries automatically"
-	nextCreatePath  = "create the path on the node, or change the volume's path or type"
+	nextCreatePath  = "create the path on the node if it is meant to start empty; otherwise mount its disk, or change the volume's path or type"
 
-	// nextIfMoved comes before any other advice about a volume's missing files, because a restored record can point to the
-	// wrong node while the data is intact.
-	nextIfMoved = "if you restored a cluster backup from before the volume was moved, its files may be on the node that it was " +
-		"moved to, so restore a newer cluster backup"
-	nextMissingDirectory = "do not create the directory, because the pod would start without its data; " + nextIfMoved +
-		"; otherwise import a backup of the volume into a new PVC"
+	nextMissingDirectory = "do not create the directory, because the pod would start without its data; " +
+		"if a disk is not mounted, mount it; otherwise " + nextFindData
+
+	// noSuchFile is part of the kernel's text for ENOENT.
+	noSuchFile = "no such file"
 )
 
 // mountAdvice matches the errors of CSI drivers, the Kubernetes API and the kernel.
 var mountAdvice = []advice{
 	{"rpc error", "check the logs of the CSI driver's pod on that node; the agent retries automatically"},
 	{"not found", "create the missing object in the pod's namespace, fix its name in the volume, or mark the volume optional"},
-	{"no such file", nextCreatePath},
+	{noSuchFile, nextCreatePath},
 	{"", nextRetry},
 }
 
@@ -55,9 +54,8 @@ var setupAdvice = map[string][]advice{
 // adviceForPodSetup is like adviceForSetup, but never advises creating the path of a volume that Holt provisioned.
 // It reads the pod's claims regardless of the caller's permissions, because the advice must be safe for every caller.
 func (v visit) adviceForPodSetup(pod *corev1.Pod, e *corev1.Event) string {
-	next := adviceForSetup(e)
-	if next != nextCreatePath {
-		return next
+	if !strings.Contains(e.Message, noSuchFile) {
+		return adviceForSetup(e)
 	}
 	for _, name := range podrules.VolumeClaims(pod) {
 		c := volumeutil.Claim(v.View, pod.Namespace, name)
@@ -75,7 +73,7 @@ func (v visit) adviceForPodSetup(pod *corev1.Pod, e *corev1.Event) string {
 			return nextRetry
 		}
 	}
-	return next
+	return adviceForSetup(e)
 }
 
 // teardown explains a deleted pod whose volumes or devices a driver does not release.

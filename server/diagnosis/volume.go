@@ -11,7 +11,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/contract/attachment"
-	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
@@ -38,22 +37,6 @@ func (v visit) boundClaims(pod *corev1.Pod) iter.Seq2[visit, *corev1.PersistentV
 				return
 			}
 		}
-	}
-}
-
-// localVolume reports a local volume whose node is not Ready. pv may be nil. It does so only when the user asks about the
-// volume or its claim, because surveys and the diagnoses of pods and workloads already report the node.
-func (v visit) localVolume(pv *corev1.PersistentVolume) {
-	if pv == nil || v.Survey || v.Live || len(v.chain) > 0 {
-		return
-	}
-	node := localvolume.NodeOf(pv)
-	if node == "" {
-		return
-	}
-	v.checked("the volume's node")
-	if !volumeutil.NodesReady(v.View)(node) {
-		v.fail("the volume is Unavailable: node "+node+" is not Ready", "start node "+node, "")
 	}
 }
 

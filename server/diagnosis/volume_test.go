@@ -1,7 +1,6 @@
 package diagnosis_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -9,7 +8,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
@@ -21,29 +19,13 @@ func TestOnlyAUsersOwnPathMayBeCreatedByHand(t *testing.T) {
 	const provisioned = "v, annotations: {pv.kubernetes.io/provisioned-by: holt.dev/local, holt.dev/node: a}"
 	const missingVolume = `persistent volume "v": stat /volumes/v: no such file or directory`
 	for _, c := range []struct{ metadata, message, pattern string }{
-		{provisioned, missingVolume, " => do not create the directory.* restore a newer .* otherwise import"},
+		{provisioned, missingVolume, " => do not create the directory.* holt volume list.* holt volume adopt"},
 		{provisioned, "stat /etc/app: no such file or directory", " => create the path"},
 		{"v", missingVolume, " => create the path"},
 	} {
 		pv := object("v1", "PersistentVolume", c.metadata, "spec: {local: {path: /volumes/v}}")
 		all := objects{pod("nodeName: a, " + usesData), boundClaim("1Gi", ""), pv, event("Pod", "FailedMount", c.message)}
 		wantFinding(t, nil, all, c.pattern)
-	}
-}
-
-func TestAMissingDiskImageMayBeOnAnotherNode(t *testing.T) {
-	c := ct.New(t)
-	pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v"}}
-	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: copies.Driver, VolumeHandle: "v"}
-	record := &copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: "v"}}
-	record.Spec.Copies = []copies.Copy{{Node: "a", ID: 1, State: copies.Current, Failed: true}}
-	c.Put(ct.Node("a", 10, time.Now()))
-	c.Put(pv)
-	c.Put(record)
-	c.Put(myClaim())
-	f := findingWith(t, c, nil, "persistentvolumeclaims", "has failed")
-	if !strings.Contains(f.Next, "restore a newer cluster backup; otherwise bring the disk image back") {
-		t.Errorf("the next step is %q", f.Next)
 	}
 }
 

@@ -29,6 +29,7 @@ type Report struct {
 	Sites         Count    `json:"sites"`
 	Certificates  Count    `json:"certificates"`
 	Volumes       Volumes  `json:"volumes,omitzero"`
+	Trash         Trash    `json:"trash,omitzero"`
 	// Extensions counts webhooks, and APIServices of other servers.
 	Extensions Count `json:"extensions"`
 	// Requested is the percentage of the ready nodes' cpu, memory and pods that pods request.
@@ -62,6 +63,13 @@ type Problem struct {
 	Reason    string          `json:"reason"`
 	// Command helps to understand or fix the problem.
 	Command string `json:"command"`
+}
+
+// Trash sums up the deleted volumes whose data the nodes still keep.
+type Trash struct {
+	Volumes int `json:"volumes"`
+	// Bytes counts every copy of a disk image, and the capacity of each local volume.
+	Bytes int64 `json:"bytes"`
 }
 
 // Volumes sums up the sized and replicated volumes.

@@ -19,6 +19,7 @@ const (
 	ofMachines section = "machines"
 	ofSites    section = "sites"
 	ofVolumes  section = "volumes"
+	ofUnused   section = "unusedData"
 )
 
 // itemID has no key if the item is the whole section.

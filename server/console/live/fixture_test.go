@@ -149,6 +149,7 @@ func (c *console) after(d time.Duration) *console {
 	prune(c.Machines)
 	prune(c.Sites)
 	prune(c.Volumes)
+	prune(c.UnusedData)
 	return c
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/diagnosis/overview"
@@ -16,6 +17,13 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
+
+// maxUnused bounds the unused data in a stream. holt volume list shows all of it.
+const maxUnused = 500
+
+// allNodes is the key under which the volume source computes the unused data. It is also the collection that a viewer must be
+// allowed to list, because the data comes from all namespaces.
+var allNodes = fsm.Key{Resource: nodes}
 
 func (r *run) volumeSource() *source {
 	measured := r.usage.changes()
@@ -35,21 +43,26 @@ func (r *run) volumeSource() *source {
 			}
 		}
 		if all {
+			p.dirty[allNodes] = true
 			p.markAll(p.View.List(volumeutil.Claims, ""))
 			p.markAll(slices.Values(overview.Storage(p.View)))
 		}
 	}}
 }
 
-// volume computes the items of a PersistentVolumeClaim (PVC), or of a PersistentVolume without a PVC.
+// volume computes the items of a PersistentVolumeClaim (PVC), or of a PersistentVolume without a PVC, or the unused data.
 func (r *run) volume(p *pass, key fsm.Key) time.Time {
+	if key == allNodes {
+		addUnusedData(p)
+		return time.Time{}
+	}
 	o, exists := p.View.Get(key)
 	if !exists {
 		return time.Time{}
 	}
 	var volume variants[*summary.Volume]
 	if c, ok := o.Value.(*corev1.PersistentVolumeClaim); ok {
-		volume = byTier(key, func(may rights.May) *summary.Volume { return new(summary.VolumeOf(p.View, c, r.usage.get(), may)) })
+		volume = byTier(key, func(may rights.May) *summary.Volume { return new(summary.VolumeOf(p.Examiner, c, r.usage.get(), may)) })
 		add(p, itemID{ofVolumes, key.Namespace + "/" + key.Name}, key.Namespace, false, volume)
 	}
 	found := p.examine(o)
@@ -65,6 +78,20 @@ func (r *run) volume(p *pass, key fsm.Key) time.Time {
 		}))
 	}
 	return p.recheck
+}
+
+// addUnusedData adds an item for each piece of unused data. If there are too many, the trash is left out first.
+func addUnusedData(p *pass) {
+	added := 0
+	for _, health := range []copies.Health{volumedata.Unclaimed, volumedata.Trashed} {
+		for _, data := range p.UnusedData() {
+			if data.Verdict.Health == health && added < maxUnused {
+				id := itemID{ofUnused, data.Node + "/" + string(data.Kind) + "/" + data.Volume}
+				add(p, id, data.Namespace, false, only(allNodes, summary.UnusedDataOf(data)))
+				added++
+			}
+		}
+	}
 }
 
 // blocksPod reports whether an unbound claim keeps a pod from a node. The pod's app then has the claim's problem.

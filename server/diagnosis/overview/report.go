@@ -63,7 +63,7 @@ func Build(ctx context.Context, in Input) *Result {
 	r := &Result{Report: statusapi.Report{Server: in.Server, Time: in.Now, Leader: in.Leader, Servers: in.Servers,
 		Requested: map[string]int{}, NodeVersions: map[string]int{}}}
 	checks := []func(*Result, Input){separately(checkServers), checkNodes, checkPodRanges, checkWebhooks, checkAPIServices,
-		checkNamespaces, checkWorkloads, checkClaims, checkLoadBalancers, checkSites, checkKeptHosts, checkCertificates,
+		checkNamespaces, checkWorkloads, checkClaims, countTrash, checkLoadBalancers, checkSites, checkKeptHosts, checkCertificates,
 		separately(checkBackups), checkKeys, checkDeletions}
 	if in.Starting {
 		checks = []func(*Result, Input){separately(checkServers), reportUnchecked, separately(checkBackups)}

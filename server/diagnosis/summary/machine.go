@@ -9,9 +9,11 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/contract/selectednode"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -68,14 +70,13 @@ func nextEviction(v fsm.View, n *corev1.Node, defaultSeconds int64, now time.Tim
 }
 
 // VolumeOf summarizes a claim. As in a diagnosis, a volume's node, health and use belong to its claim.
-func VolumeOf(v fsm.View, c *corev1.PersistentVolumeClaim, usage Usage, may rights.May) Volume {
+func VolumeOf(x *diagnosis.Examiner, c *corev1.PersistentVolumeClaim, usage Usage, may rights.May) Volume {
+	v := x.View
 	out := Volume{Phase: string(c.Status.Phase), Class: volumeutil.ClassName(c), Node: c.Annotations[selectednode.Annotation],
 		Size: Amount{Requested: c.Spec.Resources.Requests.Storage().AsApproximateFloat64(), Limit: c.Status.Capacity.Storage().AsApproximateFloat64()}}
-	if record, _ := volumeutil.ClaimRecord(v, c.Namespace, c.Name); record != nil {
-		out.Health = string(record.Spec.Health(volumeutil.NodesReady(v)).Health)
-		if record.Spec.Mirror != nil {
-			out.Node = record.Spec.Mirror.Primary
-		}
+	if volume := recordsOf(v, c); volume.Exists() {
+		out.Health = string(x.Disks().Health(volume).Health)
+		out.Node = mainNode(volume.Spec())
 	}
 	for o := range v.ByIndex("pods", kinds.ByClaim, c.Namespace+"/"+c.Name) {
 		out.App = VisibleID(apps.Of(v, o), may)
@@ -88,4 +89,32 @@ func VolumeOf(v fsm.View, c *corev1.PersistentVolumeClaim, usage Usage, may righ
 	out.Size = out.Size.rounded()
 	out.Node = plaintext.ShortLine(out.Node, maxWord)
 	return out
+}
+
+// recordsOf returns the records of the volume that the claim is bound to. They do not exist for an unbound claim.
+func recordsOf(v fsm.View, c *corev1.PersistentVolumeClaim) volumedata.Volume {
+	pv := volumeutil.Volume(v, c.Spec.VolumeName)
+	if pv == nil || !volumeutil.FullyBound(c) || !volumeutil.Reserves(pv, c) {
+		return volumedata.Volume{}
+	}
+	return volumeutil.RecordsOf(v, pv)
+}
+
+// mainNode returns the primary of a replicated volume, or the node of the only Current copy.
+func mainNode(spec copies.Spec) string {
+	if spec.Mirror != nil {
+		return spec.Mirror.Primary
+	}
+	for _, c := range spec.Copies {
+		if c.State == copies.Current {
+			return c.Node
+		}
+	}
+	return ""
+}
+
+// UnusedDataOf summarizes unused data.
+func UnusedDataOf(data volumeutil.UnusedData) *UnusedData {
+	return &UnusedData{Volume: data.Volume, Node: data.Node, Bytes: data.Size(), Health: string(data.Verdict.Health),
+		Cause: data.Verdict.Reason, Next: data.Verdict.Next, Command: data.Verdict.Command}
 }

@@ -22,6 +22,8 @@ type Update struct {
 	Machines map[string]*Machine `json:"machines,omitempty"` // by name
 	Sites    map[string]*Site    `json:"sites,omitempty"`    // by NAMESPACE/HOST
 	Volumes  map[string]*Volume  `json:"volumes,omitempty"`  // by NAMESPACE/CLAIM
+	// UnusedData is only sent to users who may list Nodes. Its keys are NODE/KIND/VOLUME.
+	UnusedData map[string]*UnusedData `json:"unusedData,omitempty"`
 }
 
 // Viewer describes the user of a stream.
@@ -150,4 +152,16 @@ type Volume struct {
 	App    string `json:"app,omitempty"`
 	Size   Amount `json:"size"`
 	Health string `json:"health,omitempty"`
+}
+
+// UnusedData is a directory or a disk image on a node that no volume uses.
+type UnusedData struct {
+	Volume string `json:"volume"`
+	Node   string `json:"node"`
+	Bytes  int64  `json:"bytes,omitempty"`
+	// Health is Unclaimed or Trashed.
+	Health  string `json:"health"`
+	Cause   string `json:"cause"`
+	Next    string `json:"next"`
+	Command string `json:"command"`
 }

@@ -1,0 +1,202 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/controllers/persistentvolume"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+const (
+	// maxListedVolumes bounds the names in one finding about a node.
+	maxListedVolumes = 10
+	listVolumes      = "holt volume list"
+	nextFindData     = "look for its data with holt volume list, and attach that data with holt volume adopt"
+)
+
+// Disks returns the disk reports of all nodes. It parses them on first use.
+func (x *Examiner) Disks() volumedata.Disks {
+	if x.disks == nil {
+		x.disks = new(volumeutil.Disks(x.View))
+	}
+	return *x.disks
+}
+
+// UnusedData returns the data on all nodes that no record uses. It does not check the caller's permissions.
+func (x *Examiner) UnusedData() []volumeutil.UnusedData {
+	if x.unused == nil {
+		x.unused = new(slices.Collect(volumeutil.Unused(x.View, x.Disks())))
+	}
+	return *x.unused
+}
+
+// health judges a volume, which must exist. A node's own problem may mention the volumes of other namespaces, so only a
+// caller who may list Nodes gets its text.
+func (v visit) health(volume volumedata.Volume) volumedata.Verdict {
+	verdict := v.Disks().Health(volume)
+	if verdict.Health == volumedata.Unknown && !verdict.ResolvesItself && !v.may(nodes, "", "") {
+		verdict.Reason = "its node cannot check its disk"
+	}
+	return verdict
+}
+
+// reportHealth adds the finding for a volume that needs attention. Further down a chain, only an Unavailable volume is a
+// finding, because nothing else keeps a pod from running.
+func (v visit) reportHealth(verdict volumedata.Verdict) {
+	cause := whyapi.Joined("the volume is "+string(verdict.Health), verdict.Reason)
+	switch {
+	case verdict.Health == copies.Unavailable:
+		v.addVerdict(whyapi.Error, cause, verdict.Verdict, verdict.Command)
+	case verdict.Reason == "":
+	case len(v.chain) == 0:
+		v.addVerdict(whyapi.Warning, cause, verdict.Verdict, verdict.Command)
+	default:
+		v.note("%s. Next: %s", cause, verdict.Next)
+	}
+}
+
+// localVolume examines a volume if it is a directory that Holt has provisioned. pv may be nil.
+func (v visit) localVolume(pv *corev1.PersistentVolume) {
+	if pv == nil || localvolume.NodeOf(pv) == "" {
+		return
+	}
+	v.checked("the volume's node")
+	volume := volumeutil.RecordsOf(v.View, pv)
+	verdict := v.health(volume)
+	v.otherCopies(volume, verdict)
+
+	// Surveys and the diagnoses of pods and workloads report a node that is not Ready by themselves.
+	onlyNodeIsDown := verdict.Health == copies.Unavailable && !v.Disks().Lost(volume)
+	reportsNode := v.Survey || v.Live || len(v.chain) > 0
+	if verdict.Health == copies.Healthy || onlyNodeIsDown && reportsNode {
+		return
+	}
+	v.reportHealth(verdict)
+}
+
+// otherCopies reports unclaimed data with the name of a usable volume. A survey finds that data on its node instead.
+func (v visit) otherCopies(volume volumedata.Volume, health volumedata.Verdict) {
+	if v.Survey || health.Health == copies.Unavailable {
+		return
+	}
+	for _, found := range v.Disks().Unused(volume) {
+		verdict := v.Disks().Judge(volume, found)
+		// The verdict's Reason quotes the data's label, which may belong to another namespace.
+		cause := "node " + found.Node + " has another copy of the volume's data, which may be older or newer than the one in use"
+		switch {
+		case verdict.Health == volumedata.Trashed:
+		case len(v.chain) == 0:
+			v.warn(cause, verdict.Next, verdict.Command)
+		default:
+			v.note("%s", cause)
+		}
+	}
+}
+
+// withoutRecord reports a claim whose volume has no record, along with the nodes that still have data for that volume. If it
+// knows of no such data, it uses the given next step.
+//
+// The author of a claim can name any volume. So the caller must be allowed to list Nodes, and the command takes its claim
+// from the data's label, because it would otherwise hand the data to the claim's author.
+func (v visit) withoutRecord(name, cause, next string) {
+	volume := volumeutil.RecordsNamed(v.View, name)
+	var found []volumedata.Found
+	if !volume.Exists() && v.may(nodes, "", "") {
+		found = v.Disks().Unused(volume)
+	}
+	if len(found) == 0 {
+		v.fail(cause, next, "")
+		return
+	}
+	v.fail(cause+"; "+volumedata.DescribeHolders(found), "attach that data to its PVC again", volumedata.AdoptCommand(volume, found))
+}
+
+// held explains a claim that gets no new volume because its data may exist already.
+func (v visit) held(c *corev1.PersistentVolumeClaim) {
+	if hold := persistentvolume.HoldOf(v.View, c, v.Now); hold != nil {
+		v.addFinding(whyapi.Finding{Severity: errorIf(!hold.ResolvesItself), Cause: hold.Cause, Next: hold.Next,
+			Command: hold.Command, ResolvesItself: hold.ResolvesItself})
+	}
+}
+
+// diskReport examines what a node reports about its disk.
+func (v visit) diskReport(n *corev1.Node) {
+	report, reported := volumedata.ReportOf(n)
+	if !reported {
+		v.unchecked("the volumes on its disk, which its agent does not report")
+		return
+	}
+	v.checked("the volumes on its disk")
+	if podrules.NodeReady(n) && !report.Restored.IsZero() {
+		v.wait("has not checked its disk for volumes since the restore", "wait a few seconds", "")
+	}
+	if report.Problem != "" {
+		v.warn("cannot check its disk for volumes: "+report.Problem, nextRetry, "holt check   # on "+n.Name)
+	}
+	if len(report.Missing) > 0 && !v.Survey { // a survey examines the claims separately
+		v.fail("is missing the files of "+describeVolumes(report.Missing),
+			"if a disk is not mounted, mount it; otherwise list the volumes to see the next step for each", listVolumes)
+	}
+	if len(report.Data) > 0 {
+		v.unusedOn(n.Name)
+	}
+	if report.Omitted > 0 {
+		v.warn(fmt.Sprintf("has unused data of %d more volumes than its report can list", report.Omitted),
+			"adopt the listed data, or discard what you no longer need, so that the rest fits", listVolumes)
+	}
+}
+
+// unusedOn adds one finding for all unclaimed data on a node, and a note for its trash.
+func (v visit) unusedOn(node string) {
+	var unclaimed, trashed []string
+	var verdict volumedata.Verdict
+	for _, data := range v.UnusedData() {
+		switch {
+		case data.Node != node:
+		case data.Verdict.Health == volumedata.Trashed:
+			trashed = append(trashed, data.Volume)
+		default:
+			unclaimed = append(unclaimed, data.Volume)
+			verdict = data.Verdict
+		}
+	}
+	if len(trashed) > 0 {
+		v.note("its trash holds %s", describeVolumes(trashed))
+	}
+	if len(unclaimed) == 0 {
+		return
+	}
+	cause := "has unclaimed data of " + describeVolumes(unclaimed)
+	if len(unclaimed) > 1 {
+		v.warn(cause, "list the data, and attach what you need with holt volume adopt", listVolumes)
+		return
+	}
+	// A survey shows commands without the advice on when to run them, so it must not suggest replacing data that may be in use.
+	volume := volumeutil.RecordsNamed(v.View, unclaimed[0])
+	if v.Survey && volume.Exists() && !v.Disks().Lost(volume) {
+		verdict.Command = ""
+	}
+	v.warn(whyapi.Joined(cause, verdict.Reason), verdict.Next, verdict.Command)
+}
+
+// describeVolumes returns a text such as "volume a" or "2 volumes: a, b". It lists at most maxListedVolumes names.
+func describeVolumes(names []string) string {
+	if len(names) == 1 {
+		return "volume " + names[0]
+	}
+	listed := names[:min(len(names), maxListedVolumes)]
+	text := fmt.Sprintf("%d volumes: %s", len(names), strings.Join(listed, ", "))
+	if more := len(names) - len(listed); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
