@@ -5,19 +5,45 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// collectVolumes counts the sized and replicated volumes by health. holt status names them.
+var (
+	localVolumes = desc("holt_local_volumes", "Number of local volumes, by health: Healthy, Unavailable or Unknown.", "health")
+	unusedData   = desc("holt_unused_volume_copies", "Directories and disk images that no volume uses, by health: Unclaimed or Trashed.", "health")
+)
+
+// collectVolumes counts the built-in volumes and the unused data by health. holt volume list shows their names.
 func collectVolumes(v fsm.View, to chan<- prometheus.Metric) {
-	counts := map[copies.Health]float64{copies.Healthy: 0, copies.Degraded: 0, copies.Unavailable: 0}
-	ready := volumeutil.NodesReady(v)
+	disks := volumeutil.Disks(v)
+
+	images := map[copies.Health]float64{copies.Healthy: 0, copies.Degraded: 0, copies.Unavailable: 0, volumedata.Unknown: 0}
 	for o := range v.List(copies.Store, "") {
 		if record := o.Value.(*copies.VolumeCopies); !record.Spec.Snapshot && record.DeletionTimestamp == nil {
-			counts[record.Spec.Health(ready).Health]++
+			images[disks.Health(volumedata.Volume{Name: record.Name, Record: record}).Health]++
 		}
 	}
+	sendByHealth(to, volumes, images)
+
+	directories := map[copies.Health]float64{copies.Healthy: 0, copies.Unavailable: 0, volumedata.Unknown: 0}
+	for pv := range volumeutil.All(v) {
+		if localvolume.NodeOf(pv) != "" && pv.DeletionTimestamp == nil {
+			directories[disks.Health(volumeutil.RecordsOf(v, pv)).Health]++
+		}
+	}
+	sendByHealth(to, localVolumes, directories)
+
+	unused := map[copies.Health]float64{volumedata.Unclaimed: 0, volumedata.Trashed: 0}
+	for data := range volumeutil.Unused(v, disks) {
+		unused[data.Verdict.Health]++
+	}
+	sendByHealth(to, unusedData, unused)
+}
+
+func sendByHealth(to chan<- prometheus.Metric, d *prometheus.Desc, counts map[copies.Health]float64) {
 	for health, n := range counts {
-		to <- prometheus.MustNewConstMetric(volumes, prometheus.GaugeValue, n, string(health))
+		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, n, string(health))
 	}
 }
