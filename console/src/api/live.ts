@@ -3,7 +3,7 @@ import { batch, computed, type Signal, signal } from "@preact/signals";
 import { byText } from "../format";
 import { follow, withQuery } from "./client";
 import { forgetRights } from "./rights";
-import type { App, Cluster, Machine, Pod, Problem, Report, Site, Update, Viewer, Volume } from "./wire";
+import type { App, Cluster, Machine, Pod, Problem, Report, Site, UnusedData, Update, Viewer, Volume } from "./wire";
 
 export type Item<T> = T & { id: string };
 type Collection<T> = Signal<ReadonlyMap<string, Item<T>>>;
@@ -14,6 +14,7 @@ export const pods: Collection<Pod> = signal(new Map());
 export const machines: Collection<Machine> = signal(new Map());
 export const sites: Collection<Site> = signal(new Map());
 export const volumes: Collection<Volume> = signal(new Map());
+export const unusedData: Collection<UnusedData> = signal(new Map());
 export const viewer = signal<Viewer>();
 export const cluster = signal<Cluster>();
 export const report = signal<Report>();
@@ -52,6 +53,7 @@ function apply(update: Update) {
   merge(machines, update.machines, update.reset);
   merge(sites, update.sites, update.reset);
   merge(volumes, update.volumes, update.reset);
+  merge(unusedData, update.unusedData, update.reset);
 }
 
 /** The returned function also drops the data, which must not appear under another namespace or user. */

@@ -185,6 +185,7 @@ export interface Report {
   sites: Count;
   certificates: Count;
   volumes?: Volumes;
+  trash?: Trash;
   extensions: Count;
   requested: Record<string, number>;
   nextExpiry?: string;
@@ -206,6 +207,12 @@ export interface Server {
   lastS3Backup?: string;
   s3Error?: string;
   elections?: Elections;
+}
+
+/** overview.Trash */
+export interface Trash {
+  volumes: number;
+  bytes: number;
 }
 
 /** overview.Volumes */
@@ -384,6 +391,17 @@ export interface Site {
   routes: Array<Route>;
 }
 
+/** summary.UnusedData */
+export interface UnusedData {
+  volume: string;
+  node: string;
+  bytes?: number;
+  health: string;
+  cause: string;
+  next: string;
+  command: string;
+}
+
 /** summary.Update */
 export interface Update {
   time: string;
@@ -397,6 +415,7 @@ export interface Update {
   machines?: Record<string, Machine | null>;
   sites?: Record<string, Site | null>;
   volumes?: Record<string, Volume | null>;
+  unusedData?: Record<string, UnusedData | null>;
 }
 
 /** summary.Viewer */

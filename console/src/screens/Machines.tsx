@@ -1,7 +1,8 @@
-import { apps, forbidden, machines, nameOf, namespaceOf, report, sorted, volumes } from "../api/live";
+import { apps, forbidden, machines, nameOf, namespaceOf, report, sorted, unusedData, volumes } from "../api/live";
 import type { Report, Server } from "../api/wire";
 import { bytes, cores, count, known, matches, type Unit } from "../format";
 import { parameter, toApp, toMachine, toObject } from "../frame/route";
+import { Cause } from "../parts/Cause";
 import { dotted, Filter, Section, Title } from "../parts/Layout";
 import { MachineCards } from "../parts/MachineCards";
 import { Meter } from "../parts/Meter";
@@ -37,6 +38,7 @@ export function Machines() {
         </div>
       )}
       {forbidden("volumes") ? <Forbidden resource="persistentvolumeclaims" /> : volumes.value.size > 0 && <Volumes />}
+      {unusedData.value.size > 0 && <UnusedData />}
       {report.value && <Servers report={report.value} />}
     </>
   );
@@ -89,6 +91,28 @@ function Volumes() {
           { title: "State", class: "wide", cell: ({ phase, health }) => dotted(phase, health) },
           { title: "Usage", cell: ({ size }) => <Meter amount={{ used: size.used, limit: size.limit ?? size.requested }} unit={bytes} /> },
         ]}
+      />
+      {more}
+    </Section>
+  );
+}
+
+/** Unclaimed data comes before the trash, because it needs a decision. */
+function UnusedData() {
+  const all = sorted(unusedData).sort((a, b) => Number(a.health === "Trashed") - Number(b.health === "Trashed"));
+  const [rows, more] = usePages(all, 5);
+  return (
+    <Section title="Unused volume data">
+      <Table
+        label="Unused volume data"
+        rows={rows}
+        columns={[
+          { title: "Volume", class: "wrap", cell: ({ volume }) => volume },
+          { title: "Machine", cell: ({ node }) => <a href={toMachine(node)}>{node}</a> },
+          { title: "State", cell: ({ health }) => health },
+          { title: "Size", class: "number wide", cell: (data) => known(bytes, data.bytes) },
+        ]}
+        below={({ cause, next, command }) => <Cause cause={cause} next={next} command={command} />}
       />
       {more}
     </Section>
