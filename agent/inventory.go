@@ -14,11 +14,13 @@ const reclaimInterval = time.Minute
 
 // newInventory wires the inventory of the node's volumes, except for its Images.
 func newInventory(cluster *cluster, images *sizedVolumes, headroom func(capacity int64) int64) *inventory.Inventory {
+	api := inventory.API{Client: cluster.api, Node: cluster.node}
 	return &inventory.Inventory{
 		Node:      cluster.node,
 		Dirs:      volume.LocalDirs{Dir: cluster.transfers.Dir, Node: cluster.node},
 		Transfers: cluster.transfers,
-		API:       inventory.Via(cluster.api, cluster.node),
+		Reader:    api,
+		Writer:    api,
 		Cached: func() inventory.Records {
 			return inventory.Records{Volumes: cluster.volumes.List(), Copies: images.records.List()}
 		},

@@ -29,7 +29,8 @@
 //
 // # Start
 //
-//  1. Run checks the Config (validate.go) and locks the data directory, so that only one server uses it at a time.
+//  1. Run checks the Config (validate.go), refuses to replace a cluster whose data is missing (clusterrecord.go), and locks
+//     the data directory, so that only one server uses it at a time.
 //  2. It loads the credentials, or joins a cluster, or creates one (credentials.go). It renews certificates that have
 //     expired or are not valid yet (certificate.go). Then it opens the audit log.
 //  3. It opens the port, Raft and gossip (member.go). While Raft reads the data directory, clients get 503.

@@ -229,7 +229,11 @@ func (a *adopter) createVolume(ctx context.Context) error {
 		return err
 	}
 	a.fitClaim(pv)
-	return a.API.Create(ctx, volumes, pv)
+	err = a.API.Create(ctx, volumes, pv)
+	if apierrors.IsAlreadyExists(err) { // the leader has provisioned it from the new record, for the claim that it is named after
+		return nil
+	}
+	return err
 }
 
 func (a *adopter) describeDirectory(pv *corev1.PersistentVolume, label volumedata.Label) error {

@@ -20,15 +20,19 @@ import (
 	"github.com/holt-project/holt/internal/contract/volumedata"
 )
 
-// API makes requests to a server, and returns Kubernetes API errors. Every read sees all earlier writes.
-type API interface {
+// Reader reads from a server, and returns Kubernetes API errors. Every read sees all earlier writes.
+type Reader interface {
 	// Records lists the records that have data on this node.
 	Records(ctx context.Context) (Records, error)
 	// Volume and Record fail with Forbidden if the object exists, but this node has nothing to do with it.
 	Volume(ctx context.Context, name string) (*corev1.PersistentVolume, error)
 	Record(ctx context.Context, name string) (*copies.VolumeCopies, error)
-	UpdateVolume(ctx context.Context, pv *corev1.PersistentVolume) error
 	TrashSetting(ctx context.Context) (*corev1.ConfigMap, error)
+}
+
+// Writer writes to a server.
+type Writer interface {
+	UpdateVolume(ctx context.Context, pv *corev1.PersistentVolume) error
 	// Report sets the Node's volumedata.ReportAnnotation.
 	Report(ctx context.Context, text string) error
 }
@@ -39,15 +43,14 @@ var (
 	nodes      = corev1.SchemeGroupVersion.WithResource("nodes")
 )
 
-// Via returns the API of a node's client.
-func Via(c *client.Client, node string) API { return nodeAPI{c, node} }
-
-type nodeAPI struct {
-	client *client.Client
-	node   string
+// API implements Reader and Writer with a node's client.
+type API struct {
+	Client *client.Client
+	Node   string
 }
 
-func (a nodeAPI) Records(ctx context.Context) (Records, error) {
+// Records implements Reader.
+func (a API) Records(ctx context.Context) (Records, error) {
 	var pvs struct{ Items []*corev1.PersistentVolume }
 	if err := a.list(ctx, volumes, localvolume.NodeField, &pvs); err != nil {
 		return Records{}, err
@@ -59,37 +62,42 @@ func (a nodeAPI) Records(ctx context.Context) (Records, error) {
 	return Records{Volumes: pvs.Items, Copies: records.Items}, nil
 }
 
-func (a nodeAPI) list(ctx context.Context, r schema.GroupVersionResource, nodeField string, out any) error {
-	query := url.Values{"fieldSelector": {nodeField + "=" + a.node}}
-	return a.client.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(r, "", "", ""), Query: query.Encode()}, out)
+func (a API) list(ctx context.Context, r schema.GroupVersionResource, nodeField string, out any) error {
+	query := url.Values{"fieldSelector": {nodeField + "=" + a.Node}}
+	return a.Client.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(r, "", "", ""), Query: query.Encode()}, out)
 }
 
-func (a nodeAPI) Volume(ctx context.Context, name string) (*corev1.PersistentVolume, error) {
+// Volume implements Reader.
+func (a API) Volume(ctx context.Context, name string) (*corev1.PersistentVolume, error) {
 	pv := &corev1.PersistentVolume{}
-	return pv, a.client.Get(ctx, volumes, "", name, pv)
+	return pv, a.Client.Get(ctx, volumes, "", name, pv)
 }
 
-func (a nodeAPI) Record(ctx context.Context, name string) (*copies.VolumeCopies, error) {
+// Record implements Reader.
+func (a API) Record(ctx context.Context, name string) (*copies.VolumeCopies, error) {
 	record := &copies.VolumeCopies{}
-	return record, a.client.Get(ctx, copies.Resource, "", name, record)
+	return record, a.Client.Get(ctx, copies.Resource, "", name, record)
 }
 
-func (a nodeAPI) UpdateVolume(ctx context.Context, pv *corev1.PersistentVolume) error {
-	return a.client.Update(ctx, volumes, pv, "")
+// UpdateVolume implements Writer.
+func (a API) UpdateVolume(ctx context.Context, pv *corev1.PersistentVolume) error {
+	return a.Client.Update(ctx, volumes, pv, "")
 }
 
-func (a nodeAPI) TrashSetting(ctx context.Context) (*corev1.ConfigMap, error) {
+// TrashSetting implements Reader.
+func (a API) TrashSetting(ctx context.Context) (*corev1.ConfigMap, error) {
 	setting := &corev1.ConfigMap{}
-	return setting, a.client.Get(ctx, configMaps, volumedata.TrashNamespace, volumedata.TrashName, setting)
+	return setting, a.Client.Get(ctx, configMaps, volumedata.TrashNamespace, volumedata.TrashName, setting)
 }
 
-func (a nodeAPI) Report(ctx context.Context, text string) error {
+// Report implements Writer.
+func (a API) Report(ctx context.Context, text string) error {
 	annotations := map[string]string{volumedata.ReportAnnotation: text}
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": annotations}})
 	if err != nil {
 		return err
 	}
-	return a.client.Patch(ctx, nodes, "", a.node, "", types.MergePatchType, patch, &corev1.Node{})
+	return a.Client.Patch(ctx, nodes, "", a.Node, "", types.MergePatchType, patch, &corev1.Node{})
 }
 
 // reference says where the cluster expects the data with some name.
@@ -125,10 +133,10 @@ func (i *Inventory) reference(ctx context.Context, k key) (reference, error) {
 
 func (i *Inventory) hasRecordHere(ctx context.Context, k key) (bool, error) {
 	if k.isImage() {
-		record, err := i.API.Record(ctx, k.name)
+		record, err := i.Reader.Record(ctx, k.name)
 		return err == nil && record.Spec.On(i.Node) != nil, err
 	}
-	pv, err := i.API.Volume(ctx, k.name)
+	pv, err := i.Reader.Volume(ctx, k.name)
 	if err != nil {
 		return false, err
 	}

@@ -43,7 +43,8 @@ type Inventory struct {
 	Dirs      volume.LocalDirs
 	Images    Images
 	Transfers Transfers
-	API       API
+	Reader    Reader
+	Writer    Writer
 	// Cached returns the records without a request. They may be out of date.
 	Cached func() Records
 	// CachedNode returns the agent's Node without a request, or nil.

@@ -40,7 +40,7 @@ func (i *Inventory) awaitsReclaim(pv *corev1.PersistentVolume) bool {
 
 func (i *Inventory) reclaim(ctx context.Context, name string) error {
 	// The cache may be behind a restore, or behind a change of the policy to Retain.
-	pv, err := i.API.Volume(ctx, name)
+	pv, err := i.Reader.Volume(ctx, name)
 	if apierrors.IsNotFound(err) {
 		return nil
 	}
@@ -53,7 +53,7 @@ func (i *Inventory) reclaim(ctx context.Context, name string) error {
 		}
 	}
 	pv.Finalizers = nil
-	return i.API.UpdateVolume(ctx, pv)
+	return i.Writer.UpdateVolume(ctx, pv)
 }
 
 func (i *Inventory) deleteDir(ctx context.Context, pv *corev1.PersistentVolume) error {

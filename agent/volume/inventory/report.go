@@ -80,7 +80,7 @@ func (i *Inventory) publish(ctx context.Context, found disk) error {
 func (i *Inventory) publishFresh(ctx context.Context, published string) error {
 	i.publishing.Lock()
 	defer i.publishing.Unlock()
-	records, err := i.API.Records(ctx)
+	records, err := i.Reader.Records(ctx)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (i *Inventory) publishFresh(ctx context.Context, published string) error {
 	if text == published {
 		return nil
 	}
-	return i.API.Report(ctx, text)
+	return i.Writer.Report(ctx, text)
 }
 
 // compare returns the differences between the disk and the records.

@@ -88,7 +88,7 @@ func (i *Inventory) Has(name string) bool {
 // put marks data as trash. It reports false if the caller should erase the data instead, because the trash is off or the
 // disk has no room even for the mark. Of t.Mark, it uses only Discarded.
 func (i *Inventory) put(ctx context.Context, k key, t tag) (kept bool, err error) {
-	setting, err := i.API.TrashSetting(ctx)
+	setting, err := i.Reader.TrashSetting(ctx)
 	// Every caller has just read a record, so Forbidden comes from a server of v0.3.0 or older, which has no trash.
 	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
 		return false, nil

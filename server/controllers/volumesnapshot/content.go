@@ -117,7 +117,7 @@ func (p *planner) createRecord(c *content, name string) error {
 	room := p.room.In(p.view)
 	if refusal := room.Refusal(source.Node, &record.Spec); refusal != "" {
 		p.At(p.now.Add(spaceRetryDelay))
-		return fmt.Errorf("node %s %s; delete volumes or volume snapshots on that node, or move the volume", source.Node, refusal)
+		return fmt.Errorf("node %s %s; move the volume, or delete volumes or volume snapshots on that node that you do not need", source.Node, refusal)
 	}
 	room.Take(name, &record.Spec)
 	p.Create(copies.Store, record)

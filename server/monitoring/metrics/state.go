@@ -57,14 +57,14 @@ var (
 	fsmCached    = desc("holt_fsm_encodings", "Objects whose JSON is cached.")
 	fsmCacheSize = desc("holt_fsm_encoding_bytes", "Memory used by the cached JSON.")
 	objects      = desc("apiserver_storage_objects", "Objects of each resource.", "resource")
-	volumes      = desc("holt_volumes", "Number of volumes in the \"sized\" and \"replicated\" storage classes, by health: Healthy, Degraded or Unavailable.", "health")
+	volumes      = desc("holt_volumes", "Number of volumes in the \"sized\" and \"replicated\" storage classes, by health: Healthy, Degraded, Unavailable or Unknown.", "health")
 	objectsOf    = desc("apiserver_resource_objects", "Objects of each resource.", "group", "resource")
 )
 
 // Describe implements prometheus.Collector.
 func (s *State) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{raftTerm, raftCommit, raftApplied, raftLeader, raftVoter, raftHas, fsmRevision, fsmObjects,
-		fsmBytes, fsmLimit, fsmEvents, fsmEventSize, fsmCached, fsmCacheSize, objects, objectsOf, raftTimeout, raftVoters, raftWrites, volumes} {
+		fsmBytes, fsmLimit, fsmEvents, fsmEventSize, fsmCached, fsmCacheSize, objects, objectsOf, raftTimeout, raftVoters, raftWrites, volumes, localVolumes, unusedData} {
 		to <- d
 	}
 }

@@ -57,7 +57,7 @@ func (n Node) StartHolt(ctx context.Context, binary, dir string) (*Cluster, erro
 func (h holtNode) programs() []program {
 	api := fmt.Sprintf("https://%s:%d", NodeAddress, holtPort)
 	return []program{{name: "holt", api: api, ready: api + "/readyz",
-		command: []string{h.binary, "server", "--name", h.Name, "--agent", "--agent-config", filepath.Join(h.dir, "agent.yaml")}}}
+		command: []string{"env", "HOLT_CLUSTER_RECORD=", h.binary, "server", "--name", h.Name, "--agent", "--agent-config", filepath.Join(h.dir, "agent.yaml")}}}
 }
 
 func (holtNode) administrator() (pki.Identity, error) {
