@@ -40,48 +40,57 @@ func (o stagedObjects) staging(id string) *staging {
 // pieces can be trusted only once SplitSnapshot has returned without an error. It keeps one piece in memory at a time. It
 // fails with ErrBadSnapshot, or with the error of stage.
 func SplitSnapshot(r io.Reader, id string, size int, stage func(piece Stage, resources []string) error) (uint64, error) {
+	holdNothing := func(Key) bool { return false }
+	changeNothing := func(map[Key][]byte) (map[Key][]byte, error) { return nil, nil }
+	return SplitAmended(r, id, size, holdNothing, changeNothing, stage)
+}
+
+// splitter collects objects, and stages them whenever a piece is full.
+type splitter struct {
+	size  int
+	stage func(piece Stage, resources []string) error
+	z     *zstd.Encoder
+
+	next      Stage
+	records   []snapshotRecord
+	resources []string
+	filled    int
+}
+
+func newSplitter(id string, size int, stage func(Stage, []string) error) (*splitter, error) {
 	z, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	next := Stage{ID: id}
-	var records []snapshotRecord
-	var resources []string
-	filled := 0
-	flush := func() error {
-		plain, err := encMode.Marshal(records)
-		if err != nil {
+	return &splitter{size: size, stage: stage, z: z, next: Stage{ID: id}}, nil
+}
+
+func (s *splitter) add(rec snapshotRecord) error {
+	cost := len(rec.Raw) + objectOverhead // tiny objects take time to apply too
+	if s.filled > 0 && s.filled+cost > s.size {
+		if err := s.flush(); err != nil {
 			return err
 		}
-		next.Objects = z.EncodeAll(plain, nil)
-		// The piece is reset even if stage fails, which is harmless because the error stops the split.
-		err = stage(next, slices.Compact(resources))
-		next.Offset += uint64(len(records))
-		records = nil
-		resources = nil
-		filled = 0
+	}
+	s.records = append(s.records, rec)
+	s.resources = append(s.resources, rec.Resource)
+	s.filled += cost
+	return nil
+}
+
+func (s *splitter) flush() error {
+	plain, err := encMode.Marshal(s.records)
+	if err != nil {
 		return err
 	}
-
-	contents, err := readContents(r, func(revision uint64, rec snapshotRecord) error {
-		cost := len(rec.Raw) + objectOverhead // tiny objects take time to apply too
-		next.Revision = revision
-		if filled > 0 && filled+cost > size {
-			if err := flush(); err != nil {
-				return err
-			}
-		}
-		records = append(records, rec)
-		resources = append(resources, rec.Resource)
-		filled += cost
-		return nil
-	})
-	if err != nil {
-		return next.Offset, err
-	}
-	next.Revision = contents.Revision
-	err = flush()
-	return next.Offset, err
+	s.next.Objects = s.z.EncodeAll(plain, nil)
+	// The piece is reset even if stage fails, which is harmless because the error stops the split.
+	err = s.stage(s.next, slices.Compact(s.resources))
+	s.next.Offset += uint64(len(s.records))
+	s.records = nil
+	s.resources = nil
+	s.filled = 0
+	return err
 }
 
 func decodePiece(piece []byte) (records []snapshotRecord, err error) {
