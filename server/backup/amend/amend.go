@@ -1,0 +1,139 @@
+package amend
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+const (
+	namespaces = "namespaces"
+	nodes      = "nodes"
+	// maxEffectBytes keeps an answer below the 1 MiB that a follower passes on from the leader.
+	maxEffectBytes = 512 << 10
+	// maxUnreportedNodes does the same for the names of nodes.
+	maxUnreportedNodes = 1000
+)
+
+var (
+	resources = []string{namespaces, nodes, volumeutil.Claims, volumeutil.Volumes, copies.Store,
+		volumeutil.Snapshots, volumeutil.SnapshotContents}
+	registry = sync.OnceValue(kinds.Builtin)
+)
+
+// Needs reports whether Backup needs the object with this key.
+func Needs(key fsm.Key) bool { return slices.Contains(resources, key.Resource) }
+
+// Result is the outcome of Backup.
+type Result struct {
+	// Changes has the new stored form of each changed object. It is nil for an object that must not be restored.
+	Changes map[fsm.Key][]byte
+	Plan    snapshotapi.Plan
+}
+
+// amendment applies the rules to one backup.
+type amendment struct {
+	// backup is edited in place, and becomes the restored state.
+	backup  *objects
+	present *present
+	effects []snapshotapi.Effect
+	// leftOut has the data that the left-out records pointed to.
+	leftOut map[string][]holding
+}
+
+// Backup applies all rules. stored has the stored form of each object of the backup that Needs selects. view is the state
+// that the restore replaces, or nil if there is none. Backup fails if it cannot decode an object.
+func Backup(stored map[fsm.Key][]byte, view *fsm.View, now time.Time) (Result, error) {
+	a := amendment{backup: newObjects(), present: newPresent(view), leftOut: map[string][]holding{}}
+	// An object may come from a build that encodes it differently, so changes are found by comparing this build's encodings.
+	before := map[fsm.Key][]byte{}
+	for key, raw := range stored {
+		kind := registry().ByStore(key.Resource)
+		value, err := kind.Decode(raw)
+		if err != nil {
+			return Result{}, fmt.Errorf("%s: %w", key, err)
+		}
+		value = value.DeepCopyObject().(fsm.Value) // a decoded object may share memory with others
+		before[key], err = kind.Encode(value)
+		if err != nil {
+			return Result{}, fmt.Errorf("%s: %w", key, err)
+		}
+		a.backup.add(key, value)
+	}
+	a.present.sameCluster = a.present.clusterID() != "" && a.present.clusterID() == a.backup.clusterID()
+
+	// Retain comes first, because a volume that keeps it has no pending deletion. The effects and the reports come last,
+	// because they describe the outcome of the other rules.
+	a.keepRetain()
+	a.cancelClaimDeletions()
+	a.protectSnapshots()
+	a.markExistingData()
+	a.stopVolumeDeletions()
+	a.markClaims()
+	a.compareWithPresent()
+	a.updateReports(now)
+
+	changes := map[fsm.Key][]byte{}
+	for key, old := range before {
+		value, restored := a.backup.all[key]
+		if !restored {
+			changes[key] = nil
+			continue
+		}
+		raw, err := registry().ByStore(key.Resource).Encode(value)
+		if err != nil {
+			return Result{}, fmt.Errorf("%s: %w", key, err)
+		}
+		if !bytes.Equal(raw, old) {
+			changes[key] = raw
+		}
+	}
+	return Result{Changes: changes, Plan: a.plan()}, nil
+}
+
+// note records an effect. about describes the volume.
+func (a *amendment) note(kind snapshotapi.Kind, about snapshotapi.Effect, note string) {
+	about.Kind = kind
+	about.Note = note
+	a.effects = append(a.effects, about)
+}
+
+// plan sorts the effects, and leaves out the least serious ones if there are too many.
+func (a *amendment) plan() snapshotapi.Plan {
+	slices.SortFunc(a.effects, func(x, y snapshotapi.Effect) int {
+		return cmp.Or(
+			cmp.Compare(slices.Index(snapshotapi.Kinds, x.Kind), slices.Index(snapshotapi.Kinds, y.Kind)),
+			cmp.Compare(x.Namespace, y.Namespace),
+			cmp.Compare(x.Claim, y.Claim),
+			cmp.Compare(x.Volume, y.Volume),
+			cmp.Compare(x.Note, y.Note))
+	})
+	plan := snapshotapi.Plan{Effects: []snapshotapi.Effect{}, Omitted: map[snapshotapi.Kind]int{}}
+	size := 0
+	for _, effect := range a.effects {
+		encoded, _ := json.Marshal(effect) // strings cannot fail
+		size += len(encoded)
+		if size > maxEffectBytes {
+			plan.Omitted[effect.Kind]++
+		} else {
+			plan.Effects = append(plan.Effects, effect)
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(a.present.nodes)) {
+		if !a.present.reportIsCurrent(node) && len(plan.UnreportedNodes) < maxUnreportedNodes {
+			plan.UnreportedNodes = append(plan.UnreportedNodes, node)
+		}
+	}
+	return plan
+}

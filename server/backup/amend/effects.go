@@ -1,0 +1,198 @@
+package amend
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+// compareWithPresent lists the volumes whose restored records do not lead to their data.
+func (a *amendment) compareWithPresent() {
+	for _, name := range a.present.builtInNames() {
+		a.checkOrphaned(name)
+	}
+	for _, name := range a.backup.builtInNames() {
+		a.checkPlacement(name)
+	}
+	a.compareExternalVolumes()
+	a.compareExternalContents()
+}
+
+// builtInNames returns the names of the built-in volumes and volume snapshots, in alphabetical order.
+func (o *objects) builtInNames() (names []string) {
+	for name := range o.records {
+		names = append(names, name)
+	}
+	for name := range o.volumes {
+		if o.records[name] == nil && o.volume(name).Exists() {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// checkOrphaned notes a present volume that loses its records or its claim.
+func (a *amendment) checkOrphaned(name string) {
+	held := a.present.holdings(name)
+	_, leftOut := a.leftOut[name]
+	if len(held) == 0 || leftOut {
+		return
+	}
+	note := ""
+	if restored := a.backup.volume(name); restored.Exists() {
+		hasClaimNow := a.present.claimOf(a.present.volumes[name]) != nil
+		awaitsClaim := restored.PV == nil && volumeutil.Has(restored.Record, pendingClaim)
+		if !hasClaimNow || awaitsClaim || a.backup.claimOf(restored.PV) != nil {
+			return
+		}
+		note = "it has no PVC in the backup"
+	}
+	about := a.present.describe(name)
+	about.Nodes = nodesOf(preferInUse(held))
+	about.Command = a.adoptCommand(name, held)
+	if isSnapshot(held) {
+		note = "a volume snapshot"
+	}
+	a.note(snapshotapi.Orphaned, about, note)
+}
+
+// checkPlacement compares the nodes that a restored volume expects its data on with the nodes that have it.
+func (a *amendment) checkPlacement(name string) {
+	expected := inUse(a.backup.recorded(name))
+	restored := a.backup.volume(name)
+	claim := a.backup.claimOf(restored.PV)
+	if len(expected) == 0 || claim != nil && a.backup.doomed(claim) {
+		return
+	}
+	held := preferInUse(a.present.holdings(name))
+	inPlace := slices.DeleteFunc(slices.Clone(held), func(h holding) bool { return !holds(expected, h.Node) })
+	about := a.backup.describe(name)
+	switch {
+	case len(held) == 0 && a.allLack(expected):
+		about.Command = importCommand(restored)
+		a.note(snapshotapi.WithoutData, about, "")
+	case len(held) == 0:
+		a.note(snapshotapi.Unverified, about, "")
+	case len(inPlace) == 0, held[0].inUse && len(inPlace) < len(held):
+		about.Nodes = nodesOf(held)
+		about.Command = a.adoptCommand(name, held)
+		a.note(snapshotapi.Misplaced, about, "the backup points to "+strings.Join(nodesOf(expected), " and "))
+	case slices.ContainsFunc(inPlace, func(h holding) bool { return h.InTrash() }):
+		a.note(snapshotapi.FromTrash, about, "")
+	}
+}
+
+// allLack reports whether the nodes would have reported the data if they had it.
+func (a *amendment) allLack(expected []holding) bool {
+	return !slices.ContainsFunc(expected, func(h holding) bool { return !a.present.reportIsComplete(h.Node) })
+}
+
+func importCommand(v volumedata.Volume) string {
+	label := labelOf(v)
+	if v.Claim() == nil || label.Claim == "" {
+		return ""
+	}
+	return fmt.Sprintf("holt volume import %s FILE -n %s", label.Claim, label.Namespace)
+}
+
+// adoptCommand returns the command that attaches the data to its claim after the restore. It is empty for a volume snapshot.
+func (a *amendment) adoptCommand(name string, held []holding) string {
+	if isSnapshot(held) {
+		return ""
+	}
+	chosen := preferInUse(held)
+	var candidates []volumedata.Found
+	for _, h := range chosen {
+		candidates = append(candidates, h.Found)
+	}
+	restored := a.backup.volume(name)
+	claim := a.backup.claimOf(restored.PV)
+	if claim == nil {
+		// The data goes to the claim in its label, which may have another volume in the backup.
+		restored = volumedata.Volume{Name: name}
+		claim = a.backup.claims[claimKey(candidates[0].Namespace, candidates[0].Claim)]
+	}
+	command := volumedata.AdoptCommand(restored, candidates)
+	hasOtherVolume := claim != nil && claim.Spec.VolumeName != "" && claim.Spec.VolumeName != name
+	usesOtherCopy := slices.ContainsFunc(inUse(a.backup.recorded(name)), func(h holding) bool {
+		return holds(a.present.holdings(name), h.Node) && !holds(chosen, h.Node)
+	})
+	if hasOtherVolume || usesOtherCopy {
+		command += " --replace"
+	}
+	return command
+}
+
+func isSnapshot(held []holding) bool { return held[0].Image != nil && held[0].Image.Snapshot }
+
+func inUse(all []holding) []holding {
+	return slices.DeleteFunc(slices.Clone(all), func(h holding) bool { return !h.inUse })
+}
+
+// preferInUse returns the copies that pods use, or all copies if pods use none.
+func preferInUse(all []holding) []holding {
+	if used := inUse(all); len(used) > 0 {
+		return used
+	}
+	return all
+}
+
+func nodesOf(all []holding) (names []string) {
+	for _, h := range all {
+		names = append(names, h.Node)
+	}
+	return names
+}
+
+// compareExternalVolumes covers the volumes of CSI drivers and of administrators. No node reports their data.
+func (a *amendment) compareExternalVolumes() {
+	restored := map[handle]bool{}
+	for name, pv := range a.backup.volumes {
+		claim := a.backup.claimOf(pv)
+		hasClaim := claim != nil && !a.backup.doomed(claim)
+		restored[handleOfVolume(pv)] = restored[handleOfVolume(pv)] || hasClaim
+		if builtIn(pv) || !hasClaim || len(a.present.sameVolumes(pv)) > 0 {
+			continue
+		}
+		if a.present.sameCluster && !retains(pv) {
+			a.note(snapshotapi.WithoutData, a.backup.describe(name), "deleted since, so its driver has probably erased it")
+		} else {
+			a.note(snapshotapi.Unverified, a.backup.describe(name), handleOfVolume(pv).String())
+		}
+	}
+	for name, pv := range a.present.volumes {
+		hasClaim, exists := restored[handleOfVolume(pv)]
+		losesClaim := a.present.claimOf(pv) != nil && !hasClaim
+		if !builtIn(pv) && (!exists || losesClaim) {
+			a.note(snapshotapi.Orphaned, a.present.describe(name), handleOfVolume(pv).String())
+		}
+	}
+}
+
+func (a *amendment) compareExternalContents() {
+	restored := map[handle]bool{}
+	for _, c := range a.backup.contents {
+		restored[handleOfContent(c)] = true
+		if !c.builtIn() && !c.retains() && a.contentIsGone(c) {
+			a.note(snapshotapi.WithoutData, c.describe(), "a volume snapshot that was deleted since")
+		}
+	}
+	for name, c := range a.present.contents {
+		if !c.builtIn() && a.backup.contents[name] == nil && !restored[handleOfContent(c)] {
+			a.note(snapshotapi.Orphaned, c.describe(), "a volume snapshot; "+handleOfContent(c).String())
+		}
+	}
+}
+
+// String says where an administrator finds the data.
+func (h handle) String() string {
+	if h.driver == "" {
+		return "not managed by Holt"
+	}
+	return fmt.Sprintf("handle %q of the CSI driver %s", h.id, h.driver)
+}

@@ -1,0 +1,96 @@
+package amend
+
+import (
+	"cmp"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+// markExistingData changes the records that would make an agent create a volume which has been created since.
+func (a *amendment) markExistingData() {
+	for name, pv := range a.backup.volumes {
+		if localvolume.NodeOf(pv) == "" || pv.Annotations[localvolume.MadeAnnotation] != "" {
+			continue
+		}
+		if len(a.present.recorded(name)) > 0 || len(a.present.reported(name)) > 0 {
+			pv.Annotations[localvolume.MadeAnnotation] = "true"
+		}
+	}
+	for _, record := range a.backup.records {
+		if !hasHadData(&record.Spec) {
+			a.advanceRecord(record)
+		}
+	}
+}
+
+// hasHadData reports whether agents neither create nor format the image of a Current copy.
+func hasHadData(spec *copies.Spec) bool {
+	uncreated := func(c copies.Copy) bool { return c.State == copies.Current && c.Size == 0 }
+	return spec.Capacity > 0 && !slices.ContainsFunc(spec.Copies, uncreated)
+}
+
+func (a *amendment) advanceRecord(record *copies.VolumeCopies) {
+	spec := &record.Spec
+	now := a.present.records[record.Name]
+	// A Terminating record may have lost some of its copies, and a replicated volume needs both.
+	if now != nil && !terminating(now) && hasHadData(&now.Spec) {
+		next := now.Spec.Clone()
+		if next.Mirror != nil && spec.Mirror != nil {
+			next.Mirror.Port = spec.Mirror.Port // only this port is certain to be unique among the backup's records
+		}
+		*spec = next
+		return
+	}
+	for _, h := range a.present.holdings(record.Name) {
+		if h.Image == nil {
+			continue
+		}
+		// An image of unknown capacity may have a file system too.
+		spec.Capacity = max(spec.Capacity, cmp.Or(h.Image.Capacity, spec.Request))
+		for i := range spec.Copies {
+			c := &spec.Copies[i]
+			if c.Size == 0 && (c.State == copies.Current || c.Node == h.Node) {
+				c.Size = cmp.Or(h.Image.Size, spec.Request)
+			}
+		}
+	}
+}
+
+// markClaims keeps claims from getting an empty volume, and pods from mounting a half-imported one.
+func (a *amendment) markClaims() {
+	for key, claim := range a.backup.claims {
+		if node := a.nodeWithDataFor(claim); node != "" {
+			volumeutil.Annotate(claim, volumedata.DataOnNodeAnnotation, node)
+		}
+		now := a.present.claims[key]
+		if now == nil || now.UID != claim.UID {
+			continue
+		}
+		if mark, incomplete := now.Annotations[transfer.IncompleteAnnotation]; incomplete {
+			volumeutil.Annotate(claim, transfer.IncompleteAnnotation, mark)
+		} else {
+			delete(claim.Annotations, transfer.IncompleteAnnotation)
+		}
+	}
+}
+
+// nodeWithDataFor returns a node that has data for an unbound claim, or that is about to create it. It returns "" if there is
+// none.
+func (a *amendment) nodeWithDataFor(claim *corev1.PersistentVolumeClaim) string {
+	if volumeutil.FullyBound(claim) {
+		return ""
+	}
+	name := volumeutil.VolumeName(claim)
+	candidates := slices.Concat(nodesOf(a.present.holdings(name)), a.present.describe(name).Nodes)
+	if len(candidates) == 0 {
+		return ""
+	}
+	return candidates[0]
+}
