@@ -408,6 +408,12 @@ func TestSnapshotsAreForAdministrators(t *testing.T) {
 		if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: snapshotapi.PathRestore, Body: []byte("x")}, nil); !apierrors.IsForbidden(err) {
 			t.Errorf("%s restores: %v", who.User, err)
 		}
+		if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: snapshotapi.PathPreview, Body: []byte("x")}, nil); !apierrors.IsForbidden(err) {
+			t.Errorf("%s previews: %v", who.User, err)
+		}
+		if _, err := backup.NewClient(cl).ListOf(t.Context(), c.Name); !apierrors.IsForbidden(err) {
+			t.Errorf("%s reaches the stored backups: %v", who.User, err)
+		}
 		if _, err := backup.NewClient(cl).List(t.Context()); !apierrors.IsForbidden(err) {
 			t.Errorf("%s lists: %v", who.User, err)
 		}

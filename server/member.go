@@ -184,7 +184,7 @@ func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.S
 		ClusterCIDR: cfg.clusterCIDRs().String(), ServiceCIDR: cfg.serviceCIDRs().String(),
 	}
 	saver := backup.NewSaver(raftlog.State{Store: store, Raft: raft}, keys.Ring, here)
-	restorer := backup.NewRestorer(raftlog.Restore{Raft: raft}, keys.Ring, here, bootstrap.ClusterIdentity)
+	restorer := backup.NewRestorer(raftlog.Restore{Raft: raft}, saver, backup.Directory{Path: cfg.SnapshotDir}, bootstrap.ClusterIdentity)
 	var schedule *backup.Schedule
 	if cfg.SnapshotInterval > 0 {
 		schedule = &backup.Schedule{Dir: cfg.SnapshotDir, Interval: cfg.SnapshotInterval, Keep: cfg.SnapshotKeep,
@@ -204,7 +204,7 @@ func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.S
 	}
 	return backup.Service{Store: store, Handler: &backup.Handler{
 		Saver: saver, Restorer: restorer, Schedule: schedule,
-		Forwarder: forwarder, Allow: admin.Allowed, Log: cfg.Log,
+		Forwarder: forwarder, Members: raft.Members, Allow: admin.Allowed, Log: cfg.Log,
 	}}, nil
 }
 

@@ -8,8 +8,11 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"strconv"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
@@ -24,7 +27,9 @@ type Client struct {
 	Progress Progress
 	// Repeating is called with the cause whenever a save or a restore starts over. It may be nil.
 	Repeating func(cause error)
-	client    *client.Client
+	// Options apply to each restore.
+	Options snapshotapi.Options
+	client  *client.Client
 }
 
 // NewClient creates a Client that uses c.
@@ -76,7 +81,7 @@ func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring)
 	if err := check(path, ring, c.Progress); err != nil {
 		return done, err
 	}
-	answer, err := c.send(ctx, func() (io.ReadCloser, error) { return openForUpload(path, ring, c.Progress) })
+	answer, err := c.send(ctx, func() (io.ReadCloser, error) { return openForUpload(path, ring, c.Progress, "restoring") })
 	if err != nil {
 		return done, err
 	}
@@ -85,6 +90,50 @@ func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring)
 		return done, fmt.Errorf("decode the server's response to the restore: %w", err)
 	}
 	return done, nil
+}
+
+// ErrNoPreview means that the server or its leader does not know previews.
+var ErrNoPreview = errors.New("the cluster has a server that runs v0.3.0 or older")
+
+// Preview checks the file, and returns what Restore would do to volumes. It changes nothing.
+func (c *Client) Preview(ctx context.Context, path string, ring encryption.Ring) (snapshotapi.Plan, error) {
+	var plan snapshotapi.Plan
+	if err := check(path, ring, c.Progress); err != nil {
+		return plan, err
+	}
+	answer, err := c.client.Stream(ctx, client.Request{
+		Method:      http.MethodPost,
+		Path:        snapshotapi.PathPreview,
+		Body:        func() (io.ReadCloser, error) { return openForUpload(path, ring, c.Progress, "comparing") },
+		ContentType: "application/octet-stream",
+		Idempotent:  true,
+	})
+	if apierrors.IsNotFound(err) {
+		return plan, ErrNoPreview
+	}
+	if err != nil {
+		return plan, err
+	}
+	defer answer.Close()
+	if err := json.NewDecoder(answer).Decode(&plan); err != nil {
+		return plan, fmt.Errorf("decode the server's preview of the restore: %w", err)
+	}
+	return plan, nil
+}
+
+// PinState makes Restore fail if another restore finishes between this call and its own last step. Without that, an attempt
+// that has waited for another administrator's restore would overwrite it.
+func (c *Client) PinState(ctx context.Context) error {
+	var system corev1.Namespace
+	if err := c.client.Get(ctx, corev1.SchemeGroupVersion.WithResource("namespaces"), "", metav1.NamespaceSystem, &system); err != nil {
+		return fmt.Errorf("read the namespace %s: %w", metav1.NamespaceSystem, err)
+	}
+	since, err := strconv.ParseUint(system.ResourceVersion, 10, 64)
+	if err != nil {
+		return fmt.Errorf("read the resource version of the namespace %s: %w", metav1.NamespaceSystem, err)
+	}
+	c.Options.Since = since
+	return nil
 }
 
 // checkSize fails if the file is too large for the cluster as it is now, or if it cannot find that out.
@@ -101,7 +150,7 @@ func (c *Client) checkSize(ctx context.Context, path string) error {
 	return err
 }
 
-// List returns the scheduled files of the server that answers.
+// List returns the backups on the disk of the server that answers.
 func (c *Client) List(ctx context.Context) ([]Entry, error) {
 	var entries []Entry
 	err := c.client.Do(ctx, client.Request{Method: http.MethodGet, Path: snapshotapi.PathList}, &entries)
@@ -123,12 +172,12 @@ func check(path string, ring encryption.Ring, progress Progress) error {
 
 // openForUpload opens a backup for sending. If the ring has keys, the reader yields a decrypted copy. The caller must close
 // the reader, which also closes the file.
-func openForUpload(path string, ring encryption.Ring, progress Progress) (io.ReadCloser, error) {
+func openForUpload(path string, ring encryption.Ring, progress Progress, step string) (io.ReadCloser, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	content := progress.File("restoring", f)
+	content := progress.File(step, f)
 	if ring.Primary() == "" {
 		return struct {
 			io.Reader

@@ -8,9 +8,13 @@
 // exchanged. The revision, object count and digest of the body must match the header.
 //
 //	save:     Linearize -> view -> file, streamed; writes go on meanwhile
-//	restore:  file, checked as it is read -> pieces -> the log (fsm.Stage) -> complete and verified -> fsm.Replace
+//	restore:  file, checked as it is read -> save the present state -> amend -> pieces in the log (fsm.Stage) -> fsm.Replace
 //
-// A large backup is staged as objects, which the servers decode as they arrive, so no server holds the whole file.
+// A large backup is staged as objects, which the servers decode as they arrive, so no server holds the whole file. Only the
+// objects that package amend needs wait for the end of the file.
+//
+// The state from before a restore stays in the leader's Directory until an administrator removes it. It is removed at once
+// if the restore has certainly failed.
 //
 // A restore replaces all objects except the running cluster's identity (see NewRestorer). The replacement is one log
 // entry, so after a failure all servers have the old state or all have the new one.

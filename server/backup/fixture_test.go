@@ -111,6 +111,15 @@ func holding(ring encryption.Ring) func() encryption.Ring {
 	return func() encryption.Ring { return ring }
 }
 
+// restorer returns a Restorer with its own directory, on a disk with plenty of space.
+func restorer(t testing.TB, c *cluster, ring encryption.Ring, keep []fsm.Selection) *backup.Restorer {
+	return backup.NewRestorer(c, backup.NewSaver(c, holding(ring), here), withFreeSpace(t, 1<<40), keep)
+}
+
+func withFreeSpace(t testing.TB, bytes uint64) backup.Directory {
+	return backup.Directory{Path: t.TempDir(), Free: func(string) (uint64, error) { return bytes, nil }}
+}
+
 // save returns a file of the cluster's state.
 func save(t testing.TB, c *cluster, ring encryption.Ring) []byte { return saveAs(t, c, ring, here) }
 

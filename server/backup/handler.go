@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/transport/admin"
 )
 
@@ -29,6 +30,8 @@ type Handler struct {
 	Schedule *Schedule
 	// Forwarder takes a restore to the leader.
 	Forwarder admin.Forwarder
+	// Members returns the servers of the cluster.
+	Members func() []consensus.Member
 	// Allow reports whether the request is an administrator's, or another server's on behalf of one.
 	Allow func(*http.Request) bool
 	Log   *slog.Logger
@@ -73,18 +76,40 @@ func (h *Handler) Restore(w http.ResponseWriter, r *http.Request) {
 	if !h.admit(w, r, http.MethodPost) {
 		return
 	}
-	body := &deadlineReader{r: http.MaxBytesReader(w, r.Body, maxFile), ctrl: http.NewResponseController(w)}
-	defer body.detach()
-	h.Forwarder.OnLeader(w, r, body, handlerErrors, func(ctx context.Context, file io.Reader) (any, error) {
+	options, err := snapshotapi.ParseOptions(r.URL.Query())
+	if err != nil {
+		admin.WriteStatus(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	h.uploadToLeader(w, r, func(ctx context.Context, file io.Reader) (any, error) {
 		h.Log.Warn("restoring a snapshot", "from", r.RemoteAddr)
-		done, err := h.Restorer.Restore(ctx, file)
+		done, err := h.Restorer.Restore(ctx, file, options)
 		if err != nil {
 			h.Log.Error("could not restore the snapshot", "error", err)
 			return nil, err
 		}
 		h.Log.Warn("a snapshot was restored", "objects", done.Objects, "before", done.Before, "snapshot", done.Snapshot, "after", done.After)
-		return snapshotapi.Answer(done), nil
+		if done.Backup != nil {
+			h.Log.Info("the state from before the restore is saved", "path", done.Backup.Path)
+		}
+		return done, nil
 	})
+}
+
+// Preview responds with what a restore of the uploaded backup would do to volumes. The leader computes it, because the
+// leader's release decides what a restore does.
+func (h *Handler) Preview(w http.ResponseWriter, r *http.Request) {
+	if !h.admit(w, r, http.MethodPost) {
+		return
+	}
+	h.uploadToLeader(w, r, func(ctx context.Context, file io.Reader) (any, error) { return h.Restorer.Preview(ctx, file) })
+}
+
+// uploadToLeader runs do on the leader, with the backup in the request.
+func (h *Handler) uploadToLeader(w http.ResponseWriter, r *http.Request, do admin.Action) {
+	body := &deadlineReader{r: http.MaxBytesReader(w, r.Body, maxFile), ctrl: http.NewResponseController(w)}
+	defer body.detach()
+	h.Forwarder.OnLeader(w, r, body, handlerErrors, do)
 }
 
 func (h *Handler) takesLarge(w http.ResponseWriter, r *http.Request) {
@@ -133,18 +158,15 @@ func (d *deadlineReader) detach() {
 	d.ctrl = nil
 }
 
-// List answers with the scheduled files.
+// List answers with the backups on this server's disk.
 func (h *Handler) List(w http.ResponseWriter, r *http.Request) {
 	if !h.admit(w, r, http.MethodGet) {
 		return
 	}
-	entries := []Entry{}
-	if h.Schedule != nil {
-		var err error
-		if entries, err = h.Schedule.List(); err != nil {
-			handlerErrors.Write(w, err)
-			return
-		}
+	entries, err := h.Restorer.files.List()
+	if err != nil {
+		handlerErrors.Write(w, err)
+		return
 	}
 	admin.WriteJSON(w, http.StatusOK, entries)
 }
@@ -168,6 +190,10 @@ const SealedAdvice = "pass --keyring with a file from holt keys export that cont
 var handlerErrors = admin.Errors{
 	{Err: ErrTooLarge, Code: http.StatusRequestEntityTooLarge},
 	{Err: ErrInterrupted, Code: http.StatusServiceUnavailable, Advice: "if this happens again, check the servers with holt status"},
+	{Err: ErrNotSaved, Code: http.StatusInsufficientStorage,
+		Advice: "fix that directory or free some space there, or pass --no-backup to restore without a way to undo it"},
+	{Err: ErrRestoredMeanwhile, Code: http.StatusPreconditionFailed},
+	{Err: ErrNotStored, Code: http.StatusBadRequest},
 	{Err: ErrBusy, Code: http.StatusConflict},
 	{Err: fsm.ErrNotStaged, Code: http.StatusConflict},
 	{Err: ErrNotBackup, Code: http.StatusUnprocessableEntity},

@@ -10,6 +10,8 @@ import (
 // Load fills an empty store with the file's objects, except those that leaveOut selects. kubernetes is the version of the
 // API that this build serves. The objects get revisions above floor, and above the file's. After an error the store may
 // hold staged pieces, so the caller must discard it.
+//
+// There is no present state to compare the backup with, so Load amends it as if the data of every volume still existed.
 func (f *File) Load(ctx context.Context, store *fsm.Store, ring encryption.Ring, kubernetes string, leaveOut []fsm.Selection, floor uint64) error {
 	if err := f.checkVersion(kubernetes); err != nil {
 		return err
@@ -20,7 +22,10 @@ func (f *File) Load(ctx context.Context, store *fsm.Store, ring encryption.Ring,
 	}
 	const id = "load"
 	log := localLog{store, floor}
-	count, err := stageObjects(ctx, log, id, body)
+	count, err := stageObjects(ctx, log, id, body, func(held map[fsm.Key][]byte) (map[fsm.Key][]byte, error) {
+		result, err := amendBackup(held, nil)
+		return result.Changes, err
+	})
 	if err != nil {
 		return err
 	}

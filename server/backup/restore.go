@@ -5,14 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/server/backup/amend"
 	"github.com/holt-project/holt/server/consensus"
 )
 
@@ -38,6 +41,11 @@ var (
 		fsm.MaxStaged>>20)
 	// ErrInterrupted means that a piece of the backup was not committed in time.
 	ErrInterrupted = errors.New("the servers did not acknowledge part of the backup in time, so nothing was restored")
+	// ErrRestoredMeanwhile means that the state is not the one that the client meant to replace.
+	ErrRestoredMeanwhile = errors.New("another restore has finished since this command began, or the namespace kube-system has changed, " +
+		"so nothing was restored; check the cluster's state, and run the command again if you still want to replace it")
+	// ErrNotSaved means that the backup of the present state could not be written. The error includes the reason.
+	ErrNotSaved = errors.New("nothing was restored, because the present state could not be saved first")
 )
 
 // Log is the replicated log, as its leader writes it.
@@ -51,61 +59,157 @@ type Log interface {
 
 // Restorer restores backups into the running cluster. It only works on the leader.
 type Restorer struct {
-	log  Log
-	ring func() encryption.Ring
-	here Header
-	keep []fsm.Selection
+	log   Log
+	saver *Saver
+	files Directory
+	keep  []fsm.Selection
 
 	current atomic.Pointer[string] // the ID of the one restore that is under way
 }
 
-// NewRestorer creates a Restorer. here is the header of this cluster's own backups. keep selects the objects that a restore
-// leaves untouched, because they make up the running cluster's identity.
-func NewRestorer(log Log, ring func() encryption.Ring, here Header, keep []fsm.Selection) *Restorer {
-	return &Restorer{log: log, ring: ring, here: here, keep: keep}
+// NewRestorer creates a Restorer. Before each restore, saver writes the present state to files. keep selects the objects that
+// a restore leaves untouched, because they make up the running cluster's identity.
+func NewRestorer(log Log, saver *Saver, files Directory, keep []fsm.Selection) *Restorer {
+	return &Restorer{log: log, saver: saver, files: files, keep: keep}
 }
 
-// Restore replaces the cluster's state with the state in the file. After an error the state is unchanged, with one
+// Restore replaces the cluster's state with the amended state of the file. After an error the state is unchanged, with one
 // exception: if the last step fails with consensus.ErrUnknownOutcome, the cluster has either all of the old state or all of
 // the new.
-func (r *Restorer) Restore(ctx context.Context, file io.Reader) (fsm.Replaced, error) {
+func (r *Restorer) Restore(ctx context.Context, file io.Reader, options snapshotapi.Options) (snapshotapi.Answer, error) {
 	id := uuid.NewString()
 	if !r.current.CompareAndSwap(nil, &id) {
-		return fsm.Replaced{}, ErrBusy
+		return snapshotapi.Answer{}, ErrBusy
 	}
 	defer r.current.Store(nil)
-	f, err := Open(file)
+	body, err := r.open(file)
 	if err != nil {
-		return fsm.Replaced{}, err
+		return snapshotapi.Answer{}, err
 	}
-	if err := r.checkCompatible(f.Header); err != nil {
-		return fsm.Replaced{}, err
-	}
-	body, err := f.Body(r.ring())
-	if err != nil {
-		return fsm.Replaced{}, err
-	}
-	var done fsm.Replaced
-	size, err := r.stage(ctx, id, body)
-	if err == nil {
-		done, err = r.replace(ctx, fsm.Replace{ID: id, Size: size, Keep: r.keep})
-	} else if errors.Is(err, consensus.ErrUnknownOutcome) {
+
+	var answer snapshotapi.Answer
+	size, err := r.stage(ctx, id, body, func(held map[fsm.Key][]byte) (map[fsm.Key][]byte, error) {
+		return r.prepare(ctx, held, options, &answer)
+	})
+	if errors.Is(err, consensus.ErrUnknownOutcome) {
 		err = ErrInterrupted // whether or not that piece was committed, the state is as before
 	}
 	if err != nil {
-		_ = r.drop(context.WithoutCancel(ctx), id) // if it fails, DropAbandoned does it
+		r.abandon(ctx, id, answer.Backup)
+		return snapshotapi.Answer{}, err
 	}
-	return done, err
+
+	done, err := r.replace(ctx, fsm.Replace{ID: id, Size: size, Keep: r.keep})
+	if err != nil {
+		if answer.Backup != nil && !changedNothing(err) {
+			r.abandon(ctx, id, nil)
+			return snapshotapi.Answer{}, fmt.Errorf("%w (server %s has the state from before in %s)", err, answer.Backup.Server, answer.Backup.Path)
+		}
+		r.abandon(ctx, id, answer.Backup)
+		return snapshotapi.Answer{}, err
+	}
+	answer.Before = done.Before
+	answer.Snapshot = done.Snapshot
+	answer.After = done.After
+	answer.Objects = done.Objects
+	answer.Kept = done.Kept
+	return answer, nil
+}
+
+// Preview reads and verifies the file, and returns what a restore would do to volumes. It changes nothing.
+func (r *Restorer) Preview(ctx context.Context, file io.Reader) (snapshotapi.Plan, error) {
+	body, err := r.open(file)
+	if err != nil {
+		return snapshotapi.Plan{}, err
+	}
+	held, err := readForAmending(body)
+	if err != nil {
+		return snapshotapi.Plan{}, err
+	}
+	result, err := r.amend(ctx, held)
+	return result.Plan, err
+}
+
+// open checks the file's header, and returns its body.
+func (r *Restorer) open(file io.Reader) (io.Reader, error) {
+	f, err := Open(file)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.checkCompatible(f.Header); err != nil {
+		return nil, err
+	}
+	return f.Body(r.saver.ring())
+}
+
+// prepare runs once the whole file has proved valid. It saves the present state, and then amends the backup. Saving can take
+// minutes, so it comes first, or else the amendments would miss the volumes of those minutes. Even if prepare fails, answer
+// has the file that it has saved.
+func (r *Restorer) prepare(ctx context.Context, held map[fsm.Key][]byte, options snapshotapi.Options,
+	answer *snapshotapi.Answer) (map[fsm.Key][]byte, error) {
+	saved, err := r.saver.Begin(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	system, exists := saved.view.Get(fsm.Key{Resource: "namespaces", Name: metav1.NamespaceSystem})
+	if options.Since != 0 && exists && system.Revision > options.Since {
+		return nil, ErrRestoredMeanwhile
+	}
+	if !options.NoBackup {
+		answer.Backup, err = r.files.saveBeforeRestore(ctx, saved)
+		if err != nil {
+			return nil, fmt.Errorf("%w in %s on server %s: %w", ErrNotSaved, r.files.Path, saved.Server, err)
+		}
+	}
+	result, err := r.amend(ctx, held)
+	answer.Volumes = &result.Plan
+	return result.Changes, err
+}
+
+// amend compares the objects of a backup with the state as it is at this moment.
+func (r *Restorer) amend(ctx context.Context, held map[fsm.Key][]byte) (amend.Result, error) {
+	if err := r.saver.state.Linearize(ctx); err != nil {
+		return amend.Result{}, err
+	}
+	view := r.saver.state.View()
+	return amendBackup(held, &view)
+}
+
+func amendBackup(held map[fsm.Key][]byte, present *fsm.View) (amend.Result, error) {
+	result, err := amend.Backup(held, present, time.Now())
+	if err != nil {
+		return amend.Result{}, fmt.Errorf("%w: %w", ErrUnsuitable, err)
+	}
+	return result, nil
+}
+
+// changedNothing reports whether a Replace that failed with err has certainly not taken effect.
+func changedNothing(err error) bool {
+	if errors.Is(err, consensus.ErrUnknownOutcome) {
+		return false
+	}
+	return errors.Is(err, ErrUnsuitable) || errors.Is(err, fsm.ErrNotStaged) ||
+		errors.Is(err, consensus.ErrNotLeader) || errors.Is(err, consensus.ErrUnsupportedResource)
+}
+
+// abandon cleans up after a failed restore. It removes unneeded, unless that is nil, so that a client's repeated attempts
+// leave only one backup.
+func (r *Restorer) abandon(ctx context.Context, id string, unneeded *snapshotapi.StoredFile) {
+	_ = r.drop(context.WithoutCancel(ctx), id) // if it fails, DropAbandoned does it
+	if unneeded != nil {
+		_ = os.Remove(unneeded.Path) // if it stays, it is a valid backup
+	}
 }
 
 // checkCompatible rejects a backup that this cluster could not restore faithfully.
 func (r *Restorer) checkCompatible(h Header) error {
-	if h.ClusterCIDR != r.here.ClusterCIDR || h.ServiceCIDR != r.here.ServiceCIDR {
+	here := r.saver.here
+	if h.ClusterCIDR != here.ClusterCIDR || h.ServiceCIDR != here.ServiceCIDR {
 		return fmt.Errorf("%w: it uses %s for pods and %s for Services, but this cluster uses %s and %s; "+
 			"create a cluster with the snapshot's --cluster-cidr and --service-cidr",
-			ErrOtherRanges, h.ClusterCIDR, h.ServiceCIDR, r.here.ClusterCIDR, r.here.ServiceCIDR)
+			ErrOtherRanges, h.ClusterCIDR, h.ServiceCIDR, here.ClusterCIDR, here.ServiceCIDR)
 	}
-	return h.checkVersion(r.here.Kubernetes)
+	return h.checkVersion(here.Kubernetes)
 }
 
 // checkVersion rejects a backup from a newer API version than kubernetes.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup"
 )
@@ -21,8 +22,8 @@ func TestRestore(t *testing.T) {
 	pieces := 0
 	c.each = func() { pieces++ }
 	keep := []fsm.Selection{{Resource: "configmaps", Namespace: "default", Name: "kept"}}
-	done, err := backup.NewRestorer(c, holding(ring), here, keep).Restore(t.Context(), bytes.NewReader(data))
-	want := fsm.Replaced{Before: 2, Snapshot: 60000, After: 120000, Objects: 60000, Kept: 1}
+	done, err := restorer(t, c, ring, keep).Restore(t.Context(), bytes.NewReader(data), snapshotapi.Options{})
+	want := snapshotapi.Answer{Before: 2, Snapshot: 60000, After: 120000, Objects: 60000, Kept: 1, Volumes: done.Volumes, Backup: done.Backup}
 	if err != nil || done != want || pieces < 3 {
 		t.Errorf("%+v in %d pieces, %v", done, pieces, err)
 	}
@@ -68,7 +69,7 @@ func TestRefusedRestoresChangeNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, "mine")
 			c.lost.set(test.lost)
-			_, err := backup.NewRestorer(c, holding(test.ring), here, nil).Restore(t.Context(), bytes.NewReader(test.data))
+			_, err := restorer(t, c, test.ring, nil).Restore(t.Context(), bytes.NewReader(test.data), snapshotapi.Options{})
 			if !errors.Is(err, test.want) || c.names() != "mine " || c.View().Staged() != "" {
 				t.Errorf("%v, want %v; there is %s, staged %q", err, test.want, c.names(), c.View().Staged())
 			}
@@ -80,7 +81,7 @@ func TestRefusedRestoresChangeNothing(t *testing.T) {
 		h.Cluster = "other"
 	})
 	c := newCluster(t, "mine")
-	if _, err := backup.NewRestorer(c, holding(ring), here, nil).Restore(t.Context(), bytes.NewReader(older)); err != nil {
+	if _, err := restorer(t, c, ring, nil).Restore(t.Context(), bytes.NewReader(older), snapshotapi.Options{}); err != nil {
 		t.Errorf("an older one of another cluster: %v", err)
 	}
 }
@@ -96,13 +97,13 @@ func (s text) WriteTo(w io.Writer) (int64, error) {
 func TestOneRestoreAtATime(t *testing.T) {
 	data := save(t, newCluster(t, "a"), encryption.Ring{})
 	c := newCluster(t, "mine")
-	r := backup.NewRestorer(c, holding(encryption.Ring{}), here, nil)
+	r := restorer(t, c, encryption.Ring{}, nil)
 	var second error
 	c.each = func() {
 		c.each = nil
-		_, second = r.Restore(t.Context(), bytes.NewReader(data))
+		_, second = r.Restore(t.Context(), bytes.NewReader(data), snapshotapi.Options{})
 	}
-	if _, err := r.Restore(t.Context(), bytes.NewReader(data)); err != nil || !errors.Is(second, backup.ErrBusy) {
+	if _, err := r.Restore(t.Context(), bytes.NewReader(data), snapshotapi.Options{}); err != nil || !errors.Is(second, backup.ErrBusy) {
 		t.Errorf("%v, and the second: %v", err, second)
 	}
 }
@@ -120,8 +121,8 @@ func TestAnInterruptedRestoreIsDropped(t *testing.T) {
 			cancel()
 		}
 	}
-	r := backup.NewRestorer(c, holding(encryption.Ring{}), here, nil)
-	if _, err := r.Restore(ctx, bytes.NewReader(data)); !errors.Is(err, context.Canceled) || c.View().Staged() != "" {
+	r := restorer(t, c, encryption.Ring{}, nil)
+	if _, err := r.Restore(ctx, bytes.NewReader(data), snapshotapi.Options{}); !errors.Is(err, context.Canceled) || c.View().Staged() != "" {
 		t.Errorf("%v, staged %q", err, c.View().Staged())
 	}
 	pieces = 0
@@ -129,12 +130,12 @@ func TestAnInterruptedRestoreIsDropped(t *testing.T) {
 		pieces++
 		if pieces == 2 {
 			c.each = nil
-			if err := backup.NewRestorer(c, nil, here, nil).DropAbandoned(t.Context(), c.View()); err != nil {
+			if err := restorer(t, c, encryption.Ring{}, nil).DropAbandoned(t.Context(), c.View()); err != nil {
 				t.Error(err)
 			}
 		}
 	}
-	if _, err := r.Restore(t.Context(), bytes.NewReader(data)); !errors.Is(err, fsm.ErrNotStaged) || c.names() != "mine " {
+	if _, err := r.Restore(t.Context(), bytes.NewReader(data), snapshotapi.Options{}); !errors.Is(err, fsm.ErrNotStaged) || c.names() != "mine " {
 		t.Errorf("%v, there is %s", err, c.names())
 	}
 	if index := c.View().Index(); r.DropAbandoned(t.Context(), c.View()) != nil || c.View().Index() != index {

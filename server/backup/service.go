@@ -28,12 +28,17 @@ func (s Service) Routes() map[string]http.Handler {
 	return map[string]http.Handler{
 		snapshotapi.PathSave:    http.HandlerFunc(s.Handler.Save),
 		snapshotapi.PathRestore: http.HandlerFunc(s.Handler.Restore),
+		snapshotapi.PathPreview: http.HandlerFunc(s.Handler.Preview),
+		snapshotapi.PathStored:  http.HandlerFunc(s.Handler.Stored),
 		snapshotapi.PathList:    http.HandlerFunc(s.Handler.List),
 	}
 }
 
 // Run makes the scheduled backups and cleans up after failed restores, until ctx ends.
 func (s Service) Run(ctx context.Context) {
+	if err := s.Handler.Restorer.files.removePartialFile(); err != nil {
+		s.Handler.Log.Warn("could not remove a partial backup", "error", err)
+	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	if s.Handler.Schedule != nil {

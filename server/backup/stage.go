@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/backup/amend"
 )
 
 const (
@@ -25,13 +27,17 @@ const (
 	pieceTimeout = time.Minute
 )
 
-// stage writes the body to the Raft log in pieces, and returns the size for fsm.Replace. If it succeeds, it has read and
-// verified the whole file.
+// amender returns the changes to a backup, given the objects that amend.Needs selects. It is called once, and only after the
+// whole file has been verified.
+type amender func(held map[fsm.Key][]byte) (changes map[fsm.Key][]byte, err error)
+
+// stage writes the amended body to the Raft log in pieces, and returns the size for fsm.Replace. If it succeeds, it has read
+// and verified the whole file.
 //
 // A small backup is staged as plain bytes, a format that older releases can read, so the format does not prevent a
 // rollback. The restore itself may: while any restore is in the log, package consensus rejects a binary that lacks any
 // of this build's kinds, whether or not the backup contains that kind (see kindGate.checkLog).
-func (r *Restorer) stage(ctx context.Context, id string, body io.Reader) (uint64, error) {
+func (r *Restorer) stage(ctx context.Context, id string, body io.Reader, changes amender) (uint64, error) {
 	head, err := io.ReadAll(io.LimitReader(body, smallBody))
 	if err != nil {
 		return 0, err
@@ -39,14 +45,14 @@ func (r *Restorer) stage(ctx context.Context, id string, body io.Reader) (uint64
 	body = io.MultiReader(bytes.NewReader(head), body)
 	log := pacedLog{r.log}
 	if isSmall(head) {
-		return stageBytes(ctx, log, id, body)
+		return stageBytes(ctx, log, id, body, changes)
 	}
 	unsupported := r.log.TakesLarge(ctx)
 	if unsupported == nil {
-		return stageObjects(ctx, log, id, body)
+		return stageObjects(ctx, log, id, body, changes)
 	}
 	// Some server may be too old for staged objects. Plain bytes still work, up to fsm.MaxStaged.
-	size, err := stageBytes(ctx, log, id, body)
+	size, err := stageBytes(ctx, log, id, body, changes)
 	if errors.Is(err, fsm.ErrStagedTooLarge) {
 		err = fmt.Errorf("%w: %w", ErrTooLarge, unsupported)
 	}
@@ -81,32 +87,59 @@ func isSmall(head []byte) bool {
 	return size < smallState
 }
 
-// stageBytes stages the body as it is. Every server holds all of it, and decodes it in one step. After an error, the pieces
-// that were staged stay until the caller drops them.
-func stageBytes(ctx context.Context, log Log, id string, body io.Reader) (uint64, error) {
-	piece := make([]byte, pieceSize)
+// stageBytes stages the body as one snapshot. Every server holds all of it, and decodes it in one step. A snapshot must be in
+// key order, so the leader reads all of it before it stages anything. After an error, the pieces that were staged stay until
+// the caller drops them.
+func stageBytes(ctx context.Context, log Log, id string, body io.Reader, changes amender) (uint64, error) {
+	snapshot, err := amendedBytes(body, changes)
+	if err != nil {
+		return 0, err
+	}
 	var size uint64
-	for {
-		n, err := io.ReadFull(body, piece)
-		if n > 0 {
-			if _, err := propose(ctx, log, fsm.Stage{ID: id, Offset: size, Data: piece[:n]}); err != nil {
-				return size, err
-			}
-			size += uint64(n)
-		}
-		switch {
-		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // from ReadFull: this was the last piece
-			return size, nil
-		case err != nil:
+	for piece := range slices.Chunk(snapshot, pieceSize) {
+		if _, err := propose(ctx, log, fsm.Stage{ID: id, Offset: size, Data: piece}); err != nil {
 			return size, err
 		}
+		size += uint64(len(piece))
 	}
+	return size, nil
 }
 
-// stageObjects stages the objects of the body. Every server decodes each piece as it arrives. After an error, the pieces
-// that were staged stay until the caller drops them.
-func stageObjects(ctx context.Context, log Log, id string, body io.Reader) (uint64, error) {
-	count, err := fsm.SplitSnapshot(body, id, pieceSize, func(piece fsm.Stage, resources []string) error {
+// amendedBytes reads the whole body, and returns it with the changes. Without changes, the bytes stay as they are.
+func amendedBytes(body io.Reader, changes amender) ([]byte, error) {
+	snapshot, err := io.ReadAll(io.LimitReader(body, fsm.MaxStaged+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(snapshot) > fsm.MaxStaged {
+		return nil, fsm.ErrStagedTooLarge
+	}
+	held, err := fsm.ReadObjects(bytes.NewReader(snapshot), amend.Needs)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnsuitable, err)
+	}
+	changed, err := changes(held)
+	if err != nil || len(changed) == 0 {
+		return snapshot, err
+	}
+	var rewritten bytes.Buffer
+	rewritten.Grow(len(snapshot) + pieceSize)
+	if err := fsm.RewriteSnapshot(&rewritten, bytes.NewReader(snapshot), changed); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnsuitable, err)
+	}
+	return rewritten.Bytes(), nil
+}
+
+// stageObjects stages the objects of the body, and those that may need changes last. Every server decodes each piece as it
+// arrives. After an error, the pieces that were staged stay until the caller drops them.
+func stageObjects(ctx context.Context, log Log, id string, body io.Reader, changes amender) (uint64, error) {
+	verifyAndAmend := func(held map[fsm.Key][]byte) (map[fsm.Key][]byte, error) {
+		if _, err := io.Copy(io.Discard, body); err != nil { // reading to the end verifies the checksum
+			return nil, err
+		}
+		return changes(held)
+	}
+	count, err := fsm.SplitAmended(body, id, pieceSize, amend.Needs, verifyAndAmend, func(piece fsm.Stage, resources []string) error {
 		for _, resource := range resources {
 			if err := log.Stores(ctx, resource); err != nil {
 				return err
@@ -118,11 +151,17 @@ func stageObjects(ctx context.Context, log Log, id string, body io.Reader) (uint
 	if errors.Is(err, fsm.ErrBadSnapshot) && !errors.Is(err, ErrUnsuitable) {
 		return 0, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
+	return count, err
+}
+
+// readForAmending reads and verifies a whole body, and keeps only the objects that amend.Needs selects.
+func readForAmending(body io.Reader) (map[fsm.Key][]byte, error) {
+	held, err := fsm.ReadObjects(body, amend.Needs)
 	if err != nil {
-		return count, err
+		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	_, err = io.Copy(io.Discard, body) // reading to the end verifies the checksum
-	return count, err
+	return held, err
 }
 
 // propose commits one command of a restore. It fails with ErrUnsuitable if the state machine rejects the content.

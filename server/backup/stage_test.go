@@ -21,6 +21,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/consensus"
@@ -62,7 +63,7 @@ func TestOnlyLargeBackupsAreStagedAsObjects(t *testing.T) {
 	} {
 		c := newCluster(t, "mine")
 		c.older = test.older
-		done, err := backup.NewRestorer(c, holding(ring), here, nil).Restore(t.Context(), bytes.NewReader(test.file))
+		done, err := restorer(t, c, ring, nil).Restore(t.Context(), bytes.NewReader(test.file), snapshotapi.Options{})
 		if err != nil || c.View().Len() != test.objects || done.After > fsm.RevisionJump != test.jumps {
 			t.Errorf("%s: %+v, %v", name, done, err)
 		}
@@ -93,7 +94,7 @@ func TestAFailedLargeRestoreChangesNothing(t *testing.T) {
 			c := newCluster(t, "mine")
 			pieces := 0
 			before := c.View().Digest()
-			r := backup.NewRestorer(c, holding(ring), here, nil)
+			r := restorer(t, c, ring, nil)
 			c.each = func() {
 				pieces++
 				if pieces != 3 {
@@ -104,7 +105,7 @@ func TestAFailedLargeRestoreChangesNothing(t *testing.T) {
 				}
 				test.fault(c, cancel)
 			}
-			if _, err := r.Restore(ctx, bytes.NewReader(test.file)); !errors.Is(err, test.want) {
+			if _, err := r.Restore(ctx, bytes.NewReader(test.file), snapshotapi.Options{}); !errors.Is(err, test.want) {
 				t.Errorf("%v, want %v", err, test.want)
 			}
 			c.lost.set(nil)
@@ -122,7 +123,7 @@ func TestARestoreRestsOnlyOnSlowMachines(t *testing.T) {
 			c := newCluster(t)
 			began := time.Now()
 			c.each = func() { time.Sleep(each) }
-			_, err := backup.NewRestorer(c, holding(encryption.Ring{}), here, nil).Restore(t.Context(), bytes.NewReader(file))
+			_, err := restorer(t, c, encryption.Ring{}, nil).Restore(t.Context(), bytes.NewReader(file), snapshotapi.Options{})
 			if took := time.Since(began); err != nil || took != want {
 				t.Errorf("commands of %s: the restore took %s, %v", each, took, err)
 			}
@@ -137,7 +138,7 @@ func TestOldServersRefuseALargeBackupBeforeTheUpload(t *testing.T) {
 	}
 	mixed := newCluster(t)
 	mixed.older = errors.New("upgrade s2 first")
-	h := &backup.Handler{Restorer: backup.NewRestorer(mixed, nil, here, nil), Allow: func(*http.Request) bool { return true }}
+	h := &backup.Handler{Restorer: restorer(t, mixed, encryption.Ring{}, nil), Allow: func(*http.Request) bool { return true }}
 	released := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusMethodNotAllowed) }
 	for want, handler := range map[string]http.HandlerFunc{"upgrade s2 first": h.Restore, "holt upgrade": released} {
 		server := httptest.NewServer(handler)

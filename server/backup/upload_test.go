@@ -105,7 +105,7 @@ func (p pipes) dial(context.Context, string, string) (net.Conn, error) {
 // post restores the body through a Handler and HTTP/2, and returns the status.
 func post(t *testing.T, c *cluster, f admin.Forwarder, body io.Reader) int {
 	t.Helper()
-	h := &backup.Handler{Restorer: backup.NewRestorer(c, holding(encryption.Ring{}), here, nil), Log: slog.New(slog.DiscardHandler),
+	h := &backup.Handler{Restorer: restorer(t, c, encryption.Ring{}, nil), Log: slog.New(slog.DiscardHandler),
 		Allow: func(*http.Request) bool { return true }, Forwarder: f}
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/objects/protected"
 )
@@ -20,6 +21,7 @@ var ClusterIdentity = []fsm.Selection{
 	{Resource: "secrets", Namespace: membership.Namespace, Name: usernames.RevokedPrefix, Prefix: true},
 	{Resource: "configmaps", Namespace: membership.Namespace, Name: "holt-removed-", Prefix: true},
 	{Resource: "configmaps", Namespace: membership.Namespace, Name: protected.ConsoleOpen.Name}, // a restore opens no port
+	{Resource: "configmaps", Namespace: volumedata.TrashNamespace, Name: volumedata.TrashName},  // and never turns the trash off
 	{Resource: "services", Namespace: metav1.NamespaceDefault, Name: apiService},
 	{Resource: "endpointslices.discovery.k8s.io", Namespace: metav1.NamespaceDefault, Name: apiService},
 }
