@@ -74,10 +74,11 @@ func explainUnreadableBackup(source string, err error) error {
 	}
 	pathErr, ok := errors.AsType[*fs.PathError](err)
 	isMissing := ok && pathErr.Path == source && errors.Is(pathErr, fs.ErrNotExist)
-	isScheduled := strings.HasPrefix(source, "holt-") && strings.HasSuffix(source, ".snapshot")
-	if isMissing && isScheduled {
+	hasServersPrefix := strings.HasPrefix(source, "holt-") || strings.HasPrefix(source, "before-restore-")
+	if isMissing && hasServersPrefix && strings.HasSuffix(source, ".snapshot") {
 		return fmt.Errorf("%w\nScheduled backups are files on the servers, by default in /var/lib/holt/server/snapshots "+
-			"(see the server's --snapshot-dir).\nCopy the file to this machine, or run the command on that server with the full path", err)
+			"(see the server's --snapshot-dir).\nCopy the file to this machine, or run the command on that server with the full path.\n"+
+			"To restore it from there, run: holt snapshot restore %s --from-server SERVER", err, source)
 	}
 	return err
 }
@@ -237,12 +238,19 @@ func printReport(w io.Writer, r backup.Report) error {
 	return t.Flush()
 }
 
+// restoreFlags are the flags of holt snapshot restore.
+type restoreFlags struct {
+	output     outputFlag
+	store      s3.Config
+	keyring    string
+	fromServer string
+	noBackup   bool
+	yes        bool
+}
+
 func newSnapshotRestore() *cobra.Command {
-	var output outputFlag
-	var store s3.Config
+	var flags restoreFlags
 	var cluster clusterFlags
-	var keyring string
-	var yes bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Replace the state of a running cluster with a snapshot",
@@ -252,6 +260,10 @@ Objects that were created after the snapshot disappear, deleted objects come bac
 match. The cluster keeps only its identity: its CA, keys, tokens and servers. Revisions never go backwards,
 and clients read everything again.
 
+Without --yes, the command lists what the restore would do to volumes, changes nothing, and exits with code 1.
+With --yes, the leader first saves the present state on its disk, and the command prints how to undo the restore.
+A restore cancels the pending deletions of volumes in the backup, and never turns Retain back into Delete.
+
 If the command fails, the cluster keeps its old state. If it reports that the outcome is unknown, the cluster
 has either the old or the new state, and all servers agree on which.
 
@@ -259,13 +271,12 @@ If the cluster does not have the snapshot's key, because the key was dropped or 
 pass --keyring with a file from holt keys export that contains the key. The snapshot is then decrypted on this
 machine and sent to the server over TLS; the key ring itself is never sent. If all servers are lost, see
 holt server restore --help.`,
-		Example: "  holt snapshot restore state.holt --yes",
-		Args:    arguments("FILE"),
+		Example: `  holt snapshot restore state.holt
+  holt snapshot restore state.holt --yes
+  holt snapshot restore holt-20261226T075039Z.snapshot --from-server server-1 --yes`,
+		Args: arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !yes {
-				return errors.New("a restore replaces everything in the cluster; pass --yes to confirm")
-			}
-			ring, err := readRing(keyring)
+			ring, err := readRing(flags.keyring)
 			if err != nil {
 				return err
 			}
@@ -273,54 +284,107 @@ holt server restore --help.`,
 				if err := c.RequireLeader(ctx); err != nil {
 					return err
 				}
-				var result snapshotapi.Answer
-				bar := progress.New(cmd.ErrOrStderr())
-				err := backup.Fetch(cmd.Context(), store, args[0], bar.Show, func(path string) (err error) {
-					result, err = backupClient(c, bar, "restore").Restore(cmd.Context(), path, ring)
-					return err
-				})
-				bar.End()
-				if err != nil {
-					return explainUnreadableBackup(args[0], err)
+				if flags.yes {
+					return flags.restore(cmd, c, args[0], ring)
 				}
-				if output.isJSON() {
-					return printJSON(cmd, result)
-				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(),
-					"restored %d objects from revision %d and kept %d; the cluster's revision moved from %d to %d\n",
-					result.Objects, result.Snapshot, result.Kept, result.Before, result.After)
-				return err
+				return flags.preview(cmd, c, args[0], ring)
 			})
 		},
 	}
 	cluster.add(cmd)
-	output.add(cmd)
-	cmd.Flags().StringVar(&keyring, "keyring", "",
+	flags.output.add(cmd)
+	cmd.Flags().StringVar(&flags.keyring, "keyring", "",
 		"key ring file with the snapshot's key, if that key was dropped or belongs to another cluster")
-	yesFlag(cmd, &yes, "confirm that you want to replace the cluster's state")
-	s3Flags(cmd, &store)
+	cmd.Flags().StringVar(&flags.fromServer, "from-server", "",
+		"take FILE from the backups on the disk of this `server`, as holt snapshot list shows them")
+	cmd.Flags().BoolVar(&flags.noBackup, "no-backup", false, "do not save the present state first, so the restore cannot be undone")
+	yesFlag(cmd, &flags.yes, "confirm that you want to replace the cluster's state")
+	s3Flags(cmd, &flags.store)
 	return cmd
+}
+
+// withBackup calls use with a client and with the path of the backup on this machine.
+func (f *restoreFlags) withBackup(cmd *cobra.Command, c *client.Client, source string, use func(*backup.Client, string) error) error {
+	bar := progress.New(cmd.ErrOrStderr())
+	defer bar.End()
+	backups := backupClient(c, bar, "restore")
+	backups.Options.NoBackup = f.noBackup
+	usePath := func(path string) error { return use(backups, path) }
+	if f.fromServer != "" {
+		return explainUnreadableBackup(source, backups.FetchStored(cmd.Context(), f.fromServer, source, usePath))
+	}
+	return explainUnreadableBackup(source, backup.Fetch(cmd.Context(), f.store, source, bar.Show, usePath))
+}
+
+// preview prints what the restore would do. It always fails, so that no script takes it for a restore.
+func (f *restoreFlags) preview(cmd *cobra.Command, c *client.Client, source string, ring encryption.Ring) error {
+	const unconfirmed = "nothing was changed, because a restore replaces everything in the cluster; pass --yes to confirm"
+	var plan snapshotapi.Plan
+	err := f.withBackup(cmd, c, source, func(backups *backup.Client, path string) (err error) {
+		plan, err = backups.Preview(cmd.Context(), path, ring)
+		return err
+	})
+	switch {
+	case errors.Is(err, backup.ErrNoPreview):
+		return fmt.Errorf("%s\nWarning: %w, so there is no preview. %s", unconfirmed, err, oldLeaderRisks)
+	case err != nil:
+		return err
+	case f.output.isJSON():
+		err = printJSON(cmd, plan)
+	default:
+		err = printPreview(cmd.OutOrStdout(), plan)
+	}
+	return errors.Join(err, errors.New(unconfirmed))
+}
+
+func (f *restoreFlags) restore(cmd *cobra.Command, c *client.Client, source string, ring encryption.Ring) error {
+	var answer snapshotapi.Answer
+	err := f.withBackup(cmd, c, source, func(backups *backup.Client, path string) (err error) {
+		if _, err := os.Stat(path); err != nil {
+			return err
+		}
+		if err := backups.PinState(cmd.Context()); err != nil {
+			return err
+		}
+		answer, err = backups.Restore(cmd.Context(), path, ring)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if answer.Volumes == nil {
+		fmt.Fprintln(cmd.ErrOrStderr(), oldLeaderWarning)
+	}
+	if f.output.isJSON() {
+		return printJSON(cmd, answer)
+	}
+	return printRestoreAnswer(cmd, answer)
 }
 
 func newSnapshotList() *cobra.Command {
 	var output outputFlag
 	var store s3.Config
 	var cluster clusterFlags
+	var fromServer string
 	cmd := &cobra.Command{
 		Use:   "list [s3://BUCKET/PREFIX]",
-		Short: "List the scheduled snapshots on a server, or the files in an S3 bucket",
-		Long: `List the scheduled snapshots on a server, or the files in an S3 bucket.
+		Short: "List the backups on a server, or the files in an S3 bucket",
+		Long: `List the backups on a server, or the files in an S3 bucket.
 
-Without an argument, the command lists the snapshots on the disk of the server that the context points to.`,
+Without an argument, the command lists the backups on the disk of the server that the context points to, or of
+the server in --from-server. These are its scheduled backups, and the ones that it saved before restores.`,
 		Example: `  holt snapshot list
   holt snapshot list s3://backups/holt`,
 		Args: arguments("[s3://BUCKET/PREFIX]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 && fromServer != "" {
+				return errors.New("pass either a bucket or --from-server, but not both")
+			}
 			if len(args) == 1 {
 				return printBucket(cmd, store, args[0], output)
 			}
 			return cluster.withClient(cmd.Context(), func(_ context.Context, c *client.Client) error {
-				entries, err := backup.NewClient(c).List(cmd.Context())
+				entries, err := listBackups(cmd.Context(), backup.NewClient(c), fromServer)
 				if err != nil {
 					return err
 				}
@@ -333,8 +397,16 @@ Without an argument, the command lists the snapshots on the disk of the server t
 	}
 	cluster.add(cmd)
 	output.add(cmd)
+	cmd.Flags().StringVar(&fromServer, "from-server", "", "list the backups on the disk of this `server`")
 	s3Flags(cmd, &store)
 	return cmd
+}
+
+func listBackups(ctx context.Context, backups *backup.Client, server string) ([]backup.Entry, error) {
+	if server == "" {
+		return backups.List(ctx)
+	}
+	return backups.ListOf(ctx, server)
 }
 
 func printEntries(w io.Writer, entries []backup.Entry) error {

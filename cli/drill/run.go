@@ -170,9 +170,12 @@ func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	began := time.Now()
 	restorer := backup.NewClient(clients[0])
 	restorer.Progress = progress
-	if _, err := restorer.Restore(ctx, inheritedFile, in.Ring); err != nil {
+	restorer.Options.NoBackup = true
+	answer, err := restorer.Restore(ctx, inheritedFile, in.Ring)
+	if err != nil {
 		return fmt.Errorf("the restore failed: %w", err)
 	}
+	leftOut := newLeftOut(answer.Volumes)
 	report := &Report{Backup: header, Servers: in.Servers, RestoreSeconds: time.Since(began).Seconds(), Read: map[string]int{}}
 	var done, total int64
 	for _, o := range objects {
@@ -180,7 +183,7 @@ func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	}
 	for i, o := range objects {
 		// A failure is added to report.Problems, and the other objects are still checked.
-		report.verify(ctx, clients[i%len(clients)], o)
+		report.verify(ctx, clients[i%len(clients)], o, leftOut)
 		done += o.Size
 		progress("reading back", done, total)
 	}

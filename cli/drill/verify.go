@@ -10,15 +10,19 @@ import (
 	"text/tabwriter"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
 )
 
-// Report is the result of a drill. Each object of the backup counts in one of Read, Identity, Unserved and Problems.
+// Report is the result of a drill. Each object of the backup counts in one of Read, Identity, Unserved, LeftOut and
+// Problems.
 type Report struct {
 	Backup         backup.Header `json:"backup"`
 	Servers        int           `json:"servers"`
@@ -28,7 +32,9 @@ type Report struct {
 	// Identity counts the old cluster's CA, tokens and the like, which no restore brings back.
 	Identity int `json:"identity"`
 	// Unserved counts custom objects that were only decoded, because their version is not served.
-	Unserved int      `json:"unserved"`
+	Unserved int `json:"unserved"`
+	// LeftOut counts the records of volumes that were being erased, which no restore brings back.
+	LeftOut  int      `json:"leftOut,omitempty"`
 	Problems []string `json:"problems,omitempty"`
 }
 
@@ -54,8 +60,30 @@ func readBackup(path string, ring encryption.Ring, progress backup.Progress) (h 
 	return file.Header, objects, nil
 }
 
+// leftOut recognizes the objects that the restore has left out on purpose.
+type leftOut struct {
+	names map[string]bool
+	// incomplete is set if the answer had no room for all names.
+	incomplete bool
+}
+
+func newLeftOut(plan *snapshotapi.Plan) leftOut {
+	l := leftOut{names: map[string]bool{}, incomplete: plan.Omitted[snapshotapi.LeftOut] > 0}
+	for _, effect := range plan.Effects {
+		if effect.Kind == snapshotapi.LeftOut {
+			l.names[effect.Volume] = true
+		}
+	}
+	return l
+}
+
+func (l leftOut) has(o server.StoredObject) bool {
+	isRecord := slices.Contains([]string{"persistentvolumes", copies.Resource.Resource, "volumesnapshotcontents"}, o.Resource.Resource)
+	return isRecord && (l.incomplete || l.names[o.Key.Name])
+}
+
 // verify checks that the API serves an object of the backup. A failed read or a different UID is added to r.Problems.
-func (r *Report) verify(ctx context.Context, c *client.Client, o server.StoredObject) {
+func (r *Report) verify(ctx context.Context, c *client.Client, o server.StoredObject, skipped leftOut) {
 	switch {
 	case server.KeptByRestore(o.Key):
 		r.Identity++
@@ -63,11 +91,15 @@ func (r *Report) verify(ctx context.Context, c *client.Client, o server.StoredOb
 		r.Unserved++
 	default:
 		var got metav1.PartialObjectMetadata
-		if err := c.Get(ctx, o.Resource, o.Key.Namespace, o.Key.Name, &got); err != nil {
+		err := c.Get(ctx, o.Resource, o.Key.Namespace, o.Key.Name, &got)
+		switch {
+		case apierrors.IsNotFound(err) && skipped.has(o):
+			r.LeftOut++
+		case err != nil:
 			r.Problems = append(r.Problems, fmt.Sprintf("%s: %v", o.Key, err))
-		} else if got.UID != o.UID {
+		case got.UID != o.UID:
 			r.Problems = append(r.Problems, fmt.Sprintf("%s: the restored object has the UID %s, but the backup has %s", o.Key, got.UID, o.UID))
-		} else {
+		default:
 			r.Read[o.Resource.GroupResource().String()]++
 		}
 	}
@@ -86,6 +118,9 @@ func (r *Report) Print(out io.Writer) error {
 	fmt.Fprintf(w, "%d of %d objects were read back. %d belong to the old cluster's identity, so a restore skips them.\n", read, r.Backup.Objects, r.Identity)
 	if r.Unserved > 0 {
 		fmt.Fprintf(w, "%d custom objects were decoded but not read back, because their API version is not served.\n", r.Unserved)
+	}
+	if r.LeftOut > 0 {
+		fmt.Fprintf(w, "%d objects belong to volumes that were being erased, so a restore leaves them out.\n", r.LeftOut)
 	}
 	for _, problem := range r.Problems {
 		fmt.Fprintln(w, "Problem:", problem)

@@ -1,0 +1,131 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+)
+
+const (
+	// maxEffectRows limits the text output for each kind of effect, and the list of nodes.
+	maxEffectRows = 20
+
+	oldLeaderRisks = "Such a leader also saves no backup first, and does not protect volumes: pending deletions come back, and " +
+		"Retain can turn into Delete. Upgrade the servers first, or at least run: holt snapshot save FILE"
+	oldLeaderWarning = "Warning: the leader runs v0.3.0 or older, so this restore had no preview, saved no backup first, and did not " +
+		"protect volumes. Before you delete any pod, check for Terminating PVCs and for the policy Delete with: kubectl get pvc,pv -A"
+)
+
+// effectTexts has the heading and the next step for each kind of effect.
+var effectTexts = map[snapshotapi.Kind]struct{ heading, next string }{
+	snapshotapi.Deleted: {"Deleted, because they are ephemeral volumes that the backup was deleting",
+		"Their data does not go to the trash."},
+	snapshotapi.Orphaned: {"Orphaned, because the backup has no PVC for them",
+		"Their data stays. To use a built-in volume, create its namespace if necessary, and adopt it. For any other, create its PersistentVolume again."},
+	snapshotapi.Misplaced: {"Misplaced, because they have moved since the backup",
+		"Their data stays. Point each volume to it before you start its pods."},
+	snapshotapi.WithoutData: {"Back without their data",
+		"Fill each PVC from an archive, or delete it."},
+	snapshotapi.Unverified: {"Back, but no node can confirm that their data exists",
+		"Check a built-in volume with holt volume list once its node is Ready, and any other in its storage system."},
+	snapshotapi.FromTrash: {"Back from the trash",
+		"They have the data from the time of their deletion."},
+	snapshotapi.LeftOut: {"Left out, because the backup was about to erase them",
+		"Any data that remains shows up in holt volume list."},
+	snapshotapi.DeletionCanceled: {"Pending deletions that are canceled",
+		"If you still want them deleted, delete them again."},
+	snapshotapi.Retained: {"Restored with the policy Retain instead of Delete",
+		"Their data outlives a deletion, until you change the policy again with kubectl edit."},
+}
+
+func printPreview(w io.Writer, plan snapshotapi.Plan) error {
+	summary := "The restore would affect these volumes. Run the commands below only after the restore."
+	if len(plan.Effects) == 0 {
+		summary = "The restore would not orphan, misplace or delete any volume."
+	}
+	_, err := io.WriteString(w, summary+"\n"+formatPlan(plan))
+	return err
+}
+
+func printRestoreAnswer(cmd *cobra.Command, answer snapshotapi.Answer) error {
+	text := fmt.Sprintf("restored %d objects from revision %d and kept %d; the cluster's revision moved from %d to %d\n",
+		answer.Objects, answer.Snapshot, answer.Kept, answer.Before, answer.After)
+	if answer.Volumes != nil {
+		text += formatPlan(*answer.Volumes)
+	}
+	if file := answer.Backup; file != nil {
+		text += fmt.Sprintf("\nServer %s has the previous state in %s. To undo the restore, run:\n", file.Server, file.Path)
+		text += fmt.Sprintf("  holt snapshot restore %s --from-server %s%s --yes\n", file.Name, file.Server, explicitClusterFlags(cmd))
+	}
+	_, err := io.WriteString(cmd.OutOrStdout(), text)
+	return err
+}
+
+// explicitClusterFlags repeats the flags with which the user chose the cluster, so that a printed command reaches the same one.
+func explicitClusterFlags(cmd *cobra.Command) (text string) {
+	for _, name := range []string{"kubeconfig", "context"} {
+		if !cmd.Flags().Changed(name) {
+			continue
+		}
+		value := flagValue(cmd, name)
+		if strings.ContainsAny(value, " \t\"'\\$&;|<>()*?`#") {
+			value = "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+		}
+		text += " --" + name + " " + value
+	}
+	return text
+}
+
+// formatPlan returns one paragraph for each kind of effect, each after an empty line.
+func formatPlan(plan snapshotapi.Plan) string {
+	var text strings.Builder
+	for _, kind := range snapshotapi.Kinds {
+		effects := slices.DeleteFunc(slices.Clone(plan.Effects), func(e snapshotapi.Effect) bool { return e.Kind != kind })
+		formatEffects(&text, kind, effects, len(effects)+plan.Omitted[kind])
+	}
+	nodes := plan.UnreportedNodes
+	if len(nodes) == 0 {
+		return text.String()
+	}
+	names := strings.Join(nodes[:min(len(nodes), maxEffectRows)], ", ")
+	if len(nodes) > maxEffectRows {
+		names += ", and others"
+	}
+	fmt.Fprintf(&text, "\nSome volumes may be missing here, because these nodes cannot report what is on their disks: %s\n", names)
+	text.WriteString("Such a node is down, has a disk problem, or runs v0.3.0 or older. See holt status.\n")
+	return text.String()
+}
+
+func formatEffects(text *strings.Builder, kind snapshotapi.Kind, effects []snapshotapi.Effect, total int) {
+	if total == 0 {
+		return
+	}
+	shown := effects[:min(len(effects), maxEffectRows)]
+	fmt.Fprintf(text, "\n%s (%d):\n", effectTexts[kind].heading, total)
+	table := tabwriter.NewWriter(text, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "  NAMESPACE\tPVC\tVOLUME\tCLASS\tNODE\tNOTE")
+	for _, e := range shown {
+		cells := []string{e.Namespace, e.Claim, e.Volume, e.Class, strings.Join(e.Nodes, ","), e.Note}
+		for i := range cells {
+			cells[i] = cmp.Or(cells[i], "-")
+		}
+		fmt.Fprintln(table, "  "+strings.Join(cells, "\t"))
+	}
+	_ = table.Flush() // a strings.Builder never fails
+	if total > len(shown) {
+		fmt.Fprintf(text, "  and %d more; see the preview with -o json, or holt volume list after the restore\n", total-len(shown))
+	}
+	fmt.Fprintln(text, effectTexts[kind].next)
+	for _, e := range shown {
+		if e.Command != "" {
+			fmt.Fprintln(text, "  "+e.Command)
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/server/backup"
+)
+
+// useRestoreServer writes state.holt, and starts a server with these answers. Other routes answer with 404. The result lists
+// the queries of the restores.
+func useRestoreServer(t *testing.T, answers map[string]any) *[]string {
+	t.Chdir(t.TempDir())
+	view := fsm.New(fsm.NewSchema(nil), 0).View()
+	file, err := os.Create("state.holt")
+	testkit.Must(t, err)
+	testkit.Must(t, backup.Write(file, backup.Header{Digest: view.Digest()}, encryption.Ring{}, view))
+	testkit.Must(t, file.Close())
+
+	answers[client.PathLeader] = struct{}{}
+	answers["/api/v1/namespaces/kube-system"] = json.RawMessage(`{"metadata":{"resourceVersion":"7"}}`)
+	var restores []string
+	useHandler(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if r.URL.Path == snapshotapi.PathRestore {
+			restores = append(restores, r.URL.RawQuery)
+		}
+		if answer, ok := answers[r.URL.Path]; ok {
+			_ = json.NewEncoder(w).Encode(answer)
+		} else {
+			http.NotFound(w, r)
+		}
+	})
+	return &restores
+}
+
+func checkRestoreOutput(t *testing.T, line string, succeeds bool, wants ...string) string {
+	t.Helper()
+	out, err := holt(strings.Fields("snapshot restore " + line)...)
+	if (err == nil) != succeeds {
+		t.Errorf("%s: %v", line, err)
+	}
+	text := strings.Join(strings.Fields(fmt.Sprint(out, " ", err)), " ")
+	for _, want := range wants {
+		if !strings.Contains(text, want) {
+			t.Errorf("%s: %q is missing from:\n%s%v", line, want, out, err)
+		}
+	}
+	return text
+}
+
+func TestARestoreShowsItsEffects(t *testing.T) {
+	const adopt = "holt volume adopt pvc-1 db -n shop --node a"
+	plan := snapshotapi.Plan{UnreportedNodes: []string{"b"}, Omitted: map[snapshotapi.Kind]int{snapshotapi.Retained: 5}}
+	plan.Effects = []snapshotapi.Effect{
+		{Kind: snapshotapi.Orphaned, Namespace: "shop", Claim: "db", Volume: "pvc-1", Class: "local", Nodes: []string{"a"}, Command: adopt}}
+	for range maxEffectRows + 1 {
+		plan.Effects = append(plan.Effects, snapshotapi.Effect{Kind: snapshotapi.Retained})
+	}
+	answer := snapshotapi.Answer{Volumes: &plan, Backup: &snapshotapi.StoredFile{Server: "s1", Name: "before", Path: "/backups/before"}}
+	restores := useRestoreServer(t, map[string]any{snapshotapi.PathPreview: plan, snapshotapi.PathRestore: answer})
+
+	checkRestoreOutput(t, "state.holt", false, "shop db pvc-1 local a", adopt, "and 6 more", "on their disks: b", "pass --yes")
+	checkRestoreOutput(t, "state.holt -o json", false, `"kind": "Orphaned"`, "pass --yes")
+	if text := checkRestoreOutput(t, "missing.holt", false, "missing.holt"); strings.Contains(text, "--yes") {
+		t.Errorf("a missing file asks for confirmation: %s", text)
+	}
+	if len(*restores) > 0 {
+		t.Fatal("a preview has restored the backup")
+	}
+
+	checkRestoreOutput(t, "state.holt --yes --context one", true, adopt, "Server s1 has the previous state in /backups/before",
+		"holt snapshot restore before --from-server s1 --context one --yes")
+	checkRestoreOutput(t, "state.holt --yes --no-backup", true)
+	if got := fmt.Sprint(*restores); got != "[noBackup=false&since=7 noBackup=true&since=7]" {
+		t.Errorf("the queries are %s", got)
+	}
+}
+
+func TestARestoreWarnsAboutAnOldLeader(t *testing.T) {
+	useRestoreServer(t, map[string]any{snapshotapi.PathRestore: snapshotapi.Answer{Objects: 3}})
+	checkRestoreOutput(t, "state.holt", false, "no preview", "pass --yes")
+	checkRestoreOutput(t, "state.holt --yes", true, "restored 3 objects", "saved no backup", "did not protect volumes")
+	checkRestoreOutput(t, "before --from-server s1 --yes", false, "copy the file from the server's disk")
+}
+
+func TestEveryKindOfEffectIsExplained(t *testing.T) {
+	for _, kind := range snapshotapi.Kinds {
+		if effectTexts[kind].heading == "" || effectTexts[kind].next == "" {
+			t.Errorf("%s has no text", kind)
+		}
+	}
+}
