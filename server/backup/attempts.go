@@ -36,7 +36,7 @@ const checkRestore = "The cluster will end up with either all of the backup or n
 
 // send uploads a backup and returns the server's answer. It only retries an attempt that has certainly changed nothing.
 func (c *Client) send(ctx context.Context, open func() (io.ReadCloser, error)) (io.ReadCloser, error) {
-	upload := &restoreUpload{api: c.client, open: open}
+	upload := &restoreUpload{api: c.client, open: open, query: c.Options.Query()}
 	err := upload.attempt(ctx)
 	for attempts := 1; attempts < restoreAttempts; attempts++ {
 		if err == nil || ctx.Err() != nil {
@@ -90,6 +90,8 @@ type restoreUpload struct {
 	api *client.Client
 	// open returns the backup from its beginning.
 	open func() (io.ReadCloser, error)
+	// query has the options of the restore.
+	query string
 
 	// lastBody is the request body for the last server that the attempt tried. Earlier servers have changed nothing.
 	lastBody *trackedBody
@@ -103,6 +105,7 @@ func (u *restoreUpload) attempt(ctx context.Context) error {
 	answer, err := u.api.Stream(ctx, client.Request{
 		Method:      http.MethodPost,
 		Path:        snapshotapi.PathRestore,
+		Query:       u.query,
 		Body:        u.openBody,
 		ContentType: "application/octet-stream",
 	})

@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 )
 
 // Namespace holds all protected objects.
@@ -20,6 +21,9 @@ const LoginPrefix = "holt-login-"
 
 // ConsoleOpen is the ConfigMap whose existence opens the console's port on all servers.
 var ConsoleOpen = fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: "holt-console-open"}
+
+// volumeTrash is the ConfigMap without which the nodes erase a deleted volume at once.
+var volumeTrash = fsm.Key{Resource: "configmaps", Namespace: volumedata.TrashNamespace, Name: volumedata.TrashName}
 
 var (
 	secretNames = []string{
@@ -47,7 +51,8 @@ func Hidden(k fsm.Key) bool {
 
 // Locked reports whether only administrators and servers may create, change or delete the object.
 func Locked(k fsm.Key) bool {
-	return Hidden(k) || k == ConsoleOpen || k.Resource == "configmaps" && k.Namespace == Namespace && strings.HasPrefix(k.Name, removedServers)
+	isRemovedServer := k.Resource == "configmaps" && k.Namespace == Namespace && strings.HasPrefix(k.Name, removedServers)
+	return Hidden(k) || k == ConsoleOpen || k == volumeTrash || isRemovedServer
 }
 
 // MayHide reports whether a collection can hold hidden objects. The empty namespace means all namespaces.
