@@ -137,11 +137,11 @@ groups:
 - name: holt-volumes
   rules:
   - alert: HoltVolumeUnavailable
-    expr: max by (cluster) (holt_volumes{health="Unavailable"}) > 0
+    expr: max by (cluster) (holt_volumes{health="Unavailable"}) > 0 or max by (cluster) (holt_local_volumes{health="Unavailable"}) > 0
     for: 5m
     labels: {severity: critical}
     annotations:
-      summary: A sized or replicated volume has no usable copy.
+      summary: A volume has no usable copy.
       description: Run holt status. It names the claim and the next step.
   - alert: HoltVolumeDegraded
     expr: max by (cluster) (holt_volumes{health="Degraded"}) > 0

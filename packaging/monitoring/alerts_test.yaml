@@ -334,13 +334,18 @@ tests:
   - {series: 'holt_volumes{cluster="down",health="Unavailable",instance="b"}', values: 1x10}
   - {series: 'holt_volumes{cluster="rebooted",health="Unavailable"}', values: 0 0 0 0 1 1 1 0x3}
   - {series: 'holt_volumes{cluster="rebooted",health="Healthy"}', values: 3x10}
+  - {series: 'holt_local_volumes{cluster="missing",health="Unavailable"}', values: 1x10}
   alert_rule_test:
   - alertname: HoltVolumeUnavailable
     eval_time: 6m
     exp_alerts:
     - exp_labels: {severity: critical, cluster: down}
       exp_annotations:
-        summary: A sized or replicated volume has no usable copy.
+        summary: A volume has no usable copy.
+        description: Run holt status. It names the claim and the next step.
+    - exp_labels: {severity: critical, cluster: missing}
+      exp_annotations:
+        summary: A volume has no usable copy.
         description: Run holt status. It names the claim and the next step.
 - name: HoltVolumeDegraded
   interval: 1m
