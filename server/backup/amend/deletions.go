@@ -11,15 +11,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/objects/volumeutil"
-)
-
-const (
-	claimProtection  = "kubernetes.io/pvc-protection"
-	volumeProtection = "kubernetes.io/pv-protection"
-	// pendingClaim is the annotation of a record that has no PersistentVolume yet. It holds the namespace and the name of
-	// the claim. The controller of PersistentVolumes deletes such a record if that claim or the record's node is gone.
-	pendingClaim = "volumes.holt.dev/pending-claim"
 )
 
 // The reasons for the policy Retain.
@@ -48,7 +41,7 @@ func (p *present) retainsWithoutVolume(name string) bool {
 		return false
 	}
 	if record := p.records[name]; record != nil {
-		return !terminating(record) && !volumeutil.Has(record, pendingClaim)
+		return !terminating(record) && !volumeutil.Has(record, volumeutil.PendingClaim)
 	}
 	return slices.ContainsFunc(p.reported(name), func(f volumedata.Found) bool { return f.Retain && !f.InTrash() })
 }
@@ -80,7 +73,7 @@ func (a *amendment) cancelClaimDeletions() {
 		if !terminating(claim) {
 			continue
 		}
-		cancelDeletion(claim, claimProtection)
+		cancelDeletion(claim, admission.ClaimProtection)
 		about := a.backup.describe(name)
 		about.Namespace = claim.Namespace
 		about.Claim = claim.Name
@@ -191,7 +184,7 @@ func (a *amendment) stopVolumeDeletions() {
 // mustNotProvision reports whether a record still waits for its PersistentVolume, and cannot safely get one. Either the
 // controller would delete the record instead, or it would create a volume that lacks the present policy Retain.
 func (a *amendment) mustNotProvision(record *copies.VolumeCopies) bool {
-	namespace, name, pending := strings.Cut(record.Annotations[pendingClaim], "/")
+	namespace, name, pending := strings.Cut(record.Annotations[volumeutil.PendingClaim], "/")
 	if !pending || a.backup.volumes[record.Name] != nil {
 		return false
 	}
@@ -234,7 +227,7 @@ func (a *amendment) cancelVolumeDeletion(pv *corev1.PersistentVolume) {
 	if !terminating(pv) {
 		return
 	}
-	finalizers := []string{volumeProtection}
+	finalizers := []string{admission.VolumeProtection}
 	if volumeutil.IsDiskImage(pv) {
 		finalizers = append(finalizers, copies.Finalizer)
 	}

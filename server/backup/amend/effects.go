@@ -46,7 +46,7 @@ func (a *amendment) checkOrphaned(name string) {
 	note := ""
 	if restored := a.backup.volume(name); restored.Exists() {
 		hasClaimNow := a.present.claimOf(a.present.volumes[name]) != nil
-		awaitsClaim := restored.PV == nil && volumeutil.Has(restored.Record, pendingClaim)
+		awaitsClaim := restored.PV == nil && volumeutil.Has(restored.Record, volumeutil.PendingClaim)
 		if !hasClaimNow || awaitsClaim || a.backup.claimOf(restored.PV) != nil {
 			return
 		}

@@ -23,7 +23,7 @@ func (p provisioner) provisionImage(c *corev1.PersistentVolumeClaim, class *stor
 		if order, _ := p.order(volumeutil.NewRoom(p.view), c, class); order != nil {
 			p.plan.Next = append(p.plan.Next, reservation)
 		}
-	case record.DeletionTimestamp != nil, stranded(p.view, record) && volumeutil.Has(record, pendingClaim):
+	case record.DeletionTimestamp != nil, stranded(p.view, record) && volumeutil.Has(record, volumeutil.PendingClaim):
 		// The record is about to be removed, which triggers another plan for the claim.
 	case record.Spec.Source != "" && record.Spec.Capacity == 0: // users expect a Bound claim to have its data
 		p.events.recordOnClaim(c, corev1.EventTypeNormal, "Provisioning", "Copying the data source "+record.Spec.Source)

@@ -13,13 +13,8 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// pendingClaim is a record's annotation with the namespace and name of its claim, until the PersistentVolume exists. No
-// pod has used such a record, so it is deleted with its claim. Any other record without a PersistentVolume was retained,
-// and stays.
-const pendingClaim = "volumes.holt.dev/pending-claim"
-
 func pendingClaimKey(record *copies.VolumeCopies) (key fsm.Key, pending bool) {
-	namespace, name, pending := strings.Cut(record.Annotations[pendingClaim], "/")
+	namespace, name, pending := strings.Cut(record.Annotations[volumeutil.PendingClaim], "/")
 	return fsm.Key{Resource: volumeutil.Claims, Namespace: namespace, Name: name}, pending
 }
 
@@ -60,15 +55,15 @@ func (b *binder) record(record *copies.VolumeCopies) {
 	}
 }
 
-// annotateRecord removes the record's pendingClaim and updates its label. It does both in one write, because each write can
+// annotateRecord removes the record's volumeutil.PendingClaim and updates its label. It does both in one write, because each write can
 // make an agent's update of the record fail with a conflict.
 func (b *binder) annotateRecord(record *copies.VolumeCopies, pv *corev1.PersistentVolume) {
 	relabel := pv.DeletionTimestamp == nil && volumeutil.RecordOf(b.view, pv) != nil && labelIsOutdated(record, pv)
-	if !relabel && !volumeutil.Has(record, pendingClaim) {
+	if !relabel && !volumeutil.Has(record, volumeutil.PendingClaim) {
 		return
 	}
 	next := record.DeepCopy()
-	delete(next.Annotations, pendingClaim)
+	delete(next.Annotations, volumeutil.PendingClaim)
 	if relabel {
 		volumeutil.Annotate(next, volumedata.LabelAnnotation, volumedata.LabelOf(pv).Encode())
 	}
@@ -120,7 +115,7 @@ func (b *binder) forgetRecord(pv *corev1.PersistentVolume) bool {
 	}
 	if record := volumeutil.RecordOf(b.view, pv); record != nil {
 		reclaims := pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete && pv.Spec.ClaimRef != nil && pv.Spec.ClaimRef.UID != ""
-		if reclaims || volumeutil.Has(record, pendingClaim) {
+		if reclaims || volumeutil.Has(record, volumeutil.PendingClaim) {
 			return false
 		}
 	}

@@ -93,7 +93,7 @@ func (p provisioner) createRecord(room *volumeutil.Room, free *mirrorPorts, c *c
 	record := &copies.VolumeCopies{
 		ObjectMeta: metav1.ObjectMeta{
 			Name:        volumeutil.VolumeName(c),
-			Annotations: map[string]string{pendingClaim: c.Namespace + "/" + c.Name},
+			Annotations: map[string]string{volumeutil.PendingClaim: c.Namespace + "/" + c.Name},
 		},
 		Spec: *spec,
 	}

@@ -44,3 +44,8 @@ func CopiedTo(v fsm.View, source string) string {
 	}
 	return ""
 }
+
+// PendingClaim is a record's annotation with the namespace and name of its claim, until the PersistentVolume exists. No
+// pod has used such a record, so it is deleted with its claim. Any other record without a PersistentVolume was retained,
+// and stays.
+const PendingClaim = "volumes.holt.dev/pending-claim"
