@@ -1,8 +1,15 @@
-// Package judge decides whether a step of the chaos run kept the promises of docs/operate/outages.md.
+// Package judge decides whether a step of a chaos run kept Holt's promises.
+//
+// The run with faults is held to docs/operate/outages.md:
 //
 //	Step.Violations     containers that ended, pods that were deleted, and pods that ran twice
 //	State.Differences   the API's pods against the processes and folders on the hosts
 //	Writes.Violations   acknowledged writes against the stored ones, also across restores
 //
-// All are pure functions of what the run has recorded. Each returns one sentence for each finding, with the evidence.
+// The operator's run has a Ledger of acknowledged tokens, from which only the operator's own decisions remove any:
+//
+//	Ledger.Acknowledge   a pod that started without its claim's data
+//	Ledger.Violations    the tokens against a View of the disks, holt volume list, the backups and a service account's token
+//
+// All depend only on what the run has recorded. Each returns one sentence for each violation, with the evidence.
 package judge
