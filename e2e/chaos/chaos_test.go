@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holt-project/holt/e2e/chaos/operator"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/internal/testkit"
@@ -45,6 +46,45 @@ func TestASeedRepeatsItsScheduleAndARoundHasEveryKind(t *testing.T) {
 func TestAnUnknownKindIsRefused(t *testing.T) {
 	if _, err := parse([]string{"-only", "cut,flood"}); err == nil || !strings.Contains(err.Error(), "power cut") {
 		t.Errorf("got %v, want the list of kinds", err)
+	}
+}
+
+func TestOnlySelectsTheRuns(t *testing.T) {
+	for flags, want := range map[string]string{
+		"-seed=1":                "faults true, operator true []",
+		"-run=operator":          "faults false, operator true []",
+		"-run=faults":            "faults true, operator false []",
+		"-only=cut,power cut":    "faults true, operator false []",
+		"-only=move,lose disk":   "faults false, operator true [move lose disk]",
+		"-only=restore,drop key": "faults true, operator true [drop key]",
+	} {
+		s, err := parse([]string{flags})
+		testkit.Must(t, err)
+		got := fmt.Sprintf("faults %t, operator %t %v", s.schedule != nil, s.withOperator, s.actions)
+		if got != want {
+			t.Errorf("%s selects %s, want %s", flags, got, want)
+		}
+	}
+	for _, name := range operator.Actions() {
+		if slices.Contains(faultNames(), name) {
+			t.Errorf("%q is both a fault and an action", name)
+		}
+	}
+}
+
+// TestShortOperatorRun gives one step to each sequence in which a record ends up older than the data, and goes on until 90 s
+// are over.
+func TestShortOperatorRun(t *testing.T) {
+	harness.RequirePrograms(t)
+	sequences := "restore after move,restore during move,restore pending claim,restore before claim,restore after rescue,delete then adopt"
+	s, err := parse([]string{"-for", "90s", "-seed", "7", "-only", sequences, "-out", "../../bin/chaos"})
+	testkit.Must(t, err)
+	report, err := operate(t.Context(), s)
+	testkit.Must(t, err)
+	for _, action := range []string{"restore after move", "restore before claim", "delete then adopt"} {
+		if report.Adoptions[action] == 0 {
+			t.Errorf("Holt advised no adoption in %q: %+v", action, report)
+		}
 	}
 }
 

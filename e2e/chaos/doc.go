@@ -1,5 +1,5 @@
 // Command chaos runs real workloads on a local cluster while seeded faults follow each other. docs/develop/fault-tests.md has the
-// faults and the checks.
+// faults and the checks. A second run, on a new cluster, puts an operator's actions in the place of the faults.
 //
 //	schedule.go    a seed -> an endless sequence of steps
 //	faults.go      the kinds of faults, and how each is made and undone
@@ -7,7 +7,8 @@
 //	clients.go     the writers and the other clients, which work during a step
 //	observer.go    the containers, as the kernel shows them
 //	run.go         one step after the other: faults, heal, wait until actual equals desired, judge
-//	judge/         the rules
+//	operator/      the operator's run
+//	judge/         the rules of both runs
 //
 // A cluster is called chaos-PID, so runs can go side by side. A process of its own removes it if the run is killed.
 package main

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/holt-project/holt/e2e/harness"
 )
 
 // plan is a fault that is yet to be made.
@@ -28,17 +30,21 @@ var holds = [][2]time.Duration{
 
 // schedule deals the kinds like cards, so that every kind comes before any kind comes again.
 type schedule struct {
-	random      *rand.Rand
-	kinds, deck []kind
+	random *rand.Rand
+	deck   harness.Deck[kind]
+}
+
+func faultNames() (names []string) {
+	for _, k := range kinds {
+		names = append(names, k.name)
+	}
+	return names
 }
 
 // newSchedule takes the names of the kinds with commas between them, or "" for all kinds.
 func newSchedule(seed uint64, only string) (*schedule, error) {
 	s := &schedule{random: rand.New(rand.NewPCG(seed, 0))}
-	var names []string
-	for _, k := range kinds {
-		names = append(names, k.name)
-	}
+	names := faultNames()
 	if only == "" {
 		only = strings.Join(names, ",")
 	}
@@ -47,20 +53,15 @@ func newSchedule(seed uint64, only string) (*schedule, error) {
 		if i < 0 {
 			return nil, fmt.Errorf("no fault is called %q; the faults are: %s", name, strings.Join(names, ", "))
 		}
-		s.kinds = append(s.kinds, kinds[i])
+		s.deck.Cards = append(s.deck.Cards, kinds[i])
 	}
 	return s, nil
 }
 
 // next returns the faults of a step. A fault of a single host sometimes overlaps with a fault of another host.
 func (s *schedule) next() []plan {
-	if len(s.deck) == 0 {
-		s.deck = slices.Clone(s.kinds)
-		s.random.Shuffle(len(s.deck), func(i, j int) { s.deck[i], s.deck[j] = s.deck[j], s.deck[i] })
-	}
-	first := s.plan(s.deck[0])
-	s.deck = s.deck[1:]
-	second := s.plan(s.kinds[s.random.IntN(len(s.kinds))])
+	first := s.plan(s.deck.Deal(s.random))
+	second := s.plan(s.deck.Cards[s.random.IntN(len(s.deck.Cards))])
 	if !first.kind.single() || !second.kind.single() || first.target == second.target || s.random.IntN(2) == 0 {
 		first.leader = s.random.IntN(3) == 0
 		return []plan{first}
