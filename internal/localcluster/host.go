@@ -142,7 +142,7 @@ func (h *host) powerOff(ctx context.Context) error {
 	}
 	// The data directory may be a separate disk. Detach the loop devices before unmounting it, because afterward the kernel
 	// would not know the paths of their disk images.
-	if err := loop.DetachBelow(h.paths.data); err != nil {
+	if err := loop.DetachBelow(h.paths.dir); err != nil {
 		return err
 	}
 	return unmountBelow(h.paths.data)
