@@ -61,7 +61,7 @@ func TestAMissingScheduledBackupSaysWhereToFindIt(t *testing.T) {
 }
 
 func TestAKeyRingWithoutTheKeyComesWithANextStep(t *testing.T) {
-	useHandler(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") })
+	useHandler(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"metadata": {"resourceVersion": "1"}}`) })
 	ring, err := encryption.NewRing(time.Now())
 	testkit.Must(t, err)
 	exported, err := json.Marshal(ring)
