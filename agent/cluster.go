@@ -101,7 +101,7 @@ func newCluster(cfg *Config, api *client.Client) *cluster {
 	}
 	c.nodes.Query = url.Values{nodepeer.Parameter: {nodepeer.View}}
 	c.slices.Query = c.nodes.Query
-	c.transfers = &transfer.Service{API: api, Node: name, Dir: cfg.data("volumes"), PodsDir: cfg.paths.Pods(), Log: log}
+	c.transfers = &transfer.Service{API: api, Node: name, Dir: cfg.data("volumes"), PodsDir: cfg.paths.Pods(), HasNode: c.hasNode, Log: log}
 	c.Admit = c.transfers.Admit
 	c.feed = servicefeed.New(c.services.Synced(), c.slices.Synced())
 	allowed := dualstack.ValidPrefixes(cfg.AllowedExternalIPs...)
@@ -123,6 +123,14 @@ func (c *cluster) start(t *tasks) {
 
 // ownNode returns the agent's Node from the cache, or nil.
 func (c *cluster) ownNode() *corev1.Node { return c.own.Get("", c.node) }
+
+// hasNode reports whether the cluster has a Node with this name. It waits until the Nodes are listed.
+func (c *cluster) hasNode(ctx context.Context, name string) (bool, error) {
+	if !client.AwaitAll(ctx, c.nodes.Synced()) {
+		return false, ctx.Err()
+	}
+	return c.nodes.Get("", name) != nil, nil
+}
 
 // readNode reads the agent's Node from a server.
 func (c *cluster) readNode(ctx context.Context) (*corev1.Node, error) {

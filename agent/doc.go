@@ -3,6 +3,7 @@
 //
 //	API -> caches -> pods (shim, image, network) -> status -> API
 //	            \--> proxy, dns, sites, routes to other nodes
+//	            \--> volumes (disk images, transfers, trash) -> inventory -> the Node's report
 //
 // An agent is a client of the public API with its node's identity, and knows nothing of Raft. Pods keep running when
 // the agent exits or is killed, and the next agent finds them. Run may be called once per process and data directory.
@@ -22,7 +23,7 @@
 //     health, then the sites and the kubelet port.
 //  7. Start all loops. Static pods run at once, and the API's pods when all pods and Services are listed. The proxy lets
 //     waiting clients in when it knows all routes. Config.Ready is called when the Nodes are listed. While an upgrade
-//     is on trial, it also waits for the site process.
+//     is on trial, it also waits for the site process. The node reports its volumes once their records and the Nodes are listed.
 //
 // # Stop
 //

@@ -43,8 +43,14 @@ func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Ma
 	}, cfg.Log)
 	evictor, err := eviction.New(cfg.Eviction, eviction.Parts{
 		Meter: meter, Pods: manager, List: cluster.Pods, Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
-		DropLogs:   logs.Clear,
-		EmptyTrash: func(ctx context.Context, enough func() bool) { cluster.inventory.MakeRoom(ctx, cfg.DataDir, enough) },
+		DropLogs: logs.Clear,
+		EmptyTrash: func(ctx context.Context, signal eviction.Signal, enough func() bool) {
+			dir := cfg.DataDir
+			if signal == eviction.ImageFSAvailable || signal == eviction.ImageFSInodesFree {
+				dir = cfg.data("images")
+			}
+			cluster.inventory.MakeRoom(ctx, dir, enough)
+		},
 		PruneImages: func(ctx context.Context) error {
 			_, err := images.Prune(ctx)
 			return err

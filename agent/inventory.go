@@ -7,10 +7,14 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/inventory"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // reclaimInterval is the delay between attempts to clean up after a transfer, or to remove a released local volume.
 const reclaimInterval = time.Minute
+
+// maxInventoryPause is the longest that a change waits for the next pass of the inventory.
+const maxInventoryPause = 500 * time.Millisecond
 
 // newInventory wires the inventory of the node's volumes, except for its Images.
 func newInventory(cluster *cluster, images *sizedVolumes, headroom func(capacity int64) int64) *inventory.Inventory {
@@ -24,10 +28,11 @@ func newInventory(cluster *cluster, images *sizedVolumes, headroom func(capacity
 		Cached: func() inventory.Records {
 			return inventory.Records{Volumes: cluster.volumes.List(), Copies: images.records.List()}
 		},
-		CachedNode: cluster.ownNode,
-		Headroom:   headroom,
-		Event:      cluster.recordNode,
-		Log:        cluster.log,
+		CachedNode:    cluster.ownNode,
+		CachedHasNode: func(name string) bool { return cluster.nodes.Get("", name) != nil },
+		Headroom:      headroom,
+		Event:         cluster.recordNode,
+		Log:           cluster.log,
 	}
 }
 
@@ -49,15 +54,18 @@ func (c *cluster) reclaimVolumes(ctx context.Context) {
 // keepInventory reports the node's volumes and looks after their trash until ctx ends. It starts once a server has listed all
 // records, which a server of v0.2.0 or older never does.
 func (c *cluster) keepInventory(ctx context.Context, images *sizedVolumes) {
-	if !client.AwaitAll(ctx, c.volumes.Synced(), images.records.Synced()) {
+	if !client.AwaitAll(ctx, c.volumes.Synced(), images.records.Synced(), c.nodes.Synced()) {
 		return
 	}
 	failing := false
 	onChange(ctx, c.wake.inventory, inventory.Interval, func() {
+		began := time.Now()
 		err := c.inventory.Update(ctx)
 		if err != nil && !failing && ctx.Err() == nil {
 			c.log.Warn("cannot report the node's volumes; will retry", "error", err)
 		}
 		failing = err != nil
+		// Each pass looks at every volume. Rest in between, so that a stream of changes takes at most a tenth of a core.
+		sleep.For(ctx, min(9*time.Since(began), maxInventoryPause))
 	})
 }

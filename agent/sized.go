@@ -44,6 +44,7 @@ func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *size
 	s.Manager, err = sized.Open(sized.Config{
 		Node: cfg.Name, Dir: cfg.data(copies.DirName), MountDir: filepath.Join(cfg.RunDir, copies.DirName),
 		API: recordsAPI{cluster.api, cfg.Name}, Synced: s.records.Synced(), Cached: cluster.ownNode, Event: cluster.events.Record, Log: cfg.Log,
+		HasNode:  cluster.hasNode,
 		Headroom: headroom,
 		Trash:    cluster.inventory,
 		Kill:     func(pod types.UID) error { return s.kill(pod) },

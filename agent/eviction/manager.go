@@ -59,8 +59,8 @@ type Parts struct {
 	List func() []*corev1.Pod
 	// DropLogs removes the logs of deleted pods.
 	DropLogs func()
-	// EmptyTrash erases the data of deleted volumes, oldest first, until enough reports true.
-	EmptyTrash func(ctx context.Context, enough func() bool)
+	// EmptyTrash erases the data of deleted volumes on the signal's disk, oldest first, until enough reports true.
+	EmptyTrash func(ctx context.Context, signal Signal, enough func() bool)
 	// PruneImages removes the images that no container uses.
 	PruneImages func(ctx context.Context) error
 	// Event records an Event about the Node.
@@ -203,16 +203,19 @@ func (m *Manager) reclaim(ctx context.Context, signal Signal) bool {
 		}
 	}
 	if m.parts.EmptyTrash != nil {
-		m.parts.EmptyTrash(ctx, func() bool { return m.hasDiskSpace(signal) })
+		m.emptyTrash(ctx)
 	}
 	return m.cleared()
 }
 
-// hasDiskSpace reports whether the thresholds of one signal are cleared. The trash must not be emptied for another signal,
-// such as memory, which it cannot help with.
-func (m *Manager) hasDiskSpace(signal Signal) bool {
-	observed := m.signals(m.parts.Meter.Node())
-	return !slices.ContainsFunc(m.pressure.thresholds, func(t Threshold) bool { return t.Signal == signal && met(t, observed, true) })
+// emptyTrash erases trash until every threshold of a disk is cleared, because any of them gets a pod evicted. The trash cannot
+// help with other signals, such as memory.
+func (m *Manager) emptyTrash(ctx context.Context) {
+	for _, t := range m.pressure.thresholds {
+		if kinds[t.Signal].condition == corev1.NodeDiskPressure {
+			m.parts.EmptyTrash(ctx, t.Signal, func() bool { return !met(t, m.signals(m.parts.Meter.Node()), true) })
+		}
+	}
 }
 
 func (m *Manager) cleared() bool {

@@ -31,6 +31,7 @@ type machine struct {
 	disk   uint64
 	unused uint64 // bytes of the disk that unused images take
 	logs   uint64 // bytes of the disk that the logs of deleted pods take
+	trash  uint64 // GiB of the disk that deleted volumes take, one each
 	pods   []taker
 	ended  []string
 	events []string
@@ -45,9 +46,10 @@ func (m *machine) Node() nodestats.Node {
 	}
 	available := 10*gib - used
 	capacity := uint64(10 * gib)
-	free := 10*gib - m.disk - m.unused - m.logs
+	free := 10*gib - m.disk - m.unused - m.logs - m.trash*gib
+	disk := &nodestats.FS{AvailableBytes: &free, CapacityBytes: &capacity}
 	return nodestats.Node{Memory: &nodestats.Memory{AvailableBytes: &available, WorkingSetBytes: &used},
-		FS: &nodestats.FS{AvailableBytes: &free, CapacityBytes: &capacity}}
+		FS: disk, Runtime: &nodestats.Runtime{ImageFS: disk}}
 }
 
 func (m *machine) Look() *nodestats.Summary {
@@ -102,6 +104,17 @@ func (m *machine) prune(context.Context) error {
 	return nil
 }
 
+func (m *machine) emptyTrash(_ context.Context, _ eviction.Signal, enough func() bool) {
+	for m.trashed() > 0 && !enough() {
+		m.set(func() { m.trash-- })
+	}
+}
+
+func (m *machine) trashed() (volumes uint64) {
+	m.set(func() { volumes = m.trash })
+	return volumes
+}
+
 func (m *machine) set(change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -127,8 +140,9 @@ func (m *machine) images() (unused uint64) {
 // watch runs a manager, in virtual time, while the test does.
 func (m *machine) watch(t *testing.T, s eviction.Settings) *eviction.Manager {
 	e, err := eviction.New(s, eviction.Parts{Meter: m, Pods: m, List: m.list, PruneImages: m.prune, Changed: func() {},
-		DropLogs: func() { m.set(func() { m.logs = 0 }) },
-		Event:    func(_, reason, message string) { m.set(func() { m.events = append(m.events, reason+": "+message) }) },
+		EmptyTrash: m.emptyTrash,
+		DropLogs:   func() { m.set(func() { m.logs = 0 }) },
+		Event:      func(_, reason, message string) { m.set(func() { m.events = append(m.events, reason+": "+message) }) },
 	}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -245,6 +259,31 @@ func TestImagesGoBeforePods(t *testing.T) {
 			t.Errorf("ended %v", m.gone())
 		}
 	})
+}
+
+func TestTrashGoesAfterImagesAndBeforePods(t *testing.T) {
+	const tenth = gib / 10
+	for name, c := range map[string]struct {
+		machine *machine
+		trash   uint64
+		evicted int
+	}{
+		"images are enough":     {&machine{disk: 3 * gib, unused: 35 * tenth, trash: 3}, 3, 0},
+		"one threshold":         {&machine{disk: 58 * tenth, trash: 3}, 2, 0},
+		"both thresholds":       {&machine{disk: 68 * tenth, trash: 3}, 1, 0},
+		"trash is not enough":   {&machine{disk: 89 * tenth, trash: 1}, 0, 1},
+		"only memory is scarce": {&machine{others: 10 * gib, trash: 3}, 3, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := c.machine
+			m.pods = []taker{{name: "pod", disk: 100}}
+			m.watch(t, eviction.Settings{Hard: []string{"memory.available<1Gi", "nodefs.available<10%", "imagefs.available<20%"}})
+			after(30 * time.Second)
+			if m.trashed() != c.trash || len(m.gone()) != c.evicted {
+				t.Errorf("%s: the trash has %d volumes, and the evicted pods are %q", name, m.trashed(), m.gone())
+			}
+		})
+	}
 }
 
 func TestSettings(t *testing.T) {

@@ -74,9 +74,12 @@ func setOption(config int, option string) error {
 func Unmount(dir string) error {
 	// At returns false if it cannot tell. If dir is mounted after all, Remove fails with EBUSY below.
 	if mounts.At(dir) {
-		// A frozen file system would keep its device. Thaw's error is ignored, so if the thaw fails, the unmount still goes
-		// ahead, and the device stays busy.
-		Thaw(dir)
+		// A file system that is unmounted while it is frozen keeps its device, so give up if a later thaw may succeed. Other
+		// errors come from a file system that has failed, which has to be unmounted in any case.
+		err := Thaw(dir)
+		if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM) || errors.Is(err, unix.EINTR) {
+			return err
+		}
 		if err := unix.Unmount(dir, unix.UMOUNT_NOFOLLOW); err != nil {
 			return fmt.Errorf("unmount %s: %w", dir, err)
 		}

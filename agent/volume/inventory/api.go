@@ -134,7 +134,11 @@ func (i *Inventory) reference(ctx context.Context, k key) (reference, error) {
 func (i *Inventory) hasRecordHere(ctx context.Context, k key) (bool, error) {
 	if k.isImage() {
 		record, err := i.Reader.Record(ctx, k.name)
-		return err == nil && record.Spec.On(i.Node) != nil, err
+		if err != nil {
+			return false, err
+		}
+		own := record.Spec.On(i.Node)
+		return own != nil && !own.IsNew(), nil
 	}
 	pv, err := i.Reader.Volume(ctx, k.name)
 	if err != nil {

@@ -17,7 +17,8 @@
 //
 // Invariants:
 //
-//   - Data is erased only if it has a mark, or if its record is being deleted. Data without a record never expires.
+//   - Data is erased only if it has a mark, if its record is being deleted, or if an administrator discards it. Other
+//     data without a record never expires.
 //   - Before it erases anything, the agent holds the volume and asks a server again. If no server answers, the data stays.
 //   - A mark is removed before a pod or an import changes the data.
 //   - The time in the trash is measured while the agent runs, so a wrong clock expires nothing.

@@ -3,6 +3,7 @@ package inventory
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 
@@ -17,7 +18,11 @@ import (
 func (i *Inventory) Serve(_ http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	k := key{transfer.Kind(r.PathValue("kind")), r.PathValue("name")}
-	if !volumedata.ValidName(k.name) || !slices.Contains(i.scan().keys(), k) {
+	found := i.scan()
+	if !slices.Contains(found.keys(), k) {
+		if found.err != nil {
+			return fmt.Errorf("node %s cannot check its disk: %w", i.Node, found.err)
+		}
 		return transfer.Conflictf("node %s has no data for volume %s; see holt volume list", i.Node, k.name)
 	}
 	var err error
@@ -28,7 +33,7 @@ func (i *Inventory) Serve(_ http.ResponseWriter, r *http.Request) error {
 		err = i.holding(k, "its deletion", func() error { return i.discard(ctx, k) })
 	case volumedata.Erase:
 		err = i.eraseTrash(ctx, k)
-		if errors.Is(err, errNeeded) {
+		if errors.Is(err, errNeeded) || errors.Is(err, errNotInTrash) {
 			err = transfer.Conflictf("%v", err)
 		}
 	default:

@@ -49,6 +49,8 @@ type Inventory struct {
 	Cached func() Records
 	// CachedNode returns the agent's Node without a request, or nil.
 	CachedNode func() *corev1.Node
+	// CachedHasNode reports without a request whether the cluster has a Node with this name.
+	CachedHasNode func(name string) bool
 	// Headroom returns how many bytes must stay free on a disk of this capacity.
 	Headroom func(capacity int64) int64
 	// Event records an Event about the Node.
@@ -56,6 +58,7 @@ type Inventory struct {
 	Log   *slog.Logger
 
 	publishing sync.Mutex // held while a report is computed and written, so that an older one cannot overtake it
+	makingRoom sync.Mutex // held while trash is erased for its space, so that two callers do not both erase for one shortage
 
 	mu      sync.Mutex         // held while a tag is read, changed and written
 	trashed map[key]*trashItem // the data that has a mark; guarded by mu
@@ -70,13 +73,15 @@ type key struct {
 // Update brings the tags, the trash and the report up to date. It returns the error of the report. Other failures are
 // logged, and the next call tries again.
 func (i *Inventory) Update(ctx context.Context) error {
+	found := i.scan()
+	i.updateTags(found)
+	// Report first, because erasing a large directory can take minutes.
+	err := i.publish(ctx, found)
 	if err := i.Dirs.FinishRemovals(); err != nil {
 		i.Log.Warn("cannot finish removing a local volume; will retry", "error", err)
 	}
-	found := i.scan()
-	i.updateTags(found)
 	if i.tidyTrash(ctx) {
-		found = i.scan()
+		return i.publish(ctx, i.scan())
 	}
-	return i.publish(ctx, found)
+	return err
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"time"
@@ -16,7 +17,11 @@ import (
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/plaintext"
 )
+
+// maxProblemLength keeps the errors of a failing disk from filling the report.
+const maxProblemLength = 500
 
 // disk is what one scan has found.
 type disk struct {
@@ -26,11 +31,12 @@ type disk struct {
 	err error
 }
 
+// keys has a fixed order, so that the same errors always make the same report.
 func (d disk) keys() (all []key) {
-	for name := range d.dirs {
+	for _, name := range slices.Sorted(maps.Keys(d.dirs)) {
 		all = append(all, key{transfer.Directory, name})
 	}
-	for name := range d.images {
+	for _, name := range slices.Sorted(maps.Keys(d.images)) {
 		all = append(all, key{transfer.Image, name})
 	}
 	return all
@@ -96,15 +102,19 @@ func (i *Inventory) compare(found disk, records Records) volumedata.Report {
 	var report volumedata.Report
 	recorded := map[key]bool{}
 	for _, pv := range records.Volumes {
-		recorded[key{transfer.Directory, pv.Name}] = true
+		// The volume has another path if the agent's data directory was moved.
+		k := key{transfer.Directory, pv.Name}
+		wasFound := found.dirs[pv.Name] && pv.Spec.Local.Path == i.dataPath(k)
+		gone := !wasFound && isGone(pv.Spec.Local.Path)
+		recorded[k] = !gone
 		created := pv.Annotations[localvolume.MadeAnnotation] != ""
-		if created && pv.DeletionTimestamp == nil && !found.dirs[pv.Name] && isGone(pv.Spec.Local.Path) {
+		if created && gone && pv.DeletionTimestamp == nil {
 			report.Missing = append(report.Missing, pv.Name)
 		}
 	}
 	for _, record := range records.Copies {
 		stored, exists := found.images[record.Name]
-		recorded[key{transfer.Image, record.Name}] = !mayBeOtherData(stored, record, i.Node)
+		recorded[key{transfer.Image, record.Name}] = !i.mayBeOtherData(stored, record)
 		created := usesImage(record, i.Node) && record.Spec.On(i.Node).Size > 0
 		if created && record.DeletionTimestamp == nil && !exists && found.err == nil {
 			report.Missing = append(report.Missing, record.Name)
@@ -113,7 +123,8 @@ func (i *Inventory) compare(found disk, records Records) volumedata.Report {
 
 	errs := []error{found.err}
 	for _, k := range found.keys() {
-		if recorded[k] || !k.isImage() && i.Transfers.Leaving(k.name) {
+		// A move that is settled during the scan removes its directory before it stops being Leaving.
+		if recorded[k] || !k.isImage() && i.Transfers.Leaving(k.name) || isGone(i.dataPath(k)) {
 			continue
 		}
 		data, err := i.describe(k, found)
@@ -121,7 +132,7 @@ func (i *Inventory) compare(found disk, records Records) volumedata.Report {
 		report.Data = append(report.Data, data)
 	}
 	if err := errors.Join(errs...); err != nil {
-		report.Problem = err.Error()
+		report.Problem = plaintext.ShortLine(err.Error(), maxProblemLength)
 	}
 	slices.Sort(report.Missing)
 	slices.SortFunc(report.Data, byImportance)
@@ -135,18 +146,20 @@ func isGone(path string) bool {
 }
 
 // mayBeOtherData reports whether an image is worth reporting although the record has a copy on the node. The copies that an
-// ordinary move or resync creates and removes are not.
-func mayBeOtherData(stored sized.Stored, record *copies.VolumeCopies, node string) bool {
+// ordinary move or resync creates and removes are not, unless they may be all that is left.
+func (i *Inventory) mayBeOtherData(stored sized.Stored, record *copies.VolumeCopies) bool {
+	isLost := func(c copies.Copy) bool { return c.State != copies.Retired && (c.Failed || !i.CachedHasNode(c.Node)) }
 	switch {
-	case usesImage(record, node):
+	case usesImage(record, i.Node):
 		return false
 	case stored.Unclaimed:
 		return true
-	case record.Spec.Mirror != nil:
-		return record.Spec.Mirror.Restored
+	case record.Spec.Mirror == nil:
+		return !stored.InTransit || slices.ContainsFunc(record.Spec.Copies, isLost)
 	}
-	hasFailed := func(c copies.Copy) bool { return c.Failed }
-	return !stored.InTransit || slices.ContainsFunc(record.Spec.Copies, hasFailed)
+	own := record.Spec.On(i.Node)
+	retired := own != nil && own.State == copies.Retired
+	return record.Spec.Mirror.Restored || retired && slices.ContainsFunc(record.Spec.Copies, isLost)
 }
 
 // byImportance puts the trash last, and its oldest data at the very end, because a large report is cut off there.
@@ -164,6 +177,9 @@ func byImportance(a, b volumedata.Data) int {
 func (i *Inventory) describe(k key, found disk) (volumedata.Data, error) {
 	i.mu.Lock()
 	t, tagErr := i.readTag(k)
+	if tagErr == nil {
+		i.track(k, t) // a request may come before the first Update
+	}
 	data := volumedata.Data{Volume: k.name, Kind: k.kind, Label: t.Label}
 	if item := i.trashed[k]; item != nil {
 		data.Deleted = item.Deleted.UTC().Truncate(time.Second)
@@ -175,8 +191,10 @@ func (i *Inventory) describe(k key, found disk) (volumedata.Data, error) {
 	}
 
 	stored := found.images[k.name]
-	data.Image = &volumedata.Image{ID: stored.ID, Size: stored.Size, Capacity: stored.Capacity, Replica: stored.Mirrored, Snapshot: t.Snapshot}
-	if t.Block { // its user may have created a file system in it
+	data.Image = &volumedata.Image{ID: stored.ID, Size: stored.Size, FSType: t.FSType, Replica: stored.Mirrored, Snapshot: t.Snapshot}
+	// Only the node that has formatted or grown the volume has its capacity in the state. A record without one allows formatting.
+	data.Image.Capacity = max(stored.Capacity, min(t.Capacity, stored.Size))
+	if t.Block || t.FSType != "" { // the user of a block volume may have created a file system in it
 		return data, tagErr
 	}
 	fsType, typeErr := diskimage.TypeOf(i.dataPath(k))

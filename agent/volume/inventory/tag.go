@@ -26,9 +26,11 @@ const (
 // not change.
 type tag struct {
 	volumedata.Label
-	// Block and Snapshot describe a disk image.
-	Block    bool `json:"block,omitempty"`
-	Snapshot bool `json:"snapshot,omitempty"`
+	// Block, Snapshot, FSType and Capacity describe a disk image. A replica that is behind may not show its file system.
+	Block    bool   `json:"block,omitempty"`
+	Snapshot bool   `json:"snapshot,omitempty"`
+	FSType   string `json:"fsType,omitempty"`
+	Capacity int64  `json:"capacity,omitempty"`
 	// Mark is zero unless the data is in the trash.
 	Mark mark `json:"trash,omitzero"`
 }
@@ -47,7 +49,9 @@ type mark struct {
 func (t tag) inTrash() bool { return !t.Mark.Deleted.IsZero() }
 
 func tagOfRecord(record *copies.VolumeCopies) tag {
-	return tag{Label: volumedata.LabelOfRecord(record), Block: record.Spec.FSType == "", Snapshot: record.Spec.Snapshot}
+	spec := &record.Spec
+	label := volumedata.LabelOfRecord(record)
+	return tag{Label: label, Block: spec.FSType == "", Snapshot: spec.Snapshot, FSType: spec.FSType, Capacity: spec.Capacity}
 }
 
 func (k key) isImage() bool { return k.kind == transfer.Image }
@@ -64,13 +68,40 @@ func (i *Inventory) tagPath(k key) string {
 	if k.isImage() {
 		return filepath.Join(i.Images.Dir(k.name), labelFile)
 	}
-	return filepath.Join(i.Dirs.Dir, LabelsDir, k.name+".json")
+	return dirTagPath(i.dataPath(k))
 }
 
-// readTag returns the zero tag if the file is missing or damaged. Such data has no mark, so it is never erased.
-func (i *Inventory) readTag(k key) (tag, error) {
+func dirTagPath(dir string) string {
+	return filepath.Join(filepath.Dir(dir), LabelsDir, filepath.Base(dir)+".json")
+}
+
+// Note describes the data in the directory of a local volume or of a disk image, for a command that runs without the agent.
+// tagged is false if no agent has left a readable tag for it.
+func Note(kind transfer.Kind, dir string) (note string, tagged bool) {
+	path := dirTagPath(dir)
+	if kind == transfer.Image {
+		path = filepath.Join(dir, labelFile)
+	}
+	t, err := readTagFile(path)
+	if err != nil || t == (tag{}) {
+		return "", false
+	}
+	var parts []string
+	if volumedata.ValidName(t.Namespace) && volumedata.ValidName(t.Claim) {
+		parts = append(parts, "last used by claim "+t.Namespace+"/"+t.Claim)
+	}
+	if t.inTrash() {
+		parts = append(parts, "in the trash")
+	}
+	return strings.Join(parts, "; "), true
+}
+
+func (i *Inventory) readTag(k key) (tag, error) { return readTagFile(i.tagPath(k)) }
+
+// readTagFile returns the zero tag if the file is missing or damaged. Such data has no mark, so it is never erased.
+func readTagFile(path string) (tag, error) {
 	var t tag
-	data, err := os.ReadFile(i.tagPath(k))
+	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return tag{}, nil
 	}
@@ -83,8 +114,10 @@ func (i *Inventory) readTag(k key) (tag, error) {
 	return t, nil
 }
 
-// writeTag stores a tag. The caller holds mu.
-func (i *Inventory) writeTag(k key, t tag) error {
+// writeTag durably stores a tag. The caller holds mu.
+func (i *Inventory) writeTag(k key, t tag) error { return i.storeTag(k, t, datadir.WriteFile) }
+
+func (i *Inventory) storeTag(k key, t tag, write func(path string, data []byte) error) error {
 	data, err := json.Marshal(t)
 	if err != nil {
 		return err
@@ -94,7 +127,7 @@ func (i *Inventory) writeTag(k key, t tag) error {
 			return err
 		}
 	}
-	if err := datadir.WriteFile(i.tagPath(k), data); err != nil {
+	if err := write(i.tagPath(k), data); err != nil {
 		return err
 	}
 	i.track(k, t)
@@ -124,6 +157,11 @@ func (i *Inventory) Keep(kind transfer.Kind, name string) error {
 		return err
 	}
 	t.Mark = mark{}
+	return i.unmark(k, t)
+}
+
+// unmark replaces a tag that has a mark with t, even on a full disk. The caller holds mu.
+func (i *Inventory) unmark(k key, t tag) error {
 	if err := i.writeTag(k, t); err != nil {
 		return i.removeTag(k) // the data matters more than its label
 	}
@@ -132,30 +170,41 @@ func (i *Inventory) Keep(kind transfer.Kind, name string) error {
 
 // updateTags labels the data that a record uses, which also takes it out of the trash. It forgets data that is gone.
 func (i *Inventory) updateTags(found disk) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	// Read the records while holding mu. An older record could otherwise remove the mark that its deletion has just set.
 	desired := i.desiredTags(i.Cached())
 	var errs []error
 	for _, k := range found.keys() {
-		stored, err := i.readTag(k)
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		i.track(k, stored)
-		want, inUse := desired[k]
-		if want.Label == (volumedata.Label{}) { // an older leader does not label records
-			want.Label = stored.Label
-		}
-		if inUse && want != stored {
-			errs = append(errs, i.writeTag(k, want))
-		}
+		errs = append(errs, i.updateTag(k, desired))
 	}
 	errs = append(errs, i.removeOrphanedTags())
 	if err := errors.Join(errs...); err != nil {
 		i.Log.Debug("cannot update the labels of some volumes; will retry", "error", err)
 	}
+}
+
+// updateTag takes mu for just one volume, because every pod that starts has to wait for it.
+func (i *Inventory) updateTag(k key, desired map[key]tag) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	stored, err := i.readTag(k)
+	if err != nil {
+		return err
+	}
+	i.track(k, stored)
+	want, inUse := desired[k]
+	if inUse && stored.inTrash() {
+		// Read the records again while holding mu. An older record would remove the mark that its deletion has just set.
+		want, inUse = i.desiredTags(i.Cached())[k]
+	}
+	if want.Label == (volumedata.Label{}) { // an older leader does not label records
+		want.Label = stored.Label
+	}
+	switch {
+	case !inUse || want == stored:
+		return nil
+	case stored.inTrash():
+		return i.unmark(k, want)
+	}
+	return i.storeTag(k, want, datadir.Put) // if a power cut damages the label, the next agent writes it again
 }
 
 // desiredTags returns the tags of the data that is in use and not being deleted.
@@ -184,7 +233,7 @@ func usesImage(record *copies.VolumeCopies, node string) bool {
 	return own.State == copies.Current || isReplica
 }
 
-// removeOrphanedTags removes the tags whose data is certainly gone. The caller holds mu.
+// removeOrphanedTags removes the tags whose data is certainly gone.
 func (i *Inventory) removeOrphanedTags() error {
 	entries, err := os.ReadDir(filepath.Join(i.Dirs.Dir, LabelsDir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -196,13 +245,20 @@ func (i *Inventory) removeOrphanedTags() error {
 			tagged = append(tagged, key{transfer.Directory, name})
 		}
 	}
-	for k := range i.trashed {
-		tagged = append(tagged, k)
+	for _, item := range i.trash() {
+		tagged = append(tagged, item.key)
 	}
 	for _, k := range tagged {
-		if _, statErr := os.Lstat(i.dataPath(k)); errors.Is(statErr, fs.ErrNotExist) {
-			err = errors.Join(err, i.removeTag(k))
-		}
+		err = errors.Join(err, i.removeIfOrphaned(k))
 	}
 	return err
+}
+
+func (i *Inventory) removeIfOrphaned(k key) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if _, err := os.Lstat(i.dataPath(k)); !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return i.removeTag(k)
 }

@@ -33,6 +33,8 @@ const (
 // errNeeded means that data in the trash was not erased, because a record has its name.
 var errNeeded = errors.New("a volume with this name exists, so the data may be needed; see holt volume list")
 
+var errNotInTrash = errors.New("the data is not in the trash; see holt volume list")
+
 // trashItem is data that has a mark.
 type trashItem struct {
 	key
@@ -108,10 +110,10 @@ func (i *Inventory) put(ctx context.Context, k key, t tag) (kept bool, err error
 		i.mu.Lock()
 		defer i.mu.Unlock()
 		err = i.writeTag(k, t)
-		return !errors.Is(err, syscall.ENOSPC)
+		return !datadir.IsFull(err)
 	}
 	i.MakeRoom(ctx, i.dataPath(k), written)
-	if errors.Is(err, syscall.ENOSPC) {
+	if datadir.IsFull(err) {
 		i.Event(corev1.EventTypeWarning, erasedReason, fmt.Sprintf("Erasing %s without keeping it in the trash, because the disk is full",
 			title(k, t.Label)))
 		return false, nil
@@ -137,6 +139,11 @@ func (i *Inventory) Bytes(dir string) (sum int64) {
 // MakeRoom implements sized.Trash. It calls enough at least once, and after each erasure.
 func (i *Inventory) MakeRoom(ctx context.Context, dir string, enough func() bool) {
 	if enough() {
+		return
+	}
+	i.makingRoom.Lock()
+	defer i.makingRoom.Unlock()
+	if enough() { // another caller has just erased something
 		return
 	}
 	for _, item := range i.trashBeside(dir) {
@@ -189,7 +196,11 @@ func (i *Inventory) tidyTrash(ctx context.Context) (changed bool) {
 			i.saveRemaining(item.key)
 			continue
 		}
-		if err := i.eraseTrash(ctx, item.key); err != nil {
+		err := i.eraseTrash(ctx, item.key)
+		if errors.Is(err, errNoAnswer) { // each further volume would wait for the same timeout
+			break
+		}
+		if err != nil {
 			i.Log.Debug("cannot erase an expired volume from the trash; will retry", "volume", item.name, "error", err)
 			continue
 		}
@@ -245,7 +256,7 @@ func (i *Inventory) eraseTrash(ctx context.Context, k key) error {
 		return err
 	}
 	if !t.inTrash() {
-		return errors.New("the data is not in the trash")
+		return errNotInTrash
 	}
 	where, err := i.reference(ctx, k)
 	if err != nil {

@@ -6,14 +6,19 @@
 //	Dir/NAME/copy.json    the copy's ID, and whatever else the next agent needs
 //	Dir/NAME/pod-UID      empty marker: the pod is using the volume or waiting for it; Abort renames it to aborted-UID
 //	Dir/NAME/frozen       empty marker: this agent may have frozen the file system
+//	Dir/NAME/partial      marker, as are received, leaving and unclaimed: what the node knows about the data (markers.go)
+//	Dir/NAME/label.json   belongs to package inventory
 //	MountDir/NAME/data    the directory that pods see, inside the mounted file system
 //
-// Besides pods, a volume can be used by a holder, which is a move, an export or an import (hold.go).
+// Besides pods, a volume can be used by a holder, which is a move, an export or an import (hold.go, move.go). remove.go has
+// the decisions to erase an image, and scan.go lists the images for the node's report.
 //
 // Invariants:
 //
 //   - An existing image is never formatted again, and a missing image is never recreated under the same ID.
-//   - An image is removed only when its record says so, and only while no pod or holder is using it.
+//   - An image is removed only if it is incomplete, if its volume was deleted, or if the record and the node's own markers
+//     agree that another node has its data. It is never removed while a pod or holder is using it.
+//   - A move fills only an image that it has created, and no pod gets that image before it is complete.
 //   - A pod's marker is written before its volume is opened, and removed after the volume is closed.
 //   - Pods and holders exclude each other. After Abort, nobody can use the volume until it has been closed.
 //   - Observe, Abort, Used and Uses never wait for a volume's device.

@@ -63,6 +63,8 @@ type Config struct {
 	Synced <-chan struct{}
 	// Cached returns the agent's Node without a request, or nil.
 	Cached func() *corev1.Node
+	// HasNode reports whether the cluster has a Node with this name.
+	HasNode func(ctx context.Context, name string) (bool, error)
 	// Headroom returns how many bytes must stay free on a disk of this capacity to avoid evicting pods.
 	Headroom func(capacity int64) int64
 	// Kill sends SIGKILL to all processes of a pod, without waiting for them to exit.

@@ -2,13 +2,15 @@ package sized
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// marker is an empty file in a copy's directory that says what this node knows about the image. A record may come from a
+// marker is a file in a copy's directory that says what this node knows about the image. A record may come from a
 // backup, so it allows the agent to erase or overwrite an image only if a marker agrees. Markers are files and not part of
 // the state, because they must be removable on a full disk.
 type marker string
@@ -16,9 +18,10 @@ type marker string
 const (
 	// partial marks the target of a move until it has received and verified all data.
 	partial marker = "partial"
-	// received marks the complete target of a move until it becomes the Current copy.
+	// received marks the complete target of a move until it becomes the Current copy. It identifies the source.
 	received marker = "received"
-	// leaving marks the source of a move until the move is canceled or the image is used again.
+	// leaving marks the source of a move that has sent all data, until the move is canceled or the image is used again. It
+	// identifies the target.
 	leaving marker = "leaving"
 	// unclaimed marks an image that has been without a record, until a record uses its data again.
 	unclaimed marker = "unclaimed"
@@ -52,6 +55,25 @@ func (v *volume) mark(m marker) error {
 	}
 	return datadir.Sync(v.dir)
 }
+
+// markTwin durably adds the marker leaving or received, which says that the other copy has the same data.
+func (v *volume) markTwin(m marker, other *copies.Copy) error {
+	return datadir.WriteFile(v.file(string(m)), []byte(identify(other)))
+}
+
+// isTwin reports whether a move has left the same data in the other copy. A record from a backup can describe another move
+// than the one that the markers are about. An unreadable marker proves nothing.
+func (v *volume) isTwin(other *copies.Copy) bool {
+	for _, m := range []marker{leaving, received} {
+		text, err := os.ReadFile(v.file(string(m)))
+		if err == nil && string(text) == identify(other) {
+			return true
+		}
+	}
+	return false
+}
+
+func identify(c *copies.Copy) string { return fmt.Sprintf("%s %d", c.Node, c.ID) }
 
 // unmark durably removes markers.
 func (v *volume) unmark(all ...marker) error {

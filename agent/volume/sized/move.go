@@ -19,20 +19,30 @@ func (m *Manager) SendImage(ctx context.Context, name string, send func(file str
 		}
 		return v.checkServes(record)
 	}
-	file, release, err := m.hold(ctx, name, holdImage, check, func(v *volume, _ *copies.VolumeCopies) (string, error) {
-		return v.image, v.mark(leaving)
+	var source *volume
+	var target *copies.Copy
+	file, release, err := m.hold(ctx, name, holdImage, check, func(v *volume, record *copies.VolumeCopies) (string, error) {
+		source = v
+		target = record.Spec.Arriving()
+		return v.image, nil
 	})
 	if err != nil {
 		return err
 	}
 	sendErr := send(file)
+	if sendErr == nil && target != nil {
+		// This must not fail the move, which may be the way off a full disk.
+		if err := source.markTwin(leaving, target); err != nil {
+			m.cfg.Log.Warn("cannot mark a disk image as sent, so it will stay on this node after the move", "volume", name, "error", err)
+		}
+	}
 	return errors.Join(sendErr, release())
 }
 
 // ReceiveImage calls fill with the empty disk image of the Joining copy. If fill succeeds, the image counts as complete.
 func (m *Manager) ReceiveImage(ctx context.Context, name string, fill func(file string) error) error {
 	check := func(v *volume, record *copies.VolumeCopies) error {
-		if record.Spec.Mirror != nil || m.own(record).State != copies.Joining {
+		if record.Spec.Mirror != nil || m.own(record).State != copies.Joining || record.Spec.PeerOf(m.cfg.Node) == nil {
 			return errNotMovable
 		}
 		if err := v.checkCreated(record); err != nil {
@@ -45,8 +55,10 @@ func (m *Manager) ReceiveImage(ctx context.Context, name string, fill func(file 
 		return err
 	}
 	var target *volume
-	file, release, err := m.hold(ctx, name, holdImage, check, func(v *volume, _ *copies.VolumeCopies) (string, error) {
+	var source *copies.Copy
+	file, release, err := m.hold(ctx, name, holdImage, check, func(v *volume, record *copies.VolumeCopies) (string, error) {
 		target = v
+		source = record.Spec.PeerOf(m.cfg.Node)
 		return v.image, nil
 	})
 	if err != nil {
@@ -54,15 +66,15 @@ func (m *Manager) ReceiveImage(ctx context.Context, name string, fill func(file 
 	}
 	err = fill(file)
 	if err == nil {
-		err = target.markComplete()
+		err = target.markComplete(source)
 	}
 	return errors.Join(err, release())
 }
 
 // markComplete replaces the marker partial with received. After a crash in between, the image still counts as partial, and
 // the move has not been finished.
-func (v *volume) markComplete() error {
-	if err := v.mark(received); err != nil {
+func (v *volume) markComplete(source *copies.Copy) error {
+	if err := v.markTwin(received, source); err != nil {
 		return err
 	}
 	return v.unmark(partial)

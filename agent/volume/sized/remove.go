@@ -51,7 +51,14 @@ func (v *volume) dispose(ctx context.Context, record *copies.VolumeCopies) error
 	if err != nil {
 		return err
 	}
-	if !exists || marks[partial] || v.isSpare(record, marks) {
+	if !exists || marks[partial] {
+		return v.erase(ctx)
+	}
+	spare, err := v.isSpare(ctx, record, marks)
+	if err != nil {
+		return err
+	}
+	if spare {
 		return v.erase(ctx)
 	}
 
@@ -71,27 +78,54 @@ func (v *volume) dispose(ctx context.Context, record *copies.VolumeCopies) error
 }
 
 // isSpare reports whether both the record and this node's own markers say that another node has the Retired copy's data.
-func (v *volume) isSpare(record *copies.VolumeCopies, marks markers) bool {
+// That node must still be in the cluster, because it may have been lost while this one was off.
+func (v *volume) isSpare(ctx context.Context, record *copies.VolumeCopies, marks markers) (bool, error) {
 	own := v.m.own(record)
-	switch {
-	case own.State != copies.Retired || marks[unclaimed]:
-		return false
-	case record.Spec.Mirror != nil:
-		// An image with a higher ID was created after the record was saved. ID 0 means that the state was unreadable.
-		return v.state.ID > 0 && v.state.ID <= own.ID
+	if own.State != copies.Retired || marks[unclaimed] {
+		return false, nil
 	}
-	peer := record.Spec.PeerOf(own.Node)
-	peerHasData := peer != nil && record.Spec.Serves(peer.Node)
-	return peerHasData && v.state.ID == own.ID && (marks[leaving] || marks[received])
+	if record.Spec.Mirror == nil {
+		peer := record.Spec.PeerOf(own.Node)
+		if peer == nil || v.state.ID != own.ID || !v.isTwin(peer) {
+			return false, nil
+		}
+		return v.m.servedElsewhere(ctx, record)
+	}
+	// An image with a higher ID was created after the record was saved. ID 0 means that the state was unreadable.
+	if v.state.ID == 0 || v.state.ID > own.ID {
+		return false, nil
+	}
+	if record.DeletionTimestamp != nil { // the replicas that have replaced this one go to the trash
+		return true, nil
+	}
+	return v.m.servedElsewhere(ctx, record)
+}
+
+// servedElsewhere reports whether the record has a usable copy on another node that still exists.
+func (m *Manager) servedElsewhere(ctx context.Context, record *copies.VolumeCopies) (bool, error) {
+	for _, c := range record.Spec.Copies {
+		if c.Node == m.cfg.Node || !record.Spec.Serves(c.Node) {
+			continue
+		}
+		exists, err := m.cfg.HasNode(ctx, c.Node)
+		if exists || err != nil {
+			return exists, err
+		}
+	}
+	return false, nil
 }
 
 // holdsData reports whether the image is the data that the user means when deleting the volume.
 func (v *volume) holdsData(record *copies.VolumeCopies, marks markers) bool {
 	own := v.m.own(record)
-	if own.State == copies.Current {
+	switch {
+	case own.State == copies.Current:
 		return true
+	case record.Spec.Mirror != nil:
+		return own.State != copies.Retired && (own.Size > 0 || !marks[unclaimed])
 	}
-	return record.Spec.Mirror != nil && own.State != copies.Retired && (own.Size > 0 || !marks[unclaimed])
+	// The volume was deleted right after a move, and the other node was the first to remove its copy.
+	return own.State == copies.Retired && v.state.ID == own.ID && !marks[unclaimed] && (marks[leaving] || marks[received])
 }
 
 // clearForNewCopy makes sure that a copy which is not Current does not take over an image with other data. It erases an
@@ -106,23 +140,46 @@ func (v *volume) clearForNewCopy(ctx context.Context, record *copies.VolumeCopie
 	if err != nil {
 		return err
 	}
-	sameCopy := v.state.ID == own.ID
-	switch {
-	case marks[partial] && !sameCopy:
-		return v.erase(ctx)
-	case record.Spec.Mirror == nil && sameCopy && !marks[unclaimed] && (marks[partial] || marks[received]):
-		return nil
-	case record.Spec.Mirror == nil, own.Size == 0 && marks[unclaimed]:
-		return fmt.Errorf("this node already has other data for the volume, which Holt does not overwrite; "+
-			"to see it and the next steps, run: holt volume list --node %s", own.Node)
-	case own.Size == 0 && v.state.ID > 0 && v.state.ID < own.ID:
-		// The leader replaces a replica only while its peer is usable, or after an administrator has accepted the loss.
+	if marks[partial] && v.state.ID != own.ID {
 		return v.erase(ctx)
 	}
-	return nil
+	if v.mayContinue(record, marks) {
+		return nil
+	}
+
+	// The watch may be behind a restore, or behind the end of a move.
+	latest, err := v.m.read(ctx, v.name)
+	if errors.Is(err, errNoCopy) || err == nil && latest.ResourceVersion != record.ResourceVersion {
+		return errPending
+	}
+	if err != nil {
+		return err
+	}
+	if record.Spec.Mirror != nil {
+		// The leader replaces a replica only while its peer is usable, or after an administrator has accepted the loss.
+		if !marks[unclaimed] && v.state.ID > 0 && v.state.ID < own.ID {
+			return v.erase(ctx)
+		}
+		if err := v.mark(unclaimed); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("this node already has other data for the volume, which Holt does not overwrite; "+
+		"to see it and the next steps, run: holt volume list --node %s", own.Node)
 }
 
-// Erase removes a disk image that has no record on this node. The caller has established that nobody needs its data.
+// mayContinue reports whether a copy that is not Current may use the existing image.
+func (v *volume) mayContinue(record *copies.VolumeCopies, marks markers) bool {
+	own := v.m.own(record)
+	sameCopy := v.state.ID == own.ID
+	if record.Spec.Mirror == nil {
+		return sameCopy && !marks[unclaimed] && (marks[partial] || marks[received])
+	}
+	// The IDs in a record from a backup say nothing about the age of the data, so DRBD has to compare the replicas.
+	return own.Size > 0 || !marks[unclaimed] && (sameCopy || record.Spec.Mirror.Restored)
+}
+
+// Erase removes a disk image that no record uses on this node. The caller has established that nobody needs its data.
 func (m *Manager) Erase(ctx context.Context, name string) error {
 	m.mu.Lock()
 	v := m.volumes[name]
@@ -132,7 +189,14 @@ func (m *Manager) Erase(ctx context.Context, name string) error {
 	m.mu.Unlock()
 	defer v.wake.raise()
 	_, err := inTurn(ctx, v, func() (struct{}, error) {
-		if _, record := m.find(name); m.own(record) != nil {
+		marks, err := readMarkers(v.dir)
+		if err != nil {
+			return struct{}{}, err
+		}
+		_, record := m.find(name)
+		own := m.own(record)
+		blocksNewCopy := own != nil && own.IsNew() && marks[unclaimed]
+		if own != nil && !blocksNewCopy {
 			return struct{}{}, errors.New("a volume is using the disk image again")
 		}
 		return struct{}{}, v.erase(ctx)

@@ -47,15 +47,16 @@ func (m *Manager) Scan() ([]Stored, error) {
 func isCopyDir(e fs.DirEntry) bool { return e.IsDir() && e.Name() != "lost+found" }
 
 func (m *Manager) examine(name string) (stored Stored, complete bool, err error) {
+	// Read the markers first. In the other order, an image that is being erased would seem to have lost them.
+	marks, err := readMarkers(m.Dir(name))
+	if err != nil || marks[partial] {
+		return Stored{}, false, err
+	}
 	size, err := diskimage.Size(m.ImagePath(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return Stored{}, false, nil
 	}
 	if err != nil {
-		return Stored{}, false, err
-	}
-	marks, err := readMarkers(m.Dir(name))
-	if err != nil || marks[partial] {
 		return Stored{}, false, err
 	}
 	saved, _ := readState(m.Dir(name)) // the image is worth listing without it, and load has logged the error

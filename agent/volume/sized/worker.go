@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -149,9 +150,16 @@ func (v *volume) retire(ctx context.Context) error {
 // withoutRecord handles a volume that has no record. It keeps the files and warns about them. If there are no files either,
 // it forgets the volume.
 func (v *volume) withoutRecord(ctx context.Context) error {
-	if err := v.keepUnclaimed(ctx); err != nil {
+	// A full disk can keep the marker from being written, and the replication has to stop all the same.
+	keepErr := v.keepUnclaimed(ctx)
+	if err := v.shutDown(ctx); err != nil {
 		return err
 	}
+	return keepErr
+}
+
+// shutDown closes a volume that has no record once it is unused, and returns errForgotten if it has no files.
+func (v *volume) shutDown(ctx context.Context) error {
 	if pods, holds := v.users(); pods+holds > 0 {
 		return nil
 	}
@@ -173,11 +181,16 @@ func (v *volume) withoutRecord(ctx context.Context) error {
 }
 
 // keepUnclaimed protects an image that has no record from the next record with its name, and warns about it. It erases only
-// the incomplete target of a move.
+// what is incomplete: the target of a move, and whatever a crash has left while an image was being created or erased.
 func (v *volume) keepUnclaimed(ctx context.Context) error {
 	exists, err := v.hasImage()
-	if err != nil || !exists {
+	switch {
+	case err != nil:
 		return err
+	case !exists && v.m.cfg.Trash.Has(v.name):
+		return v.erase(ctx)
+	case !exists:
+		return removeFile(v.image + datadir.HalfSuffix)
 	}
 	marks, err := readMarkers(v.dir)
 	if err != nil {

@@ -67,19 +67,21 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 	if err := s.begin(v); err != nil {
 		return err
 	}
-	if v.kind == transfer.Image { // the empty directory tells a restarted agent to look inside the volume
-		if err := os.MkdirAll(s.stagingOf(v), 0o700); err != nil {
-			return err
-		}
-		if err := datadir.Sync(s.workDir(v)); err != nil {
-			return err
-		}
-		defer func() {
-			if !exists(c.staging) { // exists is true if it cannot tell, so the marker then stays
-				_ = os.Remove(s.stagingOf(v)) // if this fails, settle merely opens the volume once more
-			}
-		}()
+	if v.kind == transfer.Directory {
+		return c.fill(ctx, s.makingRoom(ctx, r.Body))
 	}
+	// The empty directory tells a restarted agent to look inside the volume.
+	if err := os.MkdirAll(s.stagingOf(v), 0o700); err != nil {
+		return err
+	}
+	if err := datadir.Sync(s.workDir(v)); err != nil {
+		return err
+	}
+	defer func() {
+		if !exists(c.staging) { // exists is true if it cannot tell, so the marker then stays
+			_ = os.Remove(s.stagingOf(v)) // if this fails, settle merely opens the volume once more
+		}
+	}()
 	return c.fill(ctx, r.Body)
 }
 

@@ -7,7 +7,9 @@
 //   - A hold ends with its request. A move that is no longer held is canceled before a pod starts.
 //   - A directory is replaced by a single rename, after its new content is synced and verified.
 //   - A transfer that can leave something behind has a work directory, until settle has cleaned up.
-//   - A volume's directory is removed only if the API says that the volume is on another node.
+//   - A volume's directory is removed only if the API shows the outcome of the very move that its work directory records,
+//     and the node that has the volume still exists. That record is removed before a pod or an import changes the data.
+//   - A move never overwrites a directory.
 //
 // A Service is safe for concurrent use, and starts no goroutines.
 package transfer

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"golang.org/x/sys/unix"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/contract/localvolume"
@@ -136,27 +135,4 @@ func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) err
 		return err
 	}
 	return target.fill(ctx, r.Body)
-}
-
-// ensureRoom fails unless a directory of this size fits on the disk. It takes the room from the trash if that is both
-// necessary and enough.
-func (s *Service) ensureRoom(ctx context.Context, needed int64) error {
-	var free int64
-	var err error
-	enough := func() bool {
-		var disk unix.Statfs_t
-		err = unix.Statfs(s.Dir, &disk)
-		free = int64(disk.Bavail) * int64(disk.Bsize)
-		return err != nil || free >= needed
-	}
-	if !enough() && free+s.Inventory.Bytes(s.Dir) >= needed {
-		s.Inventory.MakeRoom(ctx, s.Dir, enough)
-	}
-	if err != nil {
-		return fmt.Errorf("measure the free space in %s: %w", s.Dir, err)
-	}
-	if free < needed {
-		return transfer.Conflictf("the volume needs %d MiB, but node %s has only %d MiB free", needed>>20, s.Node, free>>20)
-	}
-	return nil
 }

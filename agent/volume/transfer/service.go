@@ -62,7 +62,9 @@ type Service struct {
 	PodsDir   string
 	Images    Images
 	Inventory Inventory
-	Log       *slog.Logger
+	// HasNode reports whether the cluster has a Node with this name.
+	HasNode func(ctx context.Context, name string) (bool, error)
+	Log     *slog.Logger
 
 	held sync.Map // the purpose of each hold, by the volume's name
 }

@@ -112,6 +112,11 @@ func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err erro
 	if !movedAway && !stayedAtSource {
 		return true, nil
 	}
+	// The other node may have been lost while this one was off, and this directory is then all that is left.
+	otherExists, err := s.HasNode(ctx, localvolume.NodeOf(pv))
+	if err != nil || !otherExists {
+		return true, err
+	}
 	return true, volume.LocalDirs{Dir: s.Dir}.Remove(v.name)
 }
 

@@ -88,6 +88,10 @@ type Copy struct {
 	MoveTo string `json:"moveTo,omitempty"`
 }
 
+// IsNew reports whether the copy is to be filled from another one, and its node has not created an image for it yet. Any
+// image that the node has under the volume's name is other data.
+func (c Copy) IsNew() bool { return c.State != Current && c.Size == 0 }
+
 // Mirror is the state of a replicated volume, which has exactly two copies that are not Retired.
 type Mirror struct {
 	// Primary is the only node that may open the volume.

@@ -15,7 +15,7 @@ type Move struct {
 	ID   string `json:"id"`
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Active keeps pods away from the volume. Only an active move may change the volume's node.
+	// Active keeps pods away from the volume. Only an active move or an adoption may change the volume's node.
 	Active bool `json:"active,omitempty"`
 	// Kept is set by the source when it cancels the move and still has its directory. Only then does the target remove its own.
 	Kept bool `json:"kept,omitempty"`

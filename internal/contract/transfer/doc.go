@@ -6,5 +6,6 @@
 //	PUT  /volumes/KIND/NAME/receive?bytes=    takes the archive of a move, and answers when it is synced and read back
 //	POST /volumes/KIND/NAME/settle            cancels a move whose command is gone, and removes what a transfer has left
 //
-// NAME is the name of a PersistentVolume or of a record. agent/volume/transfer/DESIGN.md has the steps.
+// NAME is the name of a PersistentVolume or of a record. See agent/volume/transfer/DESIGN.md for the steps, and package
+// volumedata for the routes that act on data without a record.
 package transfer

@@ -26,6 +26,9 @@ import (
 // Name is the node's name.
 const Name = "here"
 
+// Removed is the only node that the cluster does not have.
+const Removed = "removed"
+
 // Node is a manager with its server. The server checks revisions, and what an agent may write.
 type Node struct {
 	*sized.Manager
@@ -48,6 +51,7 @@ func New(t testing.TB, dir string) *Node {
 	n := &Node{t: t, stop: func() {}, records: map[string]*copies.VolumeCopies{}, annotations: map[string]string{}}
 	n.Config = sized.Config{Node: Name, Dir: filepath.Join(dir, copies.DirName), MountDir: t.TempDir(), API: n, Trash: NoTrash{}, Cached: n.cached, Event: n.event,
 		Headroom: func(int64) int64 { return 0 }, Kill: func(types.UID) error { return nil }, Log: slog.New(slog.DiscardHandler)}
+	n.Config.HasNode = func(_ context.Context, name string) (bool, error) { return name != Removed, nil }
 	t.Cleanup(n.Reboot)
 	return n
 }

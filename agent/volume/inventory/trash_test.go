@@ -1,0 +1,207 @@
+package inventory_test
+
+import (
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/agent/volume/inventory"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/testkit"
+)
+
+func TestOnlyTrashExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.addVolume("orphan", 1)
+		n.update()
+		delete(n.volumes, "orphan")
+		n.trash("dir", 1)
+		record := n.addImage("image", copies.Spec{})
+		record.DeletionTimestamp = new(metav1.Now())
+		_, err := n.Put(t.Context(), record)
+		testkit.Must(t, err)
+		clear(n.records)
+		if data := n.update().Data[1]; !data.Deleted.Equal(time.Now()) || data.Expires.Sub(data.Deleted) != 24*time.Hour {
+			t.Errorf("the report is %s", n.report)
+		}
+
+		n.pass(23*time.Hour + 30*time.Minute)
+		n.wantPublished("unclaimed orphan", "trashed dir", "trashed image")
+		n.pass(time.Hour)
+		n.wantPublished("unclaimed orphan")
+		n.wantEvents("Normal VolumeTrashErased: Erased the deleted volume dir of PVC shop/dir", "PVC shop/image, because its time")
+		n.pass(72 * time.Hour)
+		n.wantDirs("orphan")
+		if _, err := os.Stat(n.Images.Dir("image")); !os.IsNotExist(err) {
+			t.Errorf("the image's directory stays: %v", err)
+		}
+	})
+}
+
+func TestTheTimeInTheTrashRunsOnlyWhileAnAgentDoes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.trash("v", 1)
+		n.pass(20 * time.Hour)
+		time.Sleep(365 * 24 * time.Hour)
+		n.restart()
+		n.wantReport("trashed v")
+		n.pass(3*time.Hour + 30*time.Minute)
+		n.wantDirs("v")
+		n.pass(time.Hour)
+		n.wantDirs()
+	})
+}
+
+func TestTrashThatMayBeNeededStays(t *testing.T) {
+	for name, prepare := range map[string]func(*node){
+		"restored behind the cache": func(n *node) { n.addVolume("v", 1) },
+		"restored on another node":  func(n *node) { n.addVolume("v", 1).Annotations[localvolume.NodeAnnotation] = "there" },
+		"no server":                 func(n *node) { n.readErr = errAway },
+		"damaged tag":               func(n *node) { n.write(filepath.Join(n.path(inventory.LabelsDir), "v.json"), []byte("{")) },
+		"held": func(n *node) {
+			_, err := n.Transfers.Hold("v", "an adoption")
+			testkit.Must(n.T, err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNode(t)
+				n.trash("v", 1)
+				n.freezeCache()
+				prepare(n)
+				n.MakeRoom(t.Context(), n.dir, func() bool { return false })
+				n.pass(48 * time.Hour)
+				n.wantDirs("v")
+				n.wantEvents()
+			})
+		})
+	}
+}
+
+func TestExpiredTrashAsksAnAbsentServerOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.trash("a", 1)
+		n.trash("b", 1)
+		n.update()
+		time.Sleep(25 * time.Hour)
+		n.readErr = errAway
+		n.reads = 0
+		n.update()
+		if n.reads != 1 {
+			t.Errorf("the agent waited for %d requests", n.reads)
+		}
+	})
+}
+
+func TestARestoredRecordTakesItsDataOutOfTheTrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.volumes["v"] = n.trash("v", 1)
+		n.wantReport()
+		clear(n.volumes) // a backup from before the volume was created
+		n.pass(48 * time.Hour)
+		n.wantReport("unclaimed v")
+	})
+}
+
+func TestAnOlderRecordDoesNotUndoADeletion(t *testing.T) {
+	n := newNode(t)
+	n.addVolume("v", 1)
+	n.Cached = func() inventory.Records {
+		before := n.own()
+		n.Cached = n.cached
+		n.delete("v")
+		return before
+	}
+	n.wantReport("trashed v")
+}
+
+func TestAShortDiskErasesTheOldestTrashFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newSmallNode(t, 12*mib)
+		n.write(filepath.Join(n.path("orphan"), "data"), make([]byte, mib))
+		for _, name := range []string{"d", "c", "b", "a"} {
+			n.trash(name, 2*mib)
+			time.Sleep(time.Minute)
+		}
+		n.addVolume("d", 2*mib).Annotations[localvolume.NodeAnnotation] = "there"
+		n.wantReport("unclaimed orphan", "trashed a", "trashed b", "trashed c", "trashed d")
+		if got := n.Bytes(n.dir); got != 8*mib {
+			t.Errorf("the trash takes %d bytes", got)
+		}
+
+		n.MakeRoom(t.Context(), t.TempDir(), func() bool { return false }) // another disk
+		n.wantEvents()
+		n.headroom = 12 * mib // the inventory keeps half of it free
+		n.wantReport("unclaimed orphan", "trashed a", "trashed d")
+		n.wantEvents("Warning VolumeTrashErased: Erased the deleted volume c of PVC shop/c from the trash early", "volume b")
+	})
+}
+
+// slowHolds makes every erasure take a while.
+type slowHolds struct{ inventory.Transfers }
+
+func (s slowHolds) Hold(name, purpose string) (func(), error) {
+	release, err := s.Transfers.Hold(name, purpose)
+	if name == "a" && err == nil {
+		time.Sleep(200 * time.Millisecond)
+	}
+	return release, err
+}
+
+func TestOneShortageErasesOnce(t *testing.T) {
+	n := newNode(t)
+	n.trash("a", 1)
+	n.trash("b", 1)
+	n.Transfers = slowHolds{n.Transfers}
+	enough := func() bool {
+		_, err := os.Stat(n.path("a"))
+		return err != nil
+	}
+	var group sync.WaitGroup
+	for range 2 {
+		group.Go(func() { n.MakeRoom(t.Context(), n.dir, enough) })
+	}
+	group.Wait()
+	n.wantDirs("b")
+}
+
+func TestDeletionsWorkOnAFullDisk(t *testing.T) {
+	n := newSmallNode(t, 8*mib)
+	n.trash("old", mib)
+	n.addVolume("second", mib)
+	n.addVolume("third", mib)
+	n.fillDisk()
+	backup := n.delete("second")
+	n.wantDirs("second", "third")
+	n.wantEvents("volume old of PVC shop/old from the trash early")
+
+	n.volumes["second"] = backup
+	n.fillDisk()
+	n.delete("third")
+	n.wantDirs("second")
+	n.wantEvents("volume old", "volume third of PVC shop/third without keeping it in the trash")
+}
+
+func TestDataLeavesTheTrashOnAFullDisk(t *testing.T) {
+	n := newSmallNode(t, 8*mib)
+	n.trash("adopted", mib)
+	n.volumes["restored"] = n.trash("restored", mib)
+	n.fillDisk()
+	testkit.Must(t, n.Keep(transfer.Directory, "adopted"))
+	n.fillDisk()
+	n.update()
+	clear(n.volumes)
+	n.restart()
+	n.wantReport("unclaimed adopted", "unclaimed restored")
+}
