@@ -33,7 +33,8 @@ var (
 )
 
 const (
-	volumePattern = "volumes/pvc-*"
+	localVolumes  = "volumes"
+	volumePattern = localVolumes + "/pvc-*"
 	// diskImages has the files of sized and replicated volumes in the data directory, and their mounts in the run directory.
 	diskImages       = "diskimages"
 	diskImagePattern = diskImages + "/*"
@@ -83,6 +84,8 @@ func planDirectories(p *plan, m machine.Machine, notes map[string]string) error 
 		}
 		if !isFile(r.Path("lock")) { // Holt creates this file first, so without it nothing here belongs to Holt
 			content = nil
+		} else if r.Name == machine.Agent {
+			content = withTaggedVolumes(r.Path(""), content)
 		}
 		err = errors.Join(err, planDirectory(p, "Delete the "+r.Name+"'s data", directory{dir: r.Path(""), content: content, others: taken}, notes))
 	}
@@ -124,8 +127,11 @@ func planDirectory(p *plan, title string, f directory, notes map[string]string) 
 	}
 	for _, name := range found.foreign {
 		reason := "Holt did not create it"
-		if matches(keptKeysPattern, name) {
+		switch {
+		case matches(keptKeysPattern, name):
 			reason = keptKeysReason
+		case slices.Contains(f.content, volumePattern) && isLocalVolume(name):
+			reason = "it may be the data of a volume, but Holt has not labeled it"
 		}
 		p.keep("%s: %s", filepath.Join(dir, name), reason)
 	}
@@ -139,12 +145,8 @@ func planDirectory(p *plan, title string, f directory, notes map[string]string) 
 	for _, name := range found.own {
 		top, _, _ := strings.Cut(name, "/")
 		tops = append(tops, top)
-		if matches(volumePattern, name) || matches(diskImagePattern, name) {
-			volume := "the data of volume " + filepath.Base(name)
-			if note := notes[filepath.Base(name)]; note != "" {
-				volume += fmt.Sprintf(" (%s)", note)
-			}
-			volumes = append(volumes, volume)
+		if matches(volumePattern, name) || isLocalVolume(name) || matches(diskImagePattern, name) {
+			volumes = append(volumes, describeVolume(dir, name, notes))
 		}
 	}
 	items := append([]string{dir + ": " + strings.Join(slices.Compact(tops), " ")}, volumes...)

@@ -2,7 +2,9 @@ package reset
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,10 +12,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/volume/drbd"
+	"github.com/holt-project/holt/agent/volume/inventory"
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/linux/loop"
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
@@ -39,13 +44,50 @@ func (c *cluster) readVolumes(ctx context.Context, node string) {
 		loss := v.Spec.Loss(node)
 		switch {
 		case loss == "":
-			c.notes[v.Name] = "a spare copy; the volume is on another node"
+			c.notes[v.Name] = "the volume points to another node, but after a restore this can be its only copy"
 		case v.Spec.Snapshot:
 			c.notes[v.Name] = "a volume snapshot"
 		case v.Spec.Mirror != nil:
 			c.notes[v.Name] = strings.TrimPrefix(c.notes[v.Name]+"; the replicated volume "+loss, "; ")
 		}
 	}
+}
+
+// isLocalVolume reports whether an entry of the agent's data directory has a name that a local volume can have.
+func isLocalVolume(name string) bool {
+	return filepath.Dir(name) == localVolumes && volumedata.ValidName(filepath.Base(name))
+}
+
+// withTaggedVolumes adds the local volumes that an agent has labeled to content, because an adopted volume can have any name.
+// They come right after the provisioned ones, so that an interrupted reset still finds their labels.
+func withTaggedVolumes(dataDir string, content []string) []string {
+	entries, _ := os.ReadDir(filepath.Join(dataDir, localVolumes)) // the survey reports a directory that it cannot read
+	var tagged []string
+	for _, e := range entries {
+		name := filepath.Join(localVolumes, e.Name())
+		_, hasTag := inventory.Note(transfer.Directory, filepath.Join(dataDir, name))
+		if hasTag && isLocalVolume(name) && !matches(volumePattern, name) {
+			tagged = append(tagged, name)
+		}
+	}
+	return slices.Insert(slices.Clone(content), slices.Index(content, volumePattern)+1, tagged...)
+}
+
+// describeVolume returns the plan's line for a volume in the data directory. Data without a record is described by its label.
+func describeVolume(dataDir, name string, notes map[string]string) string {
+	volume := filepath.Base(name)
+	note := notes[volume]
+	if note == "" {
+		kind := transfer.Directory
+		if matches(diskImagePattern, name) {
+			kind = transfer.Image
+		}
+		note, _ = inventory.Note(kind, filepath.Join(dataDir, name))
+	}
+	if note == "" {
+		return "the data of volume " + volume
+	}
+	return fmt.Sprintf("the data of volume %s (%s)", volume, note)
 }
 
 // planThaw adds the step that thaws frozen volumes. It must come before the pods are killed, because a process that is

@@ -34,3 +34,34 @@ func TestAFrozenDiskImageLeavesNothing(t *testing.T) {
 		t.Errorf("left behind:\n%s", left)
 	}
 }
+
+func TestThePlanListsDataWithoutARecord(t *testing.T) {
+	dir, inside := nstest.OwnMounts(t)
+	if !inside {
+		return
+	}
+	shell(t, dir, `mkdir data; cd data; touch lock
+		mkdir -p volumes/.labels volumes/.removed-pvc-0/files volumes/pvc-1 volumes/pvc-2 volumes/adopted volumes/unknown diskimages/any
+		echo '{"namespace":"shop","claim":"db","trash":{"deleted":"2026-01-01T00:00:00Z"}}' > volumes/.labels/pvc-1.json
+		echo '{"class":"local"}' > volumes/.labels/adopted.json
+		echo '{"namespace":"shop","claim":"cache"}' > diskimages/any/label.json`)
+	agent := machine.Role{Name: machine.Agent, Settings: map[string]string{"data-dir": dir + "/data"}}
+	var p plan
+	var out strings.Builder
+	testkit.Must(t, planDirectories(&p, machine.Machine{Agent: agent}, nil))
+	testkit.Must(t, p.execute(t.Context(), Options{Yes: true, Out: &out}, ""))
+	for _, want := range []string{
+		"the data of volume pvc-1 (last used by claim shop/db; in the trash)",
+		"the data of volume pvc-2\n",
+		"the data of volume adopted\n",
+		"the data of volume any (last used by claim shop/cache)",
+		"volumes/unknown: it may be the data of a volume",
+	} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the plan lacks %q:\n%s", want, &out)
+		}
+	}
+	if left := shell(t, dir, "find data"); left != "data\ndata/volumes\ndata/volumes/unknown\n" {
+		t.Errorf("left behind:\n%s", left)
+	}
+}
