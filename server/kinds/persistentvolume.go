@@ -127,12 +127,12 @@ func validatePersistentVolumeUpdate(obj, before fsm.Value) field.ErrorList {
 	v := obj.(*corev1.PersistentVolume)
 	old := before.(*corev1.PersistentVolume)
 	var errs field.ErrorList
-	if m := localvolume.MoveOf(old); m.Active && localvolume.NodeOf(v) == m.To { // the last step of holt volume move
+	move := localvolume.MoveOf(old)
+	if move.Active && v.Spec.Local != nil && localvolume.NodeOf(v) == move.To { // the last step of holt volume move
 		old = localvolume.Moved(old, path.Dir(v.Spec.Local.Path))
 	}
-	adoption := localvolume.MoveOf(v)
-	if adoption.Adopted && adoption.ID != localvolume.MoveOf(old).ID && localvolume.NodeOf(old) != "" { // holt volume adopt
-		old = localvolume.Adopted(old, adoption.ID, localvolume.NodeOf(v), path.Dir(v.Spec.Local.Path))
+	if isAdoption(v, old) {
+		old = localvolume.Adopted(old, localvolume.MoveOf(v).ID, localvolume.NodeOf(v), path.Dir(v.Spec.Local.Path))
 	}
 	source := v.Spec.PersistentVolumeSource
 	oldCSI := old.Spec.CSI
@@ -155,6 +155,13 @@ func validatePersistentVolumeUpdate(obj, before fsm.Value) field.ErrorList {
 			"update from non-nil value to nil is forbidden"))
 	}
 	return errs
+}
+
+// isAdoption reports whether an update is holt volume adopt pointing a local volume to a directory that exists already.
+func isAdoption(v, old *corev1.PersistentVolume) bool {
+	m := localvolume.MoveOf(v)
+	isNew := m.Adopted && !m.Active && m.ID != localvolume.MoveOf(old).ID
+	return isNew && localvolume.NodeOf(old) != "" && m.To == localvolume.NodeOf(v)
 }
 
 func persistentVolumeRow(obj fsm.Value, now time.Time) []any {
