@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
@@ -308,15 +307,6 @@ func (n *node) wantEvents(want ...string) {
 	n.Helper()
 	if !slices.EqualFunc(n.events, want, strings.Contains) {
 		n.Fatalf("the Events are %q, want %q", n.events, want)
-	}
-}
-
-// pass lets the agent run for a while. The test must use a virtual clock.
-func (n *node) pass(d time.Duration) {
-	const step = 30 * time.Minute
-	for range d / step {
-		time.Sleep(step)
-		_ = n.Update(n.Context()) // some tests have no server
 	}
 }
 

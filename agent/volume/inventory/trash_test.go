@@ -17,6 +17,15 @@ import (
 	"github.com/holt-project/holt/internal/testkit"
 )
 
+// pass lets the agent run for a while. The test must use a virtual clock.
+func (n *node) pass(d time.Duration) {
+	const step = 30 * time.Minute
+	for range d / step {
+		time.Sleep(step)
+		_ = n.Update(n.Context()) // some tests have no server
+	}
+}
+
 func TestOnlyTrashExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
