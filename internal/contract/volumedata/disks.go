@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -58,11 +59,15 @@ type Disks struct {
 	reports map[string]Report
 	ready   map[string]bool
 	byName  map[string][]Found
+	missing map[place]bool
 }
+
+// place is a volume's name on one node.
+type place struct{ node, volume string }
 
 // NewDisks reads the reports of the nodes.
 func NewDisks(nodes iter.Seq[*corev1.Node]) Disks {
-	d := Disks{reports: map[string]Report{}, ready: map[string]bool{}, byName: map[string][]Found{}}
+	d := Disks{reports: map[string]Report{}, ready: map[string]bool{}, byName: map[string][]Found{}, missing: map[place]bool{}}
 	for node := range nodes {
 		d.ready[node.Name] = podrules.NodeReady(node)
 		report, reported := ReportOf(node)
@@ -70,6 +75,9 @@ func NewDisks(nodes iter.Seq[*corev1.Node]) Disks {
 			continue
 		}
 		d.reports[node.Name] = report
+		for _, name := range report.Missing {
+			d.missing[place{node.Name, name}] = true
+		}
 		for _, data := range report.Data {
 			d.byName[data.Volume] = append(d.byName[data.Volume], Found{Node: node.Name, Data: data})
 		}
@@ -101,12 +109,16 @@ func (d Disks) Nodes() []string { return slices.Sorted(maps.Keys(d.reports)) }
 // Names returns the volumes that any report lists data for, in alphabetical order.
 func (d Disks) Names() []string { return slices.Sorted(maps.Keys(d.byName)) }
 
+// Missing reports whether a node says that it lacks the data which a record expects there.
+func (d Disks) Missing(node, volume string) bool { return d.missing[place{node, volume}] }
+
 // Actual returns the volume's copies, and marks those as Failed whose nodes report them as missing. The volume must exist.
 func (d Disks) Actual(v Volume) copies.Spec {
 	spec := v.Spec()
 	for i := range spec.Copies {
 		c := &spec.Copies[i]
-		if !c.Failed && slices.Contains(d.reports[c.Node].Missing, v.Name) {
+		c.Problem = plaintext.OneLine(c.Problem) // a node has written it, and a second line could pass for a command
+		if !c.Failed && d.Missing(c.Node, v.Name) {
 			c.Failed = true
 			c.Problem = cmp.Or(c.Problem, "the volume's files are missing on this node")
 		}

@@ -61,6 +61,12 @@ func (d Disks) Health(v Volume) Verdict {
 	return verdict
 }
 
+// Usable reports whether a pod could use the volume as its records are. The volume must exist.
+func (d Disks) Usable(v Volume) bool {
+	spec := d.Actual(v)
+	return spec.Health(d.Ready).Health != copies.Unavailable
+}
+
 // unverified replaces the verdict for a usable volume if one of its nodes cannot confirm that it has the data.
 func (d Disks) unverified(verdict Verdict, spec *copies.Spec) Verdict {
 	for _, c := range spec.Copies {
@@ -117,7 +123,10 @@ func (d Disks) Judge(v Volume, f Found) Verdict {
 	}
 	verdict.Command = AdoptCommand(v, candidates)
 
-	beingDeleted := v.Record != nil && v.Record.DeletionTimestamp != nil || v.PV != nil && v.PV.DeletionTimestamp != nil
+	beingDeleted := v.Record != nil && v.Record.DeletionTimestamp != nil || v.PV != nil && v.PV.DeletionTimestamp != nil && v.Claim() == nil
+	if v.Exists() && !beingDeleted && d.Usable(v) {
+		verdict.Command = adoptInto(v, f) + " --node " + f.Node + " --replace"
+	}
 	switch {
 	case f.InTrash() && (!v.Exists() || beingDeleted || !d.Lost(v)):
 		verdict.Health = Trashed
@@ -132,7 +141,6 @@ func (d Disks) Judge(v Volume, f Found) Verdict {
 	default:
 		verdict.Reason = "another copy of the data of " + owner + ", which may be older or newer than the one in use"
 		verdict.Next = "use this copy instead, or remove it with " + discard
-		verdict.Command += " --replace"
 	}
 	return verdict
 }
@@ -140,15 +148,23 @@ func (d Disks) Judge(v Volume, f Found) Verdict {
 // AdoptCommand returns the command that attaches the candidates, which must not be empty, to the volume's claim. If the
 // volume has no claim, it uses the one in their label. The command leaves the choice among several candidates to the operator.
 func AdoptCommand(v Volume, candidates []Found) string {
-	namespace := cmp.Or(candidates[0].Namespace, "NAMESPACE")
-	claim := cmp.Or(candidates[0].Claim, "CLAIM")
-	if ref := v.Claim(); ref != nil && ValidName(ref.Namespace) && ValidName(ref.Name) {
-		namespace = ref.Namespace
-		claim = ref.Name
-	}
-	command := fmt.Sprintf("holt volume adopt %s %s -n %s", v.Name, claim, namespace)
+	command := adoptInto(v, candidates[0])
 	if len(candidates) == 1 && !candidates[0].IsReplica() {
 		command += " --node " + candidates[0].Node
 	}
 	return command
+}
+
+// adoptInto returns the command up to the flags that choose the data.
+func adoptInto(v Volume, f Found) string {
+	if v.Record != nil && v.Record.Spec.Snapshot {
+		return "holt volume adopt " + v.Name
+	}
+	namespace := cmp.Or(f.Namespace, "NAMESPACE")
+	claim := cmp.Or(f.Claim, "CLAIM")
+	if ref := v.Claim(); ref != nil && ValidName(ref.Namespace) && ValidName(ref.Name) {
+		namespace = ref.Namespace
+		claim = ref.Name
+	}
+	return fmt.Sprintf("holt volume adopt %s %s -n %s", v.Name, claim, namespace)
 }

@@ -51,6 +51,8 @@ var (
 func TestHealth(t *testing.T) {
 	a := copyOn("a", copies.Current)
 	b := copyOn("b", copies.Current)
+	snapshot := imageOn(nil, copyOn("old", copies.Current))
+	snapshot.Record.Spec.Snapshot = true
 	for name, c := range map[string]struct {
 		volume  Volume
 		disks   Disks
@@ -63,6 +65,7 @@ func TestHealth(t *testing.T) {
 		"moved":               {localOn("a"), disksOf(missing, hasData), copies.Unavailable, false, "holt volume adopt v db -n shop --node b"},
 		"node renamed":        {localOn("old"), disksOf(hasData), copies.Unavailable, false, "holt volume adopt v db -n shop --node a"},
 		"two candidates":      {localOn("old"), disksOf(hasData, hasData), copies.Unavailable, false, "holt volume adopt v db -n shop"},
+		"a volume snapshot":   {snapshot, disksOf(hasData), copies.Unavailable, false, "holt volume adopt v --node a"},
 		"reports outstanding": {localOn("a"), disksOf(missing, restored), copies.Unavailable, true, ""},
 		"just restored":       {localOn("a"), disksOf(restored), Unknown, true, ""},
 		"unreadable":          {localOn("a"), disksOf(Report{Problem: "I/O error"}), Unknown, false, ""},
@@ -84,6 +87,8 @@ func TestUnusedData(t *testing.T) {
 	moving := localOn("a")
 	moving.PV = localvolume.WithMove(moving.PV, localvolume.Move{From: "a", To: "b", Active: true})
 	afterMove := imageOn(nil, copyOn("a", copies.Current), copyOn("b", copies.Retired))
+	reconnecting := imageOn(&copies.Mirror{Primary: "a", Restored: true}, copyOn("a", copies.Current), copyOn("b", copies.Current))
+	reconnecting.PV = localOn("").PV
 	const adopt = "holt volume adopt v db -n shop --node "
 	for name, c := range map[string]struct {
 		volume Volume
@@ -95,6 +100,8 @@ func TestUnusedData(t *testing.T) {
 		"trash that a record needs":  {localOn("a"), disksOf(missing, inTrash), []string{"Unclaimed " + adopt + "b"}},
 		"a report before its record": {localOn("a"), disksOf(hasData), nil},
 		"a second copy":              {localOn("a"), disksOf(Report{}, hasData), []string{"Unclaimed " + adopt + "b --replace"}},
+		"a discarded second copy":    {localOn("a"), disksOf(Report{}, inTrash), []string{"Trashed " + adopt + "b --replace"}},
+		"a moved replica":            {reconnecting, disksOf(Report{}, missing, replica), []string{"Unclaimed holt volume adopt v db -n shop"}},
 		"a move's target":            {moving, disksOf(Report{}, hasData), nil},
 		"a lost move's target":       {moving, disksOf(missing, hasData), []string{"Unclaimed " + adopt + "b"}},
 		"a retired copy":             {afterMove, disksOf(Report{}, hasData), nil},
@@ -108,5 +115,13 @@ func TestUnusedData(t *testing.T) {
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestACopysProblemStaysOnOneLine(t *testing.T) {
+	c := copyOn("a", copies.Current)
+	c.Problem = "full\n\tholt volume trash empty\x1b[2K"
+	if reason := disksOf(Report{}).Health(imageOn(nil, c)).Reason; !strings.Contains(reason, "full") || strings.ContainsAny(reason, "\n\t\x1b") {
+		t.Errorf("got %q", reason)
 	}
 }
