@@ -135,14 +135,19 @@ var withoutJSON = []string{
 	// These print their progress or instructions, and the exit code is the result.
 	"install", "reset", "upgrade", "rotate", "deploy", "up", "down", "agent shutdown", "server recover", "server restore",
 	"gateway install", "image pull", "image import", "image rm",
-	"volume install-snapshots", "volume move", "volume import", "volume promote",
+	"volume install-snapshots", "volume move", "volume import", "volume promote", "volume adopt", "volume discard",
+	"volume trash on", "volume trash off", "volume trash empty",
 	"host kill", "host stop", "host start", "host pause", "host resume", "host cut", "host heal",
 }
+
+// groupsThatReport lists the commands that have subcommands, but also report something themselves.
+var groupsThatReport = []string{"volume trash"}
 
 func TestEveryCommandThatReportsHasJSON(t *testing.T) {
 	for _, cmd := range allCommands() {
 		name := strings.Join(wordsOf(cmd), " ")
-		isExempt := cmd.DisableFlagParsing || cmd.HasAvailableSubCommands() || slices.Contains(withoutJSON, name)
+		showsOnlyHelp := cmd.HasAvailableSubCommands() && !slices.Contains(groupsThatReport, name)
+		isExempt := cmd.DisableFlagParsing || showsOnlyHelp || slices.Contains(withoutJSON, name)
 		hasJSON := cmd.Flag("output") != nil
 		if hasJSON == isExempt {
 			t.Errorf("%s must either use outputFlag or be listed in withoutJSON", cmd.CommandPath())

@@ -26,7 +26,7 @@ you can run it again after an interruption. It needs the rights of a cluster adm
 
 If the claim does not exist, it is created, so you can choose the name that a StatefulSet expects. If it has
 other data, pass --replace. That data is then kept, and holt volume list shows it. You can leave out CLAIM if
-the volume still belongs to one.
+the volume still belongs to one. To switch a volume to another copy of its data, name that copy with --node.
 
 The two replicas of a replicated volume are adopted together, and the newer one is used. Adopting only one
 of them needs --accept-loss, because it may lack the latest writes.`,

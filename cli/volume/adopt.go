@@ -13,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 )
@@ -71,14 +70,14 @@ func (c Cluster) Adopt(ctx context.Context, o Adoption) error {
 }
 
 func (a *adopter) read(ctx context.Context) (err error) {
-	if a.disks, err = a.survey(ctx); err != nil {
+	if a.disks, err = a.surveyAsAdministrator(ctx); err != nil {
 		return err
 	}
 	if a.v, err = a.lookUp(ctx, a.Volume); err != nil {
 		return err
 	}
 	if a.v.beingDeleted() {
-		return fmt.Errorf("volume %s is still being deleted; run the command again when holt volume list shows it as Trashed", a.Volume)
+		return errBeingDeleted(a.Volume)
 	}
 	a.chosen, err = a.choose()
 	if err != nil || a.v.snapshot() {
@@ -91,31 +90,48 @@ func (a *adopter) read(ctx context.Context) (err error) {
 	if a.Claim == "" {
 		return fmt.Errorf("volume %s has no PVC; choose one with: holt volume adopt %[1]s CLAIM -n NAMESPACE", a.Volume)
 	}
-	a.claim, err = a.findClaim(ctx, a.Namespace, a.Claim)
-	return err
+	// An interrupted adoption may just have deleted the claim.
+	return await(ctx, settleTimeout, func(ctx context.Context) (err error) {
+		a.claim, err = a.findClaim(ctx, a.Namespace, a.Claim)
+		if err == nil && a.claim != nil && a.claim.DeletionTimestamp != nil {
+			return fmt.Errorf("PVC %s is being deleted; delete the pods that use it, and run the command again", a.Claim)
+		}
+		return err
+	})
 }
 
-// choose selects the data to adopt.
+func errBeingDeleted(name string) error {
+	return fmt.Errorf("volume %s is still being deleted; run the command again when holt volume list shows it only as Trashed", name)
+}
+
+// choose selects the data to adopt. If the volume has data, only --node makes it give that up. Otherwise, repeating a command
+// with --replace would switch back and forth between two copies.
 func (a *adopter) choose() ([]volumedata.Found, error) {
 	records := a.v.records()
-	unused := a.disks.Unused(records)
+	unused := slices.DeleteFunc(a.disks.Unused(records), func(f volumedata.Found) bool { return !a.v.canUse(f) })
 	candidates := slices.DeleteFunc(slices.Clone(unused), func(f volumedata.Found) bool { return a.Node != "" && f.Node != a.Node })
 	hasData := records.Exists() && !a.disks.Lost(records)
-	usable := hasData && a.disks.Health(records).Health != copies.Unavailable
+	usable := hasData && a.disks.Usable(records)
+	allReplicas := !slices.ContainsFunc(candidates, func(f volumedata.Found) bool { return !f.IsReplica() })
 	switch {
-	case usable && a.Node == "" && !a.Replace:
+	case usable && a.Node == "":
 		return nil, nil
 	case len(candidates) == 0 && hasData && (a.Node == "" || a.v.isOn(a.Node)):
 		return nil, nil
 	case len(candidates) == 0 && len(unused) > 0:
 		return nil, fmt.Errorf("node %s reports no data for volume %s, but there is some on %s", a.Node, a.Volume, nodesOf(unused))
+	case len(candidates) == 0 && hasData:
+		return nil, fmt.Errorf("node %s reports no data for volume %s; to use the data that the volume has, omit --node", a.Node, a.Volume)
 	case len(candidates) == 0:
 		return nil, fmt.Errorf("no node reports data for volume %s; see holt volume list, and start any node that is off", a.Volume)
 	case usable && !a.Replace:
 		return nil, fmt.Errorf("volume %s is using its data on node %s; to use the data on node %s instead, pass --replace, which keeps both",
 			a.Volume, a.v.node(), a.Node)
-	case a.v.replicated() || a.v.record == nil && candidates[0].IsReplica():
+	case a.v.replicated() || a.v.record == nil && allReplicas:
 		return a.chooseReplicas(candidates, usable)
+	case hasData && a.Node == "":
+		return nil, fmt.Errorf("volume %s has its data on node %s, which is not available; start that node, or use --node to choose "+
+			"the data on %s, which may be older", a.Volume, a.v.node(), nodesOf(candidates))
 	case len(candidates) > 1:
 		return nil, fmt.Errorf("there is data for volume %s on %s; choose one with --node", a.Volume, nodesOf(candidates))
 	}
@@ -125,10 +141,12 @@ func (a *adopter) choose() ([]volumedata.Found, error) {
 func nodesOf(all []volumedata.Found) string {
 	var names []string
 	for _, f := range all {
-		names = append(names, "node "+f.Node)
+		names = append(names, f.Node)
 	}
-	return strings.Join(names, " and ")
+	return describeNodes(names)
 }
+
+func describeNodes(names []string) string { return "node " + strings.Join(names, " and node ") }
 
 // replacesClaim reports whether the claim is bound to another volume.
 func (a *adopter) replacesClaim() bool {
@@ -142,21 +160,25 @@ func (a *adopter) check(ctx context.Context) error {
 			return fmt.Errorf("node %s has the data, but is not Ready; see holt why node/%[1]s", f.Node)
 		}
 	}
-	if a.v.snapshot() {
-		return nil
+	if err := a.checkStandby(ctx); err != nil || a.v.snapshot() {
+		return err
 	}
 	if err := a.checkNotTaken(ctx); err != nil {
 		return err
 	}
 	if a.claim == nil {
-		return a.checkNamespace(ctx)
+		return a.checkNewClaim(ctx)
 	}
+	isShared := slices.ContainsFunc(a.claim.Spec.AccessModes, func(m corev1.PersistentVolumeAccessMode) bool {
+		return m != corev1.ReadWriteOnce && m != corev1.ReadWriteOncePod
+	})
 	mode := ptr.Deref(a.claim.Spec.VolumeMode, corev1.PersistentVolumeFilesystem)
 	switch {
-	case a.claim.DeletionTimestamp != nil:
-		return fmt.Errorf("PVC %s is being deleted; delete the pods that use it, and run the command again", a.Claim)
 	case mode != a.volumeMode():
 		return fmt.Errorf("PVC %s has volumeMode %s, but the data needs %s; choose another PVC", a.Claim, mode, a.volumeMode())
+	case isShared && a.claim.Spec.VolumeName != a.Volume:
+		return fmt.Errorf("PVC %s asks for access from several nodes, but the data supports only ReadWriteOnce and ReadWriteOncePod; "+
+			"choose another PVC", a.Claim)
 	case a.replacesClaim() && !a.Replace:
 		return fmt.Errorf("PVC %s is bound to volume %s; to give it volume %s instead, pass --replace, which keeps the data of both",
 			a.Claim, a.claim.Spec.VolumeName, a.Volume)
@@ -182,16 +204,22 @@ func (a *adopter) checkNotTaken(ctx context.Context) error {
 	return err
 }
 
-func (a *adopter) checkNamespace(ctx context.Context) error {
+// checkNewClaim fails if the claim cannot be created, for example because of a quota.
+func (a *adopter) checkNewClaim(ctx context.Context) error {
 	var namespace corev1.Namespace
 	err := a.API.Get(ctx, namespaces, "", a.Namespace, &namespace)
-	if apierrors.IsNotFound(err) {
+	switch {
+	case apierrors.IsNotFound(err):
 		return fmt.Errorf("the namespace %s does not exist; create it first with: kubectl create namespace %[1]s", a.Namespace)
-	}
-	if namespace.DeletionTimestamp != nil {
+	case err != nil:
+		return err
+	case namespace.DeletionTimestamp != nil:
 		return fmt.Errorf("the namespace %s is being deleted; wait until it is gone and create it again, or choose another with -n", a.Namespace)
 	}
-	return err
+	if err := a.tryCreate(ctx, a.newClaim()); err != nil {
+		return fmt.Errorf("nothing was changed, because PVC %s cannot be created: %w", a.Claim, err)
+	}
+	return nil
 }
 
 // bind gives the claim the volume, and waits until it is Bound.
@@ -220,25 +248,44 @@ func (a *adopter) bind(ctx context.Context) error {
 	})
 }
 
+// newClaim returns a claim for the volume, whose PersistentVolume need not exist yet.
 func (a *adopter) newClaim() *corev1.PersistentVolumeClaim {
-	spec := &a.v.pv.Spec
-	return &corev1.PersistentVolumeClaim{
+	claim := &corev1.PersistentVolumeClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: a.Namespace, Name: a.Claim},
-		Spec: corev1.PersistentVolumeClaimSpec{VolumeName: a.Volume, StorageClassName: &spec.StorageClassName, VolumeMode: spec.VolumeMode,
-			AccessModes: spec.AccessModes, Resources: corev1.VolumeResourceRequirements{Requests: spec.Capacity}},
+		Spec: corev1.PersistentVolumeClaimSpec{
+			VolumeName:       a.Volume,
+			StorageClassName: new(a.class()),
+			VolumeMode:       new(a.volumeMode()),
+			AccessModes:      []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce},
+			Resources:        corev1.VolumeResourceRequirements{Requests: storage(a.bytes())},
+		},
 	}
+	if a.v.pv != nil {
+		claim.Spec.AccessModes = a.v.pv.Spec.AccessModes
+	}
+	return claim
 }
 
 // replace creates the claim again for the adopted volume. It retains the claim's old volume first.
 func (a *adopter) replace(ctx context.Context) error {
-	old := a.claim.Spec.VolumeName
-	err := a.changeVolume(ctx, old, func(pv *corev1.PersistentVolume) {
-		pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
+	var retained *corev1.PersistentVolume
+	err := a.changeVolume(ctx, a.claim.Spec.VolumeName, func(pv *corev1.PersistentVolume) error {
+		// The author of a claim can name a volume that belongs to somebody else.
+		if ref := pv.Spec.ClaimRef; ref != nil && ref.UID == a.claim.UID {
+			pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
+			delete(pv.Annotations, adoptingAnnotation)
+			retained = pv
+		}
+		return nil
 	})
-	if err == nil {
-		a.notef("Keeping volume %s, which PVC %s has used so far. If you do not need it, run: holt volume discard %[1]s", old, a.Claim)
-	} else if !apierrors.IsNotFound(err) {
+	switch {
+	case err != nil && !apierrors.IsNotFound(err):
 		return err
+	case retained == nil:
+	case isLocal(retained) || hasRecord(retained):
+		a.notef("Keeping volume %s, which PVC %s has used so far. If you do not need it, run: holt volume discard %[1]s", retained.Name, a.Claim)
+	default:
+		a.notef("Keeping volume %s, which PVC %s has used so far. Its reclaim policy is Retain.", retained.Name, a.Claim)
 	}
 	next := successor(a.claim)
 	next.Spec.VolumeName = a.Volume
@@ -248,18 +295,25 @@ func (a *adopter) replace(ctx context.Context) error {
 // finish restores the volume's reclaim policy, and deals with the pods that are waiting for the volume on a node without it.
 func (a *adopter) finish(ctx context.Context) error {
 	if a.v.pv.Annotations[adoptingAnnotation] != "" {
-		err := a.changeVolume(ctx, a.Volume, func(pv *corev1.PersistentVolume) {
+		err := a.changeVolume(ctx, a.Volume, func(pv *corev1.PersistentVolume) error {
+			if err := a.checkReserved(pv); err != nil {
+				return err
+			}
 			policy := corev1.PersistentVolumeReclaimPolicy(pv.Annotations[adoptingAnnotation])
 			pv.Spec.PersistentVolumeReclaimPolicy = cmp.Or(policy, pv.Spec.PersistentVolumeReclaimPolicy)
 			delete(pv.Annotations, adoptingAnnotation)
+			return nil
 		})
 		if err != nil {
 			return fmt.Errorf("restore the reclaim policy: %w; run the command again", err)
 		}
 	}
-	a.notef("PVC %s/%s now uses volume %s on %s.", a.Namespace, a.Claim, a.Volume, strings.Join(a.v.nodes(), " and "))
-	if a.v.replicated() && a.v.record.Spec.Mirror.Restored {
+	a.notef("PVC %s/%s now uses volume %s on %s.", a.Namespace, a.Claim, a.Volume, describeNodes(a.v.nodes()))
+	switch {
+	case len(a.chosen) == 2:
 		a.Note("Pods can use it once the two replicas have connected and agreed on which is newer; see holt volume list.")
+	case len(a.chosen) == 0 && !a.disks.Usable(a.v.records()):
+		a.Note("Pods cannot use it yet, because " + explain(a.disks.Health(a.v.records())))
 	}
 
 	users, err := a.podsOf(ctx, a.Namespace, a.Claim)

@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -24,10 +25,9 @@ import (
 const (
 	// adoptingAnnotation of a PersistentVolume has the reclaim policy that it gets once its claim is bound. Until then the
 	// policy is Retain, because the leader deletes a volume whose claim has been bound to another one in the meantime.
+	// The annotation also lets holt volume list show an adoption that was interrupted.
 	adoptingAnnotation = "volumes.holt.dev/adopting"
-	// unknownBytes is the capacity of a directory that has neither a label nor a claim. A directory has no real limit.
-	unknownBytes = 1 << 30
-	mib          = 1 << 20
+	mib                = 1 << 20
 )
 
 // pointRecords makes the volume's records point to the chosen data, and reserves its PersistentVolume for the claim.
@@ -55,10 +55,32 @@ func (a *adopter) pointRecords(ctx context.Context) error {
 		return err
 	}
 	a.v, err = a.lookUp(ctx, a.Volume)
-	if err == nil && a.v.pv == nil && !a.v.snapshot() {
+	switch {
+	case err != nil || a.v.snapshot():
+		return err
+	case a.v.pv == nil || !a.v.records().Exists():
 		return fmt.Errorf("volume %s was deleted in the meantime", a.Volume)
 	}
-	return err
+	return a.checkReserved(a.v.pv)
+}
+
+// checkReserved fails unless the PersistentVolume is reserved for the claim.
+func (a *adopter) checkReserved(pv *corev1.PersistentVolume) error {
+	if ref := pv.Spec.ClaimRef; ref == nil || ref.Namespace != a.Namespace || ref.Name != a.Claim {
+		return fmt.Errorf("volume %s was given to another PVC in the meantime; see holt volume list", a.Volume)
+	}
+	return nil
+}
+
+// checkUnchanged fails if the PersistentVolume has been deleted, or has changed hands, since the adoption checked it.
+func (a *adopter) checkUnchanged(pv *corev1.PersistentVolume) error {
+	if (stored{pv: pv}).beingDeleted() {
+		return errBeingDeleted(a.Volume)
+	}
+	if equality.Semantic.DeepEqual(pv.Spec.ClaimRef, a.v.pv.Spec.ClaimRef) {
+		return nil
+	}
+	return a.checkReserved(pv)
 }
 
 // volumesDir returns the directory in which the chosen node keeps its local volumes.
@@ -77,10 +99,11 @@ func (a *adopter) pointDirectory(ctx context.Context) error {
 		return err
 	}
 	id := rand.Text()
-	return a.changeVolume(ctx, a.Volume, func(pv *corev1.PersistentVolume) {
+	return a.changeVolume(ctx, a.Volume, func(pv *corev1.PersistentVolume) error {
 		if localvolume.MoveOf(pv).ID != id {
 			*pv = *localvolume.Adopted(pv, id, a.chosen[0].Node, dir)
 		}
+		return a.checkUnchanged(pv)
 	})
 }
 
@@ -88,15 +111,18 @@ func (a *adopter) pointDirectory(ctx context.Context) error {
 func (a *adopter) pointRecord(ctx context.Context) error {
 	image := a.chosen[0].Image
 	record := &copies.VolumeCopies{
-		ObjectMeta: metav1.ObjectMeta{Name: a.Volume, Annotations: map[string]string{volumedata.LabelAnnotation: a.chosen[0].Label.Encode()}},
-		Spec:       copies.Spec{FSType: image.FSType, Capacity: image.Capacity},
+		ObjectMeta: metav1.ObjectMeta{Name: a.Volume, Annotations: map[string]string{volumedata.LabelAnnotation: a.label().Encode()}},
+		Spec:       copies.Spec{FSType: a.fsType()},
 	}
 	if a.v.record != nil {
 		record = a.v.record.DeepCopy()
 	}
 	spec := &record.Spec
-	spec.Request = max(spec.Request, roundToMiB(max(image.Size, a.claimBytes())))
-	if spec.Mirror != nil || a.v.record == nil && image.Replica {
+	spec.Request = max(spec.Request, roundToMiB(max(a.imageBytes(), a.claimBytes())))
+	if spec.Capacity == 0 {
+		spec.Capacity = a.filledBytes()
+	}
+	if a.isReplicated() {
 		if err := a.setReplicas(ctx, spec); err != nil {
 			return err
 		}
@@ -118,36 +144,6 @@ func (a *adopter) pointRecord(ctx context.Context) error {
 
 func roundToMiB(bytes int64) int64 { return (bytes + mib - 1) / mib * mib }
 
-// claimBytes returns the claim's request, or 0 if the claim has to be created.
-func (a *adopter) claimBytes() int64 {
-	if a.claim == nil {
-		return 0
-	}
-	return a.claim.Spec.Resources.Requests.Storage().Value()
-}
-
-// label returns what is known about the data's former use.
-func (a *adopter) label() volumedata.Label {
-	if len(a.chosen) > 0 {
-		return a.chosen[0].Label
-	}
-	return volumedata.LabelOfRecord(a.v.record)
-}
-
-func (a *adopter) volumeMode() corev1.PersistentVolumeMode {
-	isBlock := false
-	switch {
-	case a.v.record != nil:
-		isBlock = a.v.record.Spec.FSType == ""
-	case len(a.chosen) > 0 && a.chosen[0].Image != nil:
-		isBlock = a.chosen[0].Image.FSType == ""
-	}
-	if isBlock {
-		return corev1.PersistentVolumeBlock
-	}
-	return corev1.PersistentVolumeFilesystem
-}
-
 // claimRef reserves a volume for the claim. It has no UID if the claim is yet to be created.
 func (a *adopter) claimRef() *corev1.ObjectReference {
 	ref := &corev1.ObjectReference{APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: a.Namespace, Name: a.Claim}
@@ -164,6 +160,7 @@ func (a *adopter) fitClaim(pv *corev1.PersistentVolume) {
 		return
 	}
 	pv.Spec.AccessModes = a.claim.Spec.AccessModes
+	pv.Spec.VolumeAttributesClassName = cmp.Or(a.claim.Spec.VolumeAttributesClassName, pv.Spec.VolumeAttributesClassName)
 	if pv.Spec.Capacity.Storage().Value() < a.claimBytes() {
 		pv.Spec.Capacity = storage(a.claimBytes())
 	}
@@ -175,18 +172,23 @@ func storage(bytes int64) corev1.ResourceList {
 
 // reserveVolume reserves an existing PersistentVolume for the claim, unless the claim has it already.
 func (a *adopter) reserveVolume(ctx context.Context) error {
-	if ref := a.v.pv.Spec.ClaimRef; ref != nil && a.claim != nil && ref.UID == a.claim.UID {
+	if ref := a.v.pv.Spec.ClaimRef; ref != nil && ref.UID != "" && ref.UID == a.claimRef().UID {
 		return nil
 	}
 	if err := a.growRecord(ctx); err != nil {
 		return err
 	}
-	return a.changeVolume(ctx, a.Volume, func(pv *corev1.PersistentVolume) {
-		if pv.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimRetain {
-			pv.Annotations[adoptingAnnotation] = string(pv.Spec.PersistentVolumeReclaimPolicy)
-			pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
+	return a.changeVolume(ctx, a.Volume, func(pv *corev1.PersistentVolume) error {
+		if err := a.checkUnchanged(pv); err != nil {
+			return err
 		}
+		if pv.Annotations[adoptingAnnotation] == "" {
+			metav1.SetMetaDataAnnotation(&pv.ObjectMeta, adoptingAnnotation, string(pv.Spec.PersistentVolumeReclaimPolicy))
+		}
+		pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
+		delete(pv.Annotations, volumedata.EphemeralAnnotation) // or its next deletion would skip the trash
 		a.fitClaim(pv)
+		return nil
 	})
 }
 
@@ -208,22 +210,25 @@ func (a *adopter) createVolume(ctx context.Context) error {
 		return err
 	}
 	label := a.label()
+	policy := corev1.PersistentVolumeReclaimDelete
+	if label.Retain || label.Class == "" { // data without a label may have had the policy Retain
+		policy = corev1.PersistentVolumeReclaimRetain
+	}
 	pv := &corev1.PersistentVolume{
-		ObjectMeta: metav1.ObjectMeta{Name: a.Volume, Annotations: map[string]string{}},
+		ObjectMeta: metav1.ObjectMeta{Name: a.Volume, Annotations: map[string]string{adoptingAnnotation: string(policy)}},
 		Spec: corev1.PersistentVolumeSpec{
 			AccessModes:                   []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce},
+			Capacity:                      storage(a.bytes()),
 			PersistentVolumeReclaimPolicy: corev1.PersistentVolumeReclaimRetain,
+			StorageClassName:              a.class(),
 			VolumeMode:                    new(a.volumeMode()),
 		},
 	}
-	if label.Class != "" && !label.Retain { // data without a label stays Retain, because that may have been its policy
-		pv.Annotations[adoptingAnnotation] = string(corev1.PersistentVolumeReclaimDelete)
-	}
 	var err error
 	if a.v.record == nil {
-		err = a.describeDirectory(pv, label)
+		err = a.describeDirectory(pv)
 	} else {
-		err = a.describeImage(ctx, pv, label)
+		err = a.describeImage(ctx, pv)
 	}
 	if err != nil {
 		return err
@@ -236,7 +241,7 @@ func (a *adopter) createVolume(ctx context.Context) error {
 	return err
 }
 
-func (a *adopter) describeDirectory(pv *corev1.PersistentVolume, label volumedata.Label) error {
+func (a *adopter) describeDirectory(pv *corev1.PersistentVolume) error {
 	dir, err := a.volumesDir()
 	if err != nil {
 		return err
@@ -246,24 +251,15 @@ func (a *adopter) describeDirectory(pv *corev1.PersistentVolume, label volumedat
 	pv.Annotations[localvolume.ProvisionedBy] = localvolume.Provisioner
 	pv.Annotations[localvolume.NodeAnnotation] = node
 	pv.Annotations[localvolume.MadeAnnotation] = "true"
-	pv.Spec.StorageClassName = cmp.Or(label.Class, localvolume.Class)
-	pv.Spec.Capacity = storage(cmp.Or(max(label.Bytes, 0), a.claimBytes(), unknownBytes))
 	pv.Spec.Local = &corev1.LocalVolumeSource{Path: path.Join(dir, a.Volume)}
 	pv.Spec.NodeAffinity = localvolume.Affinity(node)
 	return nil
 }
 
-func (a *adopter) describeImage(ctx context.Context, pv *corev1.PersistentVolume, label volumedata.Label) error {
-	spec := &a.v.record.Spec
-	builtIn := copies.SizedClass
-	if spec.Mirror != nil {
-		builtIn = copies.ReplicatedClass
-	}
+func (a *adopter) describeImage(ctx context.Context, pv *corev1.PersistentVolume) error {
 	pv.Finalizers = []string{copies.Finalizer}
 	pv.Annotations[localvolume.ProvisionedBy] = copies.Driver
-	pv.Spec.StorageClassName = cmp.Or(label.Class, builtIn)
-	pv.Spec.Capacity = storage(spec.Request)
-	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: copies.Driver, VolumeHandle: a.Volume, FSType: spec.FSType}
+	pv.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: copies.Driver, VolumeHandle: a.Volume, FSType: a.fsType()}
 
 	var class storagev1.StorageClass
 	err := a.API.Get(ctx, storageClasses, "", pv.Spec.StorageClassName, &class)

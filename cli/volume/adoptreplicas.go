@@ -17,13 +17,19 @@ import (
 // can. So two replicas are adopted as if their record came from a backup, and stay closed until DRBD has compared them.
 
 // chooseReplicas selects two replicas, or a single one if the user accepts the loss. usable is true if the volume works as it
-// is, in which case its present replicas are left out.
+// is.
 func (a *adopter) chooseReplicas(candidates []volumedata.Found, usable bool) ([]volumedata.Found, error) {
-	if a.Node == "" && !usable {
+	if a.Node == "" {
 		candidates = append(candidates, a.survivors()...)
 	}
 	switch {
 	case len(candidates) == 2:
+		for _, f := range candidates {
+			if !a.disks.Ready(f.Node) {
+				return nil, fmt.Errorf("node %s has one of the two replicas, but is not Ready; start it, "+
+					"or choose the other replica with --node and --accept-loss", f.Node)
+			}
+		}
 		return candidates, nil
 	case len(candidates) > 2:
 		return nil, fmt.Errorf("there are replicas of volume %s on %s; remove all but two with holt volume discard, "+
@@ -32,7 +38,10 @@ func (a *adopter) chooseReplicas(candidates []volumedata.Found, usable bool) ([]
 		return candidates, nil
 	}
 	alternative := "start the node that has the other replica"
-	if a.Node != "" {
+	switch {
+	case usable:
+		alternative = "keep the replicas that the volume has"
+	case a.Node != "":
 		alternative = "omit --node, so that two replicas are compared"
 	}
 	return nil, fmt.Errorf("the replica on node %s may lack writes that only another replica has; %s, or pass --accept-loss to use it anyway",
@@ -65,6 +74,11 @@ func (a *adopter) setReplicas(ctx context.Context, spec *copies.Spec) error {
 	if spec.Mirror != nil {
 		mirror.Port = spec.Mirror.Port
 		mirror.Counter = spec.Mirror.Counter + 1
+		// A primary that stays may have the volume open, and naming another one would kill its pods.
+		if holds(a.chosen, spec.Mirror.Primary) && holds(a.survivors(), spec.Mirror.Primary) {
+			mirror.Primary = spec.Mirror.Primary
+			mirror.InUse = spec.Mirror.InUse
+		}
 	} else if mirror.Port, err = lastFreePort(all); err != nil {
 		return err
 	}
@@ -94,6 +108,10 @@ func (a *adopter) setReplicas(ctx context.Context, spec *copies.Spec) error {
 	return nil
 }
 
+func holds(all []volumedata.Found, node string) bool {
+	return slices.ContainsFunc(all, func(f volumedata.Found) bool { return f.Node == node })
+}
+
 // lastFreePort counts down, because the leader hands out ports from the other end at the same time.
 func lastFreePort(all []copies.VolumeCopies) (int32, error) {
 	used := map[int32]bool{}
@@ -110,17 +128,44 @@ func lastFreePort(all []copies.VolumeCopies) (int32, error) {
 	return 0, errors.New("all ports for replicated volumes are in use; delete one of those volumes")
 }
 
+// checkStandby fails if a single replica would have no node for its peer.
+func (a *adopter) checkStandby(ctx context.Context) error {
+	if len(a.chosen) != 1 || !a.isReplicated() {
+		return nil
+	}
+	all, err := a.records(ctx, "")
+	if err != nil {
+		return err
+	}
+	_, err = a.standby(&copies.Spec{Request: max(a.bytes(), a.claimBytes()), FSType: a.fsType(), Mirror: &copies.Mirror{}}, all)
+	return err
+}
+
 // standby returns a node for the second replica. It has no data for the volume, because the resync would overwrite that.
 func (a *adopter) standby(spec *copies.Spec, all []copies.VolumeCopies) (string, error) {
-	holders := slices.Concat(a.disks.Unused(a.v.records()), a.survivors())
 	others := slices.DeleteFunc(all, func(record copies.VolumeCopies) bool { return record.Name == a.Volume })
 	for _, name := range slices.Sorted(maps.Keys(a.disks.nodes)) {
 		node := a.disks.nodes[name]
-		hasData := slices.ContainsFunc(holders, func(f volumedata.Found) bool { return f.Node == name })
-		if isReady(node) && !node.Spec.Unschedulable && !hasData && checkRoom(&copies.VolumeCopies{Spec: *spec}, node, others) == nil {
+		if isReady(node) && !node.Spec.Unschedulable && !a.mayHaveData(name) && checkRoom(&copies.VolumeCopies{Spec: *spec}, node, others) == nil {
 			return name, nil
 		}
 	}
 	return "", errors.New("a replicated volume needs a second node that is Ready, has the DRBD kernel module and enough room, " +
 		"and has no other data for this volume; add such a node, or remove the other data with holt volume discard")
+}
+
+// mayHaveData reports false only if the node's report shows that it has nothing under the volume's name.
+func (a *adopter) mayHaveData(node string) bool {
+	report, reported := a.disks.Report(node)
+	if !reported || report.Problem != "" || report.Omitted > 0 || !report.Restored.IsZero() {
+		return true
+	}
+	if slices.ContainsFunc(report.Data, func(d volumedata.Data) bool { return d.Volume == a.Volume }) {
+		return true
+	}
+	if a.v.record == nil {
+		return false
+	}
+	own := a.v.record.Spec.On(node)
+	return own != nil && own.Size > 0 && !a.disks.Missing(node, a.Volume)
 }

@@ -38,6 +38,7 @@ var (
 
 	namespaces     = corev1.SchemeGroupVersion.WithResource("namespaces")
 	configMaps     = corev1.SchemeGroupVersion.WithResource("configmaps")
+	quotas         = corev1.SchemeGroupVersion.WithResource("resourcequotas")
 	storageClasses = storagev1.SchemeGroupVersion.WithResource("storageclasses")
 )
 

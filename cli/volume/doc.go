@@ -3,4 +3,7 @@
 // The commands check their preconditions early so that they can give a helpful error, but it is the agents that enforce
 // them; see agent/volume/transfer/DESIGN.md.
 // An archive passes through this process in a bounded buffer, even during a move.
+//
+// An adoption erases nothing, and can be repeated after each of its writes. Its volume has the policy Retain until the claim
+// is bound, and a volume that has data gives that up only if the user names another node.
 package volume

@@ -59,10 +59,10 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 	}
 	claims := c.claimsByName(ctx)
 
-	rows := unusedRows(disks, all)
+	rows := unusedRows(disks, all, claims)
 	mountedOn := map[string]bool{}
 	for _, v := range slices.DeleteFunc(all, stored.snapshot) {
-		row := v.row(disks)
+		row := v.row(disks, claims)
 		if claim := claims[row.key()]; claim != nil && claim.Annotations[transfer.IncompleteAnnotation] != "" {
 			row.addNote("an import has not finished, so no pod can use the claim")
 		}
@@ -81,7 +81,6 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 	used := c.usage(ctx, slices.Collect(maps.Keys(mountedOn)))
 	for i := range rows {
 		rows[i].UsedBytes = used[rows[i].key()]
-		rows[i].replaceIfTaken(claims)
 	}
 	slices.SortStableFunc(rows, func(a, b Row) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Claim, b.Claim))
@@ -106,14 +105,17 @@ func (c Cluster) users(ctx context.Context) (map[nodestats.ClaimRef][]string, er
 	return users, err
 }
 
+// claimIndex has claims by their namespace and name.
+type claimIndex map[nodestats.ClaimRef]*corev1.PersistentVolumeClaim
+
 // claimsByName returns all claims. If they cannot be listed, it only prints a note, because the rest of the list is still
 // useful.
-func (c Cluster) claimsByName(ctx context.Context) map[nodestats.ClaimRef]*corev1.PersistentVolumeClaim {
+func (c Cluster) claimsByName(ctx context.Context) claimIndex {
 	all, err := list[corev1.PersistentVolumeClaim](ctx, c.API, claims, "", "")
 	if err != nil {
 		c.notef("Unfinished imports are not shown: %v", err)
 	}
-	byName := map[nodestats.ClaimRef]*corev1.PersistentVolumeClaim{}
+	byName := claimIndex{}
 	for _, claim := range all {
 		byName[nodestats.ClaimRef{Namespace: claim.Namespace, Name: claim.Name}] = &claim
 	}
@@ -150,17 +152,20 @@ func (r *Row) setVerdict(verdict volumedata.Verdict) {
 	r.Command = verdict.Command
 }
 
-// replaceIfTaken completes the row's command if the data's former claim has been created again with another volume.
-func (r *Row) replaceIfTaken(claims map[nodestats.ClaimRef]*corev1.PersistentVolumeClaim) {
+// replaceIfTaken completes the row's holt volume adopt if the claim in that command has another volume.
+func (r *Row) replaceIfTaken(claim *corev1.PersistentVolumeClaim) {
 	const flag = " --replace"
-	claim := claims[nodestats.ClaimRef{Namespace: r.FormerNamespace, Name: r.FormerClaim}]
 	taken := claim != nil && claim.Spec.VolumeName != "" && claim.Spec.VolumeName != r.Volume
 	if taken && r.Command != "" && !strings.HasSuffix(r.Command, flag) {
 		r.Command += flag
 	}
 }
 
-func (v stored) row(disks survey) Row {
+func (r Row) formerKey() nodestats.ClaimRef {
+	return nodestats.ClaimRef{Namespace: r.FormerNamespace, Name: r.FormerClaim}
+}
+
+func (v stored) row(disks survey, claims claimIndex) Row {
 	row := Row{Volume: v.name, Nodes: v.nodes()}
 	row.setVerdict(disks.Health(v.records()))
 	var label volumedata.Label
@@ -172,33 +177,52 @@ func (v stored) row(disks survey) Row {
 		label = volumedata.LabelOfRecord(v.record)
 		row.Bytes = v.record.Spec.Request
 	}
+	adopt := fmt.Sprintf("holt volume adopt %s %s -n %s", v.name, cmp.Or(label.Claim, "CLAIM"), cmp.Or(label.Namespace, "NAMESPACE"))
 	if ref := v.claim(); ref != nil {
 		row.Namespace = ref.Namespace
 		row.Claim = ref.Name
+		if v.pv.Annotations[adoptingAnnotation] != "" {
+			row.addNote("an adoption has not finished")
+			row.Next = "run holt volume adopt again"
+			row.Command = adopt
+			row.replaceIfTaken(claims[row.key()])
+		}
 		return row
 	}
 
 	row.FormerNamespace = label.Namespace
 	row.FormerClaim = label.Claim
+	former := claims[row.formerKey()]
+	isBeingProvisioned := former != nil && former.Spec.VolumeName == "" && v.name == "pvc-"+string(former.UID)
 	switch {
-	case v.beingDeleted() || v.pv != nil && v.pv.Spec.ClaimRef != nil && !label.Retain:
+	case v.beingDeleted():
 		row.addNote("it is being deleted")
+		return row
 	case v.pv == nil && v.record.Spec.Capacity == 0 && v.record.Spec.Source != "":
 		row.addNote("it is being copied from " + v.record.Spec.Source)
-	case v.pv == nil && !label.Retain && label.Claim != "":
+		return row
+	case v.pv == nil && isBeingProvisioned:
 		row.addNote("it has no PersistentVolume yet")
+		return row
+	case v.pv == nil:
+		row.addNote("it has no PersistentVolume")
 	default:
 		row.addNote("it was retained, and has no PVC")
-		if row.Next == "" {
-			row.Next = "attach it to a PVC, or remove it with holt volume discard " + v.name
-			row.Command = fmt.Sprintf("holt volume adopt %s %s -n %s", v.name, cmp.Or(label.Claim, "CLAIM"), cmp.Or(label.Namespace, "NAMESPACE"))
-		}
 	}
+	switch {
+	case row.Command != "":
+	case disks.Lost(v.records()):
+		row.Next = "if a disk is not mounted or a node is off, bring it back; otherwise remove the volume with holt volume discard " + v.name
+	case row.Next == "":
+		row.Next = "attach it to a PVC, or remove it with holt volume discard " + v.name
+		row.Command = adopt
+	}
+	row.replaceIfTaken(former)
 	return row
 }
 
 // unusedRows returns a row for each directory and disk image that the records do not use.
-func unusedRows(disks survey, all []stored) []Row {
+func unusedRows(disks survey, all []stored, claims claimIndex) []Row {
 	byName := map[string]stored{}
 	for _, v := range all {
 		byName[v.name] = v
@@ -214,6 +238,9 @@ func unusedRows(disks survey, all []stored) []Row {
 				row.Bytes = f.Image.Size
 			}
 			row.setVerdict(disks.Judge(v.records(), f))
+			if v.claim() == nil && !v.snapshot() {
+				row.replaceIfTaken(claims[row.formerKey()])
+			}
 			rows = append(rows, row)
 		}
 	}

@@ -119,6 +119,9 @@ func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
 // reject such a move too, but cannot say where the data is.
 func (c Cluster) checkDisks(ctx context.Context, v stored, to string) error {
 	disks, err := c.survey(ctx)
+	if apierrors.IsForbidden(err) { // a move does not need the permission to list nodes
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -3,14 +3,22 @@ package volume
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // replaceIfLost gives an import a new volume to fill if the claim's data is gone. A missing volume is never created again under
@@ -22,17 +30,23 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 	if claim.Spec.VolumeName == "" || claim.Status.Phase == corev1.ClaimPending {
 		return claim, nil
 	}
-	v, err := c.lookUp(ctx, claim.Spec.VolumeName)
-	if err != nil {
-		return nil, err
+	v, lookUpErr := c.lookUp(ctx, claim.Spec.VolumeName)
+	disks, surveyErr := c.survey(ctx)
+	if apierrors.IsForbidden(lookUpErr) || apierrors.IsForbidden(surveyErr) {
+		return claim, nil // an ordinary import needs fewer permissions
 	}
-	disks, err := c.survey(ctx)
-	if err != nil {
+	if err := errors.Join(lookUpErr, surveyErr); err != nil {
 		return nil, err
 	}
 	records := v.records()
 	if records.Exists() && !disks.Lost(records) {
 		return claim, nil
+	}
+	if records.Exists() && disks.Health(records).ResolvesItself {
+		return nil, fmt.Errorf("PVC %s is unusable, because %s", claim.Name, explain(disks.Health(records)))
+	}
+	if err := c.checkProvisioner(ctx, claim); err != nil {
+		return nil, err
 	}
 	if unused := disks.Unused(records); len(unused) > 0 && !o.Overwrite {
 		return nil, fmt.Errorf("the files of PVC %s are missing, but there is data for it on %s; to use that data, run: %s\n"+
@@ -55,20 +69,53 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 	if err := c.checkReplaceable(ctx, claim); err != nil {
 		return nil, err
 	}
+	if err := c.checkNoStatefulSet(ctx, claim); err != nil {
+		return nil, err
+	}
 
 	c.notef("The files of volume %s are missing, so the import needs a new volume.", v.name)
 	next := successor(claim)
 	next.Annotations[transfer.IncompleteAnnotation] = "true"
+	next.Annotations[selectednode.Annotation] = o.Node // or a waiting pod would have the scheduler choose one
 	if err := c.replaceClaim(ctx, claim, next); err != nil {
 		return nil, err
 	}
 	return c.claim(ctx, claim.Namespace, claim.Name)
 }
 
+// checkProvisioner fails unless Holt would create a volume for a new claim of the same class.
+func (c Cluster) checkProvisioner(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
+	name := cmp.Or(claim.Annotations[corev1.BetaStorageClassAnnotation], ptr.Deref(claim.Spec.StorageClassName, ""))
+	class := cmp.Or(localvolume.ImplicitClass(name), &storagev1.StorageClass{})
+	if name != "" {
+		if err := c.API.Get(ctx, storageClasses, "", name, class); err != nil && !apierrors.IsNotFound(err) {
+			return err
+		}
+	}
+	if class.Provisioner != localvolume.Provisioner && class.Provisioner != copies.Driver {
+		return fmt.Errorf("the volume of PVC %s is gone, and Holt creates no volumes for its storage class %q; import into a new PVC instead",
+			claim.Name, name)
+	}
+	return nil
+}
+
+// checkNoStatefulSet fails if a pod of a StatefulSet is waiting for the claim. The StatefulSet would create the claim again
+// before the import has marked it, and its pod would start on an empty volume.
+func (c Cluster) checkNoStatefulSet(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
+	all, err := list[corev1.Pod](ctx, c.API, pods, claim.Namespace, "")
+	for _, pod := range all {
+		owner := metav1.GetControllerOf(&pod)
+		if owner != nil && owner.Kind == "StatefulSet" && slices.Contains(podrules.VolumeClaims(&pod), claim.Name) {
+			return fmt.Errorf("pod %s is waiting for PVC %s, and would start on an empty volume; first run: "+
+				"kubectl scale statefulset/%s -n %s --replicas=0", pod.Name, claim.Name, owner.Name, claim.Namespace)
+		}
+	}
+	return err
+}
+
 // hasDamagedImage reports whether a lost volume still has a file on some node, for example one that is too short.
 func (s survey) hasDamagedImage(v stored) bool {
 	return slices.ContainsFunc(v.records().Spec().Copies, func(c copies.Copy) bool {
-		report, _ := s.Report(c.Node)
-		return c.Failed && s.Exists(c.Node) && !slices.Contains(report.Missing, v.name)
+		return c.Failed && s.Exists(c.Node) && !s.Missing(c.Node, v.name)
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/plaintext"
 )
 
 // stored is a volume or a volume snapshot whose data Holt keeps on nodes.
@@ -46,8 +47,27 @@ func (v stored) snapshot() bool { return v.record != nil && v.record.Spec.Snapsh
 // claim returns the volume's PersistentVolumeClaim, or nil if it has none.
 func (v stored) claim() *corev1.ObjectReference { return v.records().Claim() }
 
+// beingDeleted also covers a Released volume whose deletion the leader is about to begin.
 func (v stored) beingDeleted() bool {
-	return v.record != nil && v.record.DeletionTimestamp != nil || v.pv != nil && v.pv.DeletionTimestamp != nil && v.claim() == nil
+	if v.record != nil && v.record.DeletionTimestamp != nil {
+		return true
+	}
+	if v.pv == nil || v.claim() != nil {
+		return false
+	}
+	isReclaimed := v.pv.Spec.ClaimRef != nil && v.pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete
+	return isReclaimed || v.pv.DeletionTimestamp != nil
+}
+
+// canUse reports whether the data is of the kind that the volume's records describe.
+func (v stored) canUse(f volumedata.Found) bool {
+	switch {
+	case v.pv != nil && isLocal(v.pv):
+		return f.Kind == transfer.Directory
+	case v.pv != nil || v.record != nil:
+		return f.Kind == transfer.Image
+	}
+	return true
 }
 
 // nodes returns the nodes that have a copy which is not Retired.
@@ -106,7 +126,7 @@ func describeCopies(s *copies.Spec) string {
 			part += " and moving to " + c.MoveTo
 		}
 		if c.Problem != "" {
-			part += " (" + c.Problem + ")"
+			part += " (" + plaintext.OneLine(c.Problem) + ")"
 		}
 		parts = append(parts, part)
 	}

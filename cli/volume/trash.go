@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,14 +30,20 @@ type Trash struct {
 
 // Trash returns the setting and the content of the trash.
 func (c Cluster) Trash(ctx context.Context) (Trash, error) {
+	disks, err := c.surveyAsAdministrator(ctx)
+	if err != nil {
+		return Trash{}, err
+	}
 	keep, err := c.trashKeep(ctx)
 	if err != nil {
 		return Trash{}, err
 	}
-	rows, err := c.List(ctx, "")
+	all, err := c.storedOn(ctx, "")
 	if err != nil {
 		return Trash{}, err
 	}
+	rows := unusedRows(disks, all, c.claimsByName(ctx))
+	c.noteIncompleteReports(disks)
 	trash := Trash{On: keep > 0, Volumes: slices.DeleteFunc(rows, func(r Row) bool { return r.Expires.IsZero() })}
 	if trash.On {
 		trash.Keep = keep.String()
@@ -63,7 +70,7 @@ func (c Cluster) trashKeep(ctx context.Context) (time.Duration, error) {
 
 // TurnTrashOn makes the nodes keep the data of deleted volumes. It fails if a node would erase it all the same.
 func (c Cluster) TurnTrashOn(ctx context.Context, keep time.Duration) error {
-	disks, err := c.survey(ctx)
+	disks, err := c.surveyAsAdministrator(ctx)
 	if err != nil {
 		return err
 	}
@@ -99,7 +106,7 @@ func (c Cluster) TurnTrashOff(ctx context.Context) error {
 // EmptyTrash erases the trash. If name or node is not empty, it erases only the data of that volume or on that node. It
 // continues after a failure, and returns all errors.
 func (c Cluster) EmptyTrash(ctx context.Context, name, node string, confirm Confirm) error {
-	disks, err := c.survey(ctx)
+	disks, err := c.surveyAsAdministrator(ctx)
 	if err != nil {
 		return err
 	}
@@ -109,6 +116,10 @@ func (c Cluster) EmptyTrash(ctx context.Context, name, node string, confirm Conf
 	doomed := disks.trash(name, node)
 	if len(doomed) == 0 && name != "" {
 		return fmt.Errorf("volume %s is not in the trash; see holt volume trash", name)
+	}
+	if len(doomed) == 0 && node != "" {
+		c.notef("The trash of node %s is empty.", node)
+		return nil
 	}
 	if len(doomed) == 0 {
 		c.Note("The trash is empty.")
@@ -124,6 +135,9 @@ func (c Cluster) EmptyTrash(ctx context.Context, name, node string, confirm Conf
 
 	var errs []error
 	for _, f := range doomed {
+		if ctx.Err() != nil {
+			return errors.New("interrupted; run the command again to erase the rest")
+		}
 		if !disks.Ready(f.Node) {
 			errs = append(errs, fmt.Errorf("volume %s stays, because node %s is not Ready", f.Volume, f.Node))
 		} else if err := c.ask(ctx, f, volumedata.Erase); err != nil {
@@ -159,7 +173,7 @@ func describeData(f volumedata.Found) string {
 // Discard treats data that no claim uses as deleted, so it goes to the trash if that is on. node may be empty, unless the
 // volume has a claim.
 func (c Cluster) Discard(ctx context.Context, name, node string, confirm Confirm) error {
-	disks, err := c.survey(ctx)
+	disks, err := c.surveyAsAdministrator(ctx)
 	if err != nil {
 		return err
 	}
@@ -178,13 +192,16 @@ func (c Cluster) Discard(ctx context.Context, name, node string, confirm Confirm
 
 	unused := slices.DeleteFunc(disks.Unused(v.records()), func(f volumedata.Found) bool { return node != "" && f.Node != node })
 	if len(unused) == 0 {
-		return c.discardRecords(ctx, v, node, func() error { return confirm(action + " the data of volume " + name + ".") })
+		if v.pv != nil && volumedata.LabelOf(v.pv).Ephemeral {
+			action = "An ephemeral volume skips the trash, so this erases"
+		}
+		return c.discardRecords(ctx, v, node, func() error { return confirm(action + ":\n  volume " + name + " on " + describeNodes(v.nodes())) })
 	}
 	plan := action + ":"
 	for _, f := range unused {
 		plan += "\n  " + describeData(f)
 	}
-	if v.records().Exists() && disks.Health(v.records()).Health == copies.Unavailable {
+	if v.records().Exists() && !disks.Usable(v.records()) {
 		plan += "\nWARNING: the " + v.String() + " is Unavailable, so this may be its only data."
 	}
 	if err := confirm(plan); err != nil {
@@ -206,8 +223,17 @@ func (c Cluster) discardRecords(ctx context.Context, v stored, node string, conf
 		return fmt.Errorf("there is no unused data of volume %s to discard; see holt volume list", v.name)
 	case v.snapshot():
 		return fmt.Errorf("volume %s is a volume snapshot; delete its VolumeSnapshot instead", v.name)
-	case v.pv != nil && v.pv.Status.Phase != corev1.VolumeReleased:
-		return fmt.Errorf("volume %s is %s, not Released; delete its PVC first", v.name, v.pv.Status.Phase)
+	case node != "" && len(v.nodes()) > 1:
+		return fmt.Errorf("the copy on node %s is part of volume %s; to discard the whole volume, omit --node", node, v.name)
+	}
+	if ref := v.claim(); ref != nil {
+		owner, err := c.findClaim(ctx, ref.Namespace, ref.Name)
+		if err != nil {
+			return err
+		}
+		if owner != nil && (owner.Spec.VolumeName == "" || owner.Spec.VolumeName == v.name) {
+			return fmt.Errorf("volume %s belongs to PVC %s/%s; delete that PVC first", v.name, ref.Namespace, ref.Name)
+		}
 	}
 	if err := confirm(); err != nil {
 		return err
@@ -218,7 +244,11 @@ func (c Cluster) discardRecords(ctx context.Context, v stored, node string, conf
 		unchanged := &metav1.Preconditions{ResourceVersion: &v.record.ResourceVersion}
 		err = c.API.Delete(ctx, copies.Resource, "", v.name, metav1.DeleteOptions{Preconditions: unchanged})
 	} else {
+		// The leader only reclaims a volume whose claim is gone, so an Available one needs the UID of a claim that does not exist.
+		v.pv.Spec.ClaimRef = cmp.Or(v.pv.Spec.ClaimRef, &corev1.ObjectReference{})
+		v.pv.Spec.ClaimRef.UID = cmp.Or(v.pv.Spec.ClaimRef.UID, "discarded")
 		v.pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimDelete
+		delete(v.pv.Annotations, adoptingAnnotation)
 		err = c.API.Update(ctx, volumes, v.pv, "")
 	}
 	if err != nil {
