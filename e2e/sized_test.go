@@ -105,6 +105,7 @@ func (r *sizedRoom) fullVolume(t *testing.T) {
 		return nil
 	}))
 	kubectl(t, r.Cluster, "delete", "pod/greedy", "pvc/greedy")
+	r.eraseFromTrash(t, "greedy")
 	r.awaitOnlySteady(t)
 }
 
@@ -168,6 +169,7 @@ func (r *sizedRoom) kill(t *testing.T) {
 	testkit.Must(t, appendSynced(filepath.Join(r.folder(t, "steady"), "alone"), "without an agent"))
 	kubectl(t, r.Cluster, "delete", "pod/leaving", "pvc/leaving", "--force", "--wait=false")
 	testkit.Must(t, r.Local.Start(within(t, bound), sizedNode))
+	r.eraseFromTrash(t, "leaving")
 	r.awaitOnlySteady(t)
 	awaitOutput(t, r.Cluster, "without an agent", "exec", "steady", "--", "toolbox", "cat", "/data/alone")
 }
@@ -179,6 +181,19 @@ func appendSynced(file, text string) error {
 	}
 	_, err = f.WriteString(text)
 	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// eraseFromTrash waits until the data of a deleted claim is in the trash, and then empties the trash.
+func (r *sizedRoom) eraseFromTrash(t *testing.T, claim string) {
+	t.Helper()
+	testkit.Must(t, harness.AwaitCommand(within(t, bound), "the trash has "+claim, func(ctx context.Context) error {
+		empty := exec.CommandContext(ctx, programs.Holt, "volume", "trash", "empty", "--yes", "--kubeconfig", r.Local.Kubeconfig())
+		out, err := empty.CombinedOutput()
+		if err != nil || !strings.Contains(string(out), "(PVC default/"+claim+")") {
+			return fmt.Errorf("holt volume trash empty prints %q (%v)", out, err)
+		}
+		return nil
+	}))
 }
 
 // awaitOnlySteady waits until no record, file, mount or loop device belongs to another volume than steady.

@@ -40,11 +40,14 @@ func TestSizedVolumePages(t *testing.T) {
 	// A retained volume moves also without its PersistentVolume.
 	u.run("kubectl patch pv " + volume + ` -p '{"spec": {"persistentVolumeReclaimPolicy": "Retain"}}'`)
 	u.run("kubectl delete pvc/data pv/" + volume)
-	u.run("holt volume list", "kubectl delete volumecopies "+volume)
+	u.run("holt volume list", "it has no PersistentVolume", "holt volume discard "+volume)
 	u.typeSection("Retire a machine", "Moved the volume "+volume, "no volume left")
 	u.awaitOnly("agent-1", volume)
-	u.run("kubectl delete volumesnapshot,pvc --all; kubectl delete volumecopies " + volume)
+	u.run("kubectl delete volumesnapshot,pvc --all; holt volume discard --yes " + volume)
 	u.typeLine(`test -z "$(kubectl get volumecopies,pv -o name)"`)
+	u.typeLine("holt volume trash | grep '" + volume + ".* Trashed '")
+	u.typeLine("holt volume trash | grep -c ' Trashed ' | grep -x 6") // each claim, but not the volume snapshot
+	u.run("holt volume trash empty --yes")
 	u.awaitOnly("", "*-*")
 }
 

@@ -4,7 +4,7 @@
 
 : "${work:?}" "${here:?}" # from run.sh
 
-for part in tools sized replicated failures power_cuts postgres; do
+for part in tools sized replicated failures adoption power_cuts postgres; do
 	# shellcheck source=/dev/null # each part is checked by itself
 	source "$here/volumes/$part.sh"
 done
@@ -12,6 +12,7 @@ done
 default_steps() {
 	echo contract check sized xfs sized_move \
 		failover standby link isolated no_majority last_copy both_reboot accept_loss disk split_brain restore \
+		adopt_newer adopt_trashed adopt_single adopt_moved \
 		growth snapshot archive drain restart upgrade reboot wireguard move replacement power_cuts postgres figures reset
 }
 
@@ -70,6 +71,7 @@ step_clean() {
 		eventually on "$n" 'nft destroy table inet cut; tc qdisc del dev eth0 root || true; systemctl start holt@agent'
 		kubectl uncordon "machine-$n"
 	done
+	for volume in $(holt volume list | sed -n 's/.*(\(pvc-[^)]*\)).* Unclaimed .*/\1/p' | sort -u); do holt volume discard "$volume" --yes; done
 	remove_volumes
 }
 

@@ -128,14 +128,22 @@ restart_writer() {
 	writes
 }
 
-# remove_volumes removes all workloads and volumes, and checks that the running machines keep nothing of them.
+# remove_volumes removes all workloads and volumes, and checks that the running machines keep nothing of them once the
+# trash has been emptied.
 remove_volumes() {
 	local n
 	kubectl delete deployments,statefulsets,pods,pvc --all --timeout=300s
 	eventually prints '^$' kubectl get pv,volumecopies -o name
 	for n in $(running); do
-		eventually prints '^$' on "$n" 'losetup --list; find /sys/block -name "drbd*"; find /var/lib/holt -path "*pvc-*" || true'
+		eventually prints '^$' on "$n" 'losetup --list; find /sys/block -name "drbd*"'
+		eventually is_empty_without_trash "$n"
 	done
+}
+
+# is_empty_without_trash N empties the trash, and succeeds if no file of a volume is left on a machine.
+is_empty_without_trash() {
+	holt volume trash empty --yes || true # another machine may be off
+	prints '^$' on "$1" 'find /var/lib/holt -path "*pvc-*" || true'
 }
 
 # record JSONPATH prints fields of the volume's record.
