@@ -43,8 +43,20 @@ type adopter struct {
 // Adopt attaches data to a claim. It erases nothing, and each step can be repeated after an interruption:
 //
 //	take the data out of the trash -> point the records to it -> bind the claim -> restore the reclaim policy
-func (c Cluster) Adopt(ctx context.Context, o Adoption) error {
-	a := &adopter{Cluster: c, Adoption: o}
+func (c Cluster) Adopt(ctx context.Context, o Adoption) (err error) {
+	// An agent or the leader may write the record at the same time. Each attempt chooses and checks the data again.
+	const attempts = 3
+	for range attempts {
+		a := &adopter{Cluster: c, Adoption: o}
+		err = a.run(ctx)
+		if !apierrors.IsConflict(err) {
+			break
+		}
+	}
+	return err
+}
+
+func (a *adopter) run(ctx context.Context) error {
 	if err := a.read(ctx); err != nil {
 		return err
 	}

@@ -131,7 +131,7 @@ func (a *adopter) pointRecord(ctx context.Context) error {
 		spec.Copies = []copies.Copy{{Node: a.chosen[0].Node, ID: spec.LastMove, State: copies.Current, Size: image.Size}}
 	}
 
-	// Do not retry after a conflict, because the choice of the data was made for the record as it was read.
+	// Do not repeat this write after a conflict, because the choice of the data was made for the record as it was read.
 	var err error
 	if a.v.record == nil {
 		err = a.API.Create(ctx, copies.Resource, record)

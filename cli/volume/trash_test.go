@@ -44,6 +44,7 @@ func (s *scene) interruptAdoption() {
 	}
 	s.locked(func() { s.lastWrite = 0 })
 	s.report("a")
+	testkit.Await(s.t, "the volume is Available", func() bool { return s.stored(s.name).pv.Status.Phase == corev1.VolumeAvailable })
 }
 
 func TestDiscard(t *testing.T) {
