@@ -30,6 +30,19 @@ func openPage(t *testing.T, c *harness.Cluster, file string) typedPage {
 	return typedPage{t, string(text), dir}
 }
 
+// block returns the nth block of code in a language between a heading and the next one.
+func (p typedPage) block(heading, language string, n int) string {
+	p.t.Helper()
+	_, section, _ := strings.Cut(p.text, "# "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n##")
+	blocks := strings.Split(section, "```"+language+"\n")[1:]
+	if n >= len(blocks) {
+		p.t.Fatalf("the page has %d blocks of %s under %q, want at least %d", len(blocks), language, heading, n+1)
+	}
+	code, _, _ := strings.Cut(blocks[n], "```")
+	return code
+}
+
 // typeSection types the first commands under a heading, and wants the texts in their output. It leaves install.sh to e2e/vm.
 func (p typedPage) typeSection(heading string, texts ...string) {
 	p.t.Helper()

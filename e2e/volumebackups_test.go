@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -39,7 +40,9 @@ apiVersion: v1
 kind: Service
 metadata: {name: s3}
 spec: {selector: {name: s3}, ports: [{port: 9000}]}
----
+`
+
+const dataClaim = `
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: data}
@@ -57,7 +60,8 @@ spec:
   volumes: [{name: data, persistentVolumeClaim: {claimName: %[1]s}}]
 `
 
-// TestVolumeBackupsPage makes two backups of a volume in use, deletes the volume, and restores it.
+// TestVolumeBackupsPage takes two backups of a volume in use, and replaces the volume with an empty one. The CronJob rejects
+// that, but backs it up once it has a file, so the restore must not use the latest backup.
 func TestVolumeBackupsPage(t *testing.T) {
 	testkit.Gate(t, "e2e-volume-backups")
 	minio := os.Getenv("HOLT_MINIO")
@@ -70,12 +74,8 @@ func TestVolumeBackupsPage(t *testing.T) {
 		testkit.Must(t, os.WriteFile(file, []byte(local.Replace(manifest)), 0o600))
 		kubectl(t, c, "apply", "-f", file)
 	}
-	applySection := func(heading string) {
-		_, section, _ := strings.Cut(page.text, "\n## "+heading+"\n")
-		_, block, _ := strings.Cut(section, "```yaml\n")
-		block, _, _ = strings.Cut(block, "```")
-		apply(block)
-	}
+	applySection := func(heading string) { apply(page.block(heading, "yaml", 0)) }
+	typeBlock := func(heading string) string { return page.typeLine(page.block(heading, "sh", 0)) }
 	awaitJob := func(name string) {
 		if _, err := c.Kubectl(within(t, 2*bound), "wait", "job/"+name, "--for=condition=Complete", "--timeout=90s"); err != nil {
 			t.Fatal(err, kubectl(t, c, "logs", "job/"+name))
@@ -86,7 +86,7 @@ func TestVolumeBackupsPage(t *testing.T) {
 	}
 	const list = `find . -mindepth 1 -exec stat -c '%N %F %a %u:%g %Y' {} + | sort; find . -type f -exec sha256sum {} + | sort`
 
-	apply(s3Server + "---" + fmt.Sprintf(podWithClaim, "data"))
+	apply(s3Server + "---" + dataClaim + "---" + fmt.Sprintf(podWithClaim, "data"))
 	awaitPod(t, c, "s3")
 	awaitPod(t, c, "data")
 	shell("data", `mkdir -p a/b empty; head -c 20000000 /dev/urandom >a/b/large; echo 1 >'two words'; echo 1 >gone; ln -s a/b/large link
@@ -100,17 +100,53 @@ func TestVolumeBackupsPage(t *testing.T) {
 	want := shell("data", list)
 	kubectl(t, c, "create", "job", "second", "--from=cronjob/backup-data")
 	awaitJob("second")
-	if log := kubectl(t, c, "logs", "job/second"); !strings.Contains(log, "1 changed,     2 unmodified") {
+	log := kubectl(t, c, "logs", "job/second")
+	if !strings.Contains(log, "1 changed,     2 unmodified") {
 		t.Errorf("the second backup does not build on the first:\n%s", log)
 	}
+	saved := regexp.MustCompile(`snapshot (\w+) saved`).FindStringSubmatch(log)
+	if saved == nil {
+		t.Fatalf("the second backup has no ID:\n%s", log)
+	}
+	goodID := saved[1]
 	kubectl(t, c, "delete", "pod/data", "job/first", "job/second", "pvc/data")
 
-	applySection("Restore")
+	apply(dataClaim + "---" + fmt.Sprintf(podWithClaim, "data"))
+	awaitPod(t, c, "data")
+	shell("data", "mkdir lost+found")
+	kubectl(t, c, "create", "job", "empty", "--from=cronjob/backup-data")
+	page.typeLine("kubectl logs job/empty | grep 'refusing to back up an empty volume'")
+	kubectl(t, c, "delete", "job/empty")
+	shell("data", "echo 1 >initialized")
+	kubectl(t, c, "create", "job", "initialized", "--from=cronjob/backup-data")
+	awaitJob("initialized")
+
+	typeBlock("Suspend the backups")
+	if jobs := kubectl(t, c, "get", "jobs", "-o", "name"); strings.Contains(jobs, "initialized") {
+		t.Errorf("a backup Job is left:\n%s", jobs)
+	}
+	applySection("Choose a backup")
+	if backups := typeBlock("Choose a backup"); !strings.Contains(backups, goodID) || !strings.Contains(backups, "3 snapshots") {
+		t.Errorf("want three backups, including %s:\n%s", goodID, backups)
+	}
+	apply(strings.Replace(page.block("Restore the files", "yaml", 0), "BACKUP_ID", goodID, 1))
 	awaitJob("restore-data")
 	apply(fmt.Sprintf(podWithClaim, "data-restored"))
 	awaitPod(t, c, "data-restored")
 	if got := shell("data-restored", list); got != want || !strings.Contains(got, "600 999:998") {
 		t.Errorf("restored:\n%s\nwant:\n%s", got, want)
+	}
+
+	kubectl(t, c, "delete", "pod/data", "pod/data-restored")
+	typeBlock("Restore the files")
+	apply(fmt.Sprintf(podWithClaim, "data"))
+	awaitPod(t, c, "data")
+	if got := shell("data", list); got != want {
+		t.Errorf("the original PVC has:\n%s\nwant:\n%s", got, want)
+	}
+	typeBlock("Resume the backups")
+	if suspended := kubectl(t, c, "get", "cronjob/backup-data", "-o", "jsonpath={.spec.suspend}"); suspended != "false" {
+		t.Errorf("suspend is %q after the backups were resumed", suspended)
 	}
 }
 
