@@ -13,6 +13,9 @@ import (
 // reclaimInterval is the delay between attempts to clean up after a transfer, or to remove a released local volume.
 const reclaimInterval = time.Minute
 
+// unsettledInterval is how often the target of a move checks whether the move was canceled, which none of its watches shows.
+const unsettledInterval = 2 * time.Second
+
 // maxInventoryPause is the longest that a change waits for the next pass of the inventory.
 const maxInventoryPause = 500 * time.Millisecond
 
@@ -39,10 +42,16 @@ func newInventory(cluster *cluster, images *sizedVolumes, headroom func(capacity
 // reclaimVolumes cleans up after transfers, and finishes the deletion of released local volumes, until ctx ends. Failures
 // are logged, and the next pass tries again.
 func (c *cluster) reclaimVolumes(ctx context.Context) {
+	soon := time.AfterFunc(reclaimInterval, c.wake.volumes.raise)
+	defer soon.Stop()
 	onChange(ctx, c.wake.volumes, reclaimInterval, func() {
 		records := c.inventory.Cached()
-		if err := c.transfers.Settle(ctx, records.Volumes, records.Copies); err != nil && ctx.Err() == nil {
+		err := c.transfers.Settle(ctx, records.Volumes, records.Copies)
+		if err != nil && ctx.Err() == nil {
 			c.log.Warn("failed to clean up after a volume transfer; will retry", "error", err)
+		}
+		if err == nil && c.transfers.Unsettled() {
+			soon.Reset(unsettledInterval)
 		}
 		if err := c.inventory.Reclaim(ctx); err != nil && ctx.Err() == nil {
 			c.log.Warn("failed to remove some released local volumes; will retry", "error", err)

@@ -129,6 +129,11 @@ func (c Cluster) checkDisks(ctx context.Context, v stored, to string) error {
 	if disks.Lost(records) {
 		return fmt.Errorf("the %s cannot be moved, because %s", v, explain(disks.Health(records)))
 	}
+	if v.record == nil {
+		if last := localvolume.MoveOf(v.pv); last.Kept && last.To == to {
+			return nil // only the target can tell the copy of that canceled move, which it replaces, from other data
+		}
+	}
 	for _, f := range disks.Unused(records) {
 		if f.Node != to {
 			continue

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"time"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 )
+
+const maxSkippedIDs = 1 << 20
 
 // checkRoom fails unless the node can take a copy of the volume.
 func checkRoom(record *copies.VolumeCopies, node *corev1.Node, all []copies.VolumeCopies) error {
@@ -113,6 +116,10 @@ func (c Cluster) awaitOneCopy(ctx context.Context, name string) error {
 // If it fails, the copy may stay in the record until the source cancels the move.
 func (c Cluster) addCopy(ctx context.Context, v stored, to string) (id int64, err error) {
 	err = c.change(ctx, v.name, func(s *copies.Spec) error {
+		if s.Arriving() == nil {
+			// A restore takes the IDs back. Skip ahead, so that no node confuses this move with one that the restore has undone.
+			s.LastMove = s.NextID() + rand.Int64N(maxSkippedIDs)
+		}
 		s.BeginMove(to)
 		if s.Arriving() == nil || s.Arriving().Node != to || !s.Serves(v.node()) {
 			return errors.New("another command has changed the volume's copies")

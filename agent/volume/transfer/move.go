@@ -69,6 +69,9 @@ func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) e
 	if err := checkNoMount(pv.Spec.Local.Path); err != nil {
 		return err
 	}
+	if last := localvolume.MoveOf(pv); last.Kept {
+		m.Supersedes = last.ID
+	}
 	if err := s.beginMove(v, m); err != nil {
 		return err
 	}
@@ -122,6 +125,9 @@ func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) err
 	m := localvolume.MoveOf(pv)
 	if !m.Active || m.To != s.Node || m.ID != r.URL.Query().Get("move") {
 		return transfer.Conflictf("the move was cancelled")
+	}
+	if _, err := s.settleDir(ctx, v); err != nil { // a canceled move may have left its copy here
+		return err
 	}
 	if exists(target.path) { // a path that cannot be examined counts as existing, and is kept
 		return transfer.Conflictf("node %s already has a directory %s, which a move does not overwrite; "+

@@ -102,13 +102,14 @@ func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err erro
 		m.Kept = statErr == nil // it is gone if the move was finished, and a restore has brought back its middle
 		m.Active = false        // this write changes the revision, so a late write of the command fails
 		return true, s.API.Update(ctx, volumes, localvolume.WithMove(pv, m), "")
-	case localvolume.NodeOf(pv) == s.Node, begun.ID == "" || begun.ID != m.ID:
+	case localvolume.NodeOf(pv) == s.Node, begun.ID == "":
 		return true, nil
-	case m.Active:
+	case begun.ID == m.ID && m.Active:
 		return false, nil
 	}
-	movedAway := m.From == s.Node && localvolume.NodeOf(pv) == m.To
-	stayedAtSource := m.To == s.Node && m.Kept
+	movedAway := begun.From == s.Node && begun.ID == m.ID && localvolume.NodeOf(pv) == m.To
+	wasCanceled := begun.ID == m.ID && m.Kept || begun.ID == m.Supersedes
+	stayedAtSource := begun.To == s.Node && wasCanceled && localvolume.NodeOf(pv) == begun.From
 	if !movedAway && !stayedAtSource {
 		return true, nil
 	}

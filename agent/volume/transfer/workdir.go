@@ -81,3 +81,9 @@ func (s *Service) Leaving(name string) bool {
 	m, _ := s.begunMove(subject{transfer.Directory, name}) // after an error, the directory is reported like any other
 	return m.From == s.Node
 }
+
+// Unsettled reports whether any transfer still has its work directory.
+func (s *Service) Unsettled() bool {
+	entries, _ := os.ReadDir(filepath.Join(s.Dir, WorkDir)) // Settle reports the error
+	return len(entries) > 0
+}

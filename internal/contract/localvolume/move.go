@@ -19,6 +19,9 @@ type Move struct {
 	Active bool `json:"active,omitempty"`
 	// Kept is set by the source when it cancels the move and still has its directory. Only then does the target remove its own.
 	Kept bool `json:"kept,omitempty"`
+	// Supersedes is the ID of the previous move, if the source has kept its directory then. That move's target may not have
+	// learned of it yet.
+	Supersedes string `json:"supersedes,omitempty"`
 	// Adopted marks a change of the volume's node that copied nothing, because the target had the data already.
 	Adopted bool `json:"adopted,omitempty"`
 }
