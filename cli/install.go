@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/binary"
 	"github.com/holt-project/holt/cli/install"
 	"github.com/holt-project/holt/cli/kubectl"
+	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/upgrade"
 )
@@ -26,7 +27,7 @@ import (
 func newInstall() *cobra.Command {
 	var tokenFile string
 	var skipCheck bool
-	i := install.Installer{Program: "/proc/self/exe", Settings: map[string]any{}}
+	i := install.Installer{Program: "/proc/self/exe", Settings: map[string]any{}, KnowsCluster: join.KnowsCluster}
 	cmd := &cobra.Command{
 		Use:   "install",
 		Short: "Install or upgrade Holt on this machine as a systemd service",

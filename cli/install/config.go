@@ -46,10 +46,12 @@ func (s Service) dataDir() string {
 }
 
 // trust returns the CAs of the cluster that the service belongs to. They are empty before it has joined.
-func (s Service) trust(root string) pki.Trust {
+func (s Service) trust(root string) pki.Trust { return s.identity(root).Trust() }
+
+func (s Service) identity(root string) pki.Identity {
 	// An identity that cannot be loaded counts as not having joined.
 	id, _ := pki.LoadIdentity(root + s.dataDir() + "/tls")
-	return id.Trust()
+	return id
 }
 
 // configured returns the services that have a configuration file, the server first. Beside a unit in use, a disabled
@@ -123,7 +125,7 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 		config["token-file"] = tokenFile
 		writes = append(writes, file{path: tokenFile, content: []byte(token.String() + "\n"), mode: 0o600})
 	}
-	if err := i.checkJoin(*s, config, token); err != nil {
+	if err := i.checkJoin(ctx, *s, config, token); err != nil {
 		return nil, nil, err
 	}
 	if len(config) > 0 && !reflect.DeepEqual(config, s.Config) {
@@ -142,7 +144,7 @@ const resetAdvice = "to start over, run holt reset --dry-run to see which state,
 
 // checkJoin rejects a new configuration with which the service would not enter the cluster that the user means.
 // A service whose identity cannot be loaded counts as not having joined.
-func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token) error {
+func (i *Installer) checkJoin(ctx context.Context, s Service, config map[string]any, token pki.Token) error {
 	if servers, ok := i.Settings["join"].(string); ok {
 		for server := range strings.SplitSeq(servers, ",") {
 			if _, err := join.URL(server); err != nil {
@@ -159,10 +161,31 @@ func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token)
 	if config["join"] == nil {
 		return errors.New("a token needs --join https://HOST:6443")
 	}
-	if own := s.trust(i.Root); own.ClusterID() != "" && own.Find(token.Fingerprint) == nil {
-		return errors.New("this machine belongs to another cluster, not the one that issued the token; use a token from this machine's cluster; " + resetAdvice)
+	own := s.identity(i.Root)
+	if own.Trust().ClusterID() == "" || own.Trust().Find(token.Fingerprint) != nil {
+		return nil
 	}
-	return nil
+	missedRotation := s.Role == pki.RoleAgent && i.KnowsCluster(ctx, serverURLs(config["join"]), own)
+	if missedRotation {
+		return nil
+	}
+	return errors.New("this machine belongs to another cluster, not the one that issued the token; use a token from this machine's cluster; " + resetAdvice)
+}
+
+// serverURLs returns the valid addresses in the setting join, which is a list or a string with commas.
+func serverURLs(setting any) (urls []string) {
+	items, isList := setting.([]any)
+	if !isList {
+		items = []any{setting}
+	}
+	for _, item := range items {
+		for address := range strings.SplitSeq(fmt.Sprint(item), ",") {
+			if url, err := join.URL(strings.TrimSpace(address)); err == nil {
+				urls = append(urls, url)
+			}
+		}
+	}
+	return urls
 }
 
 // plainASCII undoes what an editor may do to ASCII text: a byte order mark, and UTF-16 in either byte order.

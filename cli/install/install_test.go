@@ -31,7 +31,7 @@ func newMachine(t *testing.T) *machine {
 	m := &machine{t: t}
 	root := t.TempDir()
 	m.Installer = Installer{Root: root, Program: root + "/srv/holt", LinkKubectl: true, Out: io.Discard, Command: m.systemd,
-		Check: func([]Service) error { return nil }}
+		Check: func([]Service) error { return nil }, KnowsCluster: func(context.Context, []string, pki.Identity) bool { return false }}
 	for _, path := range []string{"/srv/holt", "/run/systemd/system/other", "/etc/systemd/system/other", "/proc/1/stat"} {
 		m.put(path, "1")
 	}
@@ -217,6 +217,18 @@ func TestAMachineThatHasJoinedGetsAnotherServerWithoutAToken(t *testing.T) {
 	m.join("")
 	m.install("holt@server")
 	m.equal("agent: true\njoin: 10.0.0.1\n", m.files()[configFile("server")])
+}
+
+func TestANodeThatHasMissedARotationAcceptsANewToken(t *testing.T) {
+	m := newMachine(t)
+	m.put(configFile("agent"), "")
+	m.enrol("agent")
+	m.join(agentToken)
+	m.KnowsCluster = func(_ context.Context, servers []string, _ pki.Identity) bool {
+		return slices.Equal(servers, []string{"https://10.0.0.1:6443"})
+	}
+	m.install("holt@agent")
+	m.equal(agentToken+"\n", m.files()[tokenFile])
 }
 
 func TestARefusalChangesNothing(t *testing.T) {
