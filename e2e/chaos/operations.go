@@ -23,7 +23,7 @@ func upgrade(ctx context.Context, i *injector, _ string) error {
 	if err := os.WriteFile(file, fmt.Append(binary, time.Now()), 0o600); err != nil {
 		return err
 	}
-	return i.holt(ctx, fmt.Sprintf("%d upgraded", len(i.hosts)), "upgrade", "--to", file)
+	return runHolt(ctx, i.cluster, fmt.Sprintf("%d upgraded", len(i.hosts)), "upgrade", "--to", file)
 }
 
 // restore saves a backup and restores it. The writers go on, so there are writes before, between and after.
@@ -32,22 +32,22 @@ func restore(ctx context.Context, i *injector, _ string) error {
 	file := filepath.Join(i.folder, "backup")
 	harness.Sleep(ctx, forWrites)
 	r := judge.Restore{SaveBegun: time.Now()}
-	if err := i.holt(ctx, "", "snapshot", "save", file, "--force"); err != nil {
+	if err := runHolt(ctx, i.cluster, "", "snapshot", "save", file, "--force"); err != nil {
 		return err
 	}
 	r.Saved = time.Now()
 	harness.Sleep(ctx, forWrites)
 	r.Begun = time.Now()
-	err := i.holt(ctx, "", "snapshot", "restore", file, "--yes")
+	err := runHolt(ctx, i.cluster, "", "snapshot", "restore", file, "--yes")
 	r.Done = time.Now()
 	i.restores = append(i.restores, r)
 	return err
 }
 
-// holt runs a command, which must succeed and print says.
-func (i *injector) holt(ctx context.Context, says string, args ...string) error {
-	args = append(args, "--kubeconfig", i.cluster.Local.Kubeconfig())
-	out, err := exec.CommandContext(ctx, i.cluster.Programs().Holt, args...).CombinedOutput()
+// runHolt runs a command, which must succeed and print says.
+func runHolt(ctx context.Context, cluster *harness.Cluster, says string, args ...string) error {
+	args = append(args, "--kubeconfig", cluster.Local.Kubeconfig())
+	out, err := exec.CommandContext(ctx, cluster.Programs().Holt, args...).CombinedOutput()
 	if err == nil && !strings.Contains(string(out), says) {
 		err = fmt.Errorf("it did not say %q", says)
 	}

@@ -260,8 +260,11 @@ func (w *workloads) remove(ctx context.Context) error {
 	}
 	return harness.Await(ctx, "nothing is left of the workloads", func(ctx context.Context) error {
 		harness.Sleep(ctx, probePause)
+		if err := runHolt(ctx, w.cluster, "", "volume", "trash", "empty", "--yes"); err != nil {
+			return err
+		}
 		for _, host := range w.observer.hosts {
-			if volumes := w.observer.glob(host, "*data/volumes/*"); len(volumes) > 0 {
+			if volumes := w.observer.glob(host, "*data/volumes/pvc-*"); len(volumes) > 0 {
 				return fmt.Errorf("%v is left over", volumes)
 			}
 		}
