@@ -175,6 +175,7 @@ func (v stored) row(disks survey, claims claimIndex) Row {
 		row.Bytes = label.Bytes
 	} else {
 		label = volumedata.LabelOfRecord(v.record)
+		row.Class = label.Class
 		row.Bytes = v.record.Spec.Request
 	}
 	adopt := fmt.Sprintf("holt volume adopt %s %s -n %s", v.name, cmp.Or(label.Claim, "CLAIM"), cmp.Or(label.Namespace, "NAMESPACE"))

@@ -150,7 +150,8 @@ func (d Disks) Unused(v Volume) []Found {
 		if v.Record == nil {
 			move := localvolume.MoveOf(v.PV)
 			arriving := move.Active && move.To == f.Node
-			return localvolume.NodeOf(v.PV) == f.Node || arriving && !lost
+			expected := localvolume.NodeOf(v.PV) == f.Node || arriving
+			return expected && !lost // the node has it under another path if its data directory was moved
 		}
 		own := spec.On(f.Node)
 		switch {

@@ -34,6 +34,7 @@ func (d Disks) Health(v Volume) Verdict {
 	if verdict.Health != copies.Unavailable {
 		return d.unverified(verdict, &spec)
 	}
+	verdict.Reason = cmp.Or(d.describeAbsence(v.Name, &spec), verdict.Reason)
 	unused := d.Unused(v)
 	switch {
 	case len(unused) > 0:
@@ -59,6 +60,24 @@ func (d Disks) Health(v Volume) Verdict {
 		}
 	}
 	return verdict
+}
+
+// describeAbsence says in plain words why the data is not where the records expect it. It returns "" if some copy has another
+// kind of problem.
+func (d Disks) describeAbsence(volume string, spec *copies.Spec) string {
+	var reasons []string
+	for _, c := range spec.Copies {
+		switch {
+		case c.State == copies.Retired:
+		case !d.Exists(c.Node):
+			reasons = append(reasons, "node "+c.Node+" is not in the cluster anymore")
+		case d.Missing(c.Node, volume):
+			reasons = append(reasons, "its files are missing on node "+c.Node)
+		default:
+			return ""
+		}
+	}
+	return strings.Join(reasons, "; ")
 }
 
 // Usable reports whether a pod could use the volume as its records are. The volume must exist.

@@ -51,7 +51,7 @@ func TestVolumes(t *testing.T) {
 	in, asked := volumesInput(t)
 	wantProblems(t, in,
 		"error persistentvolumeclaim/stale: the volume is Unavailable: node gone is not Ready; the copy on node n1 is Stale $ holt volume promote stale --node n1 -n default",
-		"error persistentvolume/kept: the volume is Unavailable: node gone is not Ready; no node reports any data for it $ holt why persistentvolume/kept",
+		"error persistentvolume/kept: the volume is Unavailable: node gone is not in the cluster anymore; no node reports any data for it $ holt why persistentvolume/kept",
 		"warning persistentvolumeclaim/full: 95% of the volume's bytes are in use $ kubectl edit pvc/full -n default",
 		"warning persistentvolumeclaim/half: the volume is Degraded: node gone is not Ready, and its copy is Stale $ holt why")
 	if *asked != 1 {
