@@ -35,6 +35,8 @@ var effectTexts = map[snapshotapi.Kind]struct{ heading, next string }{
 		"Fill each PVC from an archive, or delete it."},
 	snapshotapi.Unverified: {"Back, but no node can confirm that their data exists",
 		"Check a built-in volume with holt volume list once its node is Ready, and any other in its storage system."},
+	snapshotapi.Reassigned: {"Given back to the PVC that they have in the backup",
+		"That PVC's pods can read everything that was written since."},
 	snapshotapi.FromTrash: {"Back from the trash",
 		"They have the data from the time of their deletion."},
 	snapshotapi.LeftOut: {"Left out, because the backup was about to erase them",

@@ -18,6 +18,8 @@ const (
 	Deleted Kind = "Deleted"
 	// Orphaned data stays where it is, but no PVC refers to it after the restore.
 	Orphaned Kind = "Orphaned"
+	// Reassigned data has been attached to another PVC since, and goes back to the PVC in the backup.
+	Reassigned Kind = "Reassigned"
 	// Misplaced data is not on the node that the backup points to.
 	Misplaced Kind = "Misplaced"
 	// WithoutData is a volume of the backup whose data has been erased since.
@@ -35,7 +37,7 @@ const (
 )
 
 // Kinds lists all kinds, the most serious first.
-var Kinds = []Kind{Deleted, Orphaned, Misplaced, WithoutData, Unverified, FromTrash, LeftOut, DeletionCanceled, Retained}
+var Kinds = []Kind{Deleted, Orphaned, Reassigned, Misplaced, WithoutData, Unverified, FromTrash, LeftOut, DeletionCanceled, Retained}
 
 // Effect is one thing that a restore does to one volume or volume snapshot.
 type Effect struct {

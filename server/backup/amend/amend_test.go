@@ -202,6 +202,8 @@ func TestNoEmptyVolumeReplacesData(t *testing.T) {
 		{"an image that had data already", state{claim(), sized(), record("a")}, state{record("b")}, spec, record("a").Spec},
 		{"a claim that was bound since", state{unboundClaim()}, state{claim(), sized(), record("b")}, dataOnNode, "b"},
 		{"a claim with reported data", state{unboundClaim()}, state{reporting("a", directory)}, dataOnNode, "a"},
+		{"a claim that has adopted data since", state{unboundClaim()}, state{with(local("b"), func(pv *corev1.PersistentVolume) { pv.Name = "older" })},
+			dataOnNode, "b"},
 		{"a claim without data", state{unboundClaim()}, state{unboundClaim()}, dataOnNode, ""},
 		{"a bound claim", state{claim(), local("a")}, state{local("a")}, dataOnNode, ""},
 		{"an import that began since", state{claim()}, state{importing()}, incomplete, "true"},
@@ -220,6 +222,7 @@ func TestEffects(t *testing.T) {
 	const adopt = "holt volume adopt pvc-web-db web-db -n shop"
 	onA := state{claim(), local("a")}
 	midMove := with(record("a"), func(r *copies.VolumeCopies) { r.Spec.BeginMove("b") })
+	otherClaim := with(claim(), func(c *corev1.PersistentVolumeClaim) { c.Name = "other" })
 	boundElsewhere := with(claim(), func(c *corev1.PersistentVolumeClaim) { c.Spec.VolumeName = "older" })
 	for _, test := range []struct {
 		name            string
@@ -235,6 +238,9 @@ func TestEffects(t *testing.T) {
 		{"moved, with data left behind", onA, state{claim(), local("b"), reporting("a", directory)}, "Misplaced [b] " + adopt + " --node b --replace"},
 		{"saved during a move", state{claim(), sized(), midMove}, state{claim(), sized(), record("b")}, "Misplaced [b] " + adopt + " --node b"},
 		{"a replaced replica", state{claim(), sized(), record("a", "b")}, state{claim(), sized(), record("a", "c")}, "Misplaced [a c] " + adopt},
+		{"adopted by another claim", onA, state{otherClaim, with(local("a"), func(pv *corev1.PersistentVolume) {
+			pv.Spec.ClaimRef = volumeutil.Reference(otherClaim)
+		})}, "Reassigned [a] "},
 		{"erased", onA, state{}, "WithoutData [a] holt volume import web-db FILE -n shop"},
 		{"missing", onA, state{claim(), local("a"), node("a", volumedata.Report{Missing: []string{volumeName}})},
 			"WithoutData [a] holt volume import web-db FILE -n shop"},

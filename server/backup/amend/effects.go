@@ -14,6 +14,7 @@ import (
 func (a *amendment) compareWithPresent() {
 	for _, name := range a.present.builtInNames() {
 		a.checkOrphaned(name)
+		a.checkReassigned(name)
 	}
 	for _, name := range a.backup.builtInNames() {
 		a.checkPlacement(name)
@@ -59,6 +60,16 @@ func (a *amendment) checkOrphaned(name string) {
 		note = "a volume snapshot"
 	}
 	a.note(snapshotapi.Orphaned, about, note)
+}
+
+// checkReassigned notes a volume that goes back to another claim, whose pods can then read what was written since.
+func (a *amendment) checkReassigned(name string) {
+	now := a.present.claimOf(a.present.volumes[name])
+	restored := a.backup.claimOf(a.backup.volumes[name])
+	if now == nil || restored == nil || now.Namespace == restored.Namespace && now.Name == restored.Name {
+		return
+	}
+	a.note(snapshotapi.Reassigned, a.backup.describe(name), "it belongs to PVC "+now.Namespace+"/"+now.Name+" now")
 }
 
 // checkPlacement compares the nodes that a restored volume expects its data on with the nodes that have it.

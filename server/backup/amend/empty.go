@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
@@ -65,8 +66,11 @@ func (a *amendment) advanceRecord(record *copies.VolumeCopies) {
 
 // markClaims keeps claims from getting an empty volume, and pods from mounting a half-imported one.
 func (a *amendment) markClaims() {
+	labeled := a.present.nodesByLabel()
 	for key, claim := range a.backup.claims {
-		if node := a.nodeWithDataFor(claim); node != "" {
+		// The claim may have been given a volume with another name since, for example by an adoption.
+		node := cmp.Or(a.nodeWithDataFor(claim), labeled[key])
+		if node != "" && !volumeutil.FullyBound(claim) {
 			volumeutil.Annotate(claim, volumedata.DataOnNodeAnnotation, node)
 		}
 		now := a.present.claims[key]
@@ -81,12 +85,22 @@ func (a *amendment) markClaims() {
 	}
 }
 
-// nodeWithDataFor returns a node that has data for an unbound claim, or that is about to create it. It returns "" if there is
-// none.
-func (a *amendment) nodeWithDataFor(claim *corev1.PersistentVolumeClaim) string {
-	if volumeutil.FullyBound(claim) {
-		return ""
+// nodesByLabel returns, for each claim that some data outside the trash is labeled with, a node that has such data.
+func (p *present) nodesByLabel() map[fsm.Key]string {
+	byClaim := map[fsm.Key]string{}
+	for _, name := range slices.Concat(p.disks.Names(), p.builtInNames()) { // a volume in use comes last, and wins
+		for _, h := range p.holdings(name) {
+			if !h.InTrash() {
+				byClaim[claimKey(h.Namespace, h.Claim)] = h.Node
+			}
+		}
 	}
+	return byClaim
+}
+
+// nodeWithDataFor returns a node that has data under the name of the claim's volume, or that is about to create it.
+// It returns "" if there is none.
+func (a *amendment) nodeWithDataFor(claim *corev1.PersistentVolumeClaim) string {
 	name := volumeutil.VolumeName(claim)
 	candidates := slices.Concat(nodesOf(a.present.holdings(name)), a.present.describe(name).Nodes)
 	if len(candidates) == 0 {

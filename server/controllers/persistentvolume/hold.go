@@ -9,8 +9,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -44,6 +46,9 @@ func HoldOf(v fsm.View, c *corev1.PersistentVolumeClaim, now time.Time) *Hold {
 			Command: volumedata.AdoptCommand(volume, found),
 		}
 	}
+	if hold := holdForOtherVolume(v, c); hold != nil {
+		return hold
+	}
 	if hold := holdForNamedNode(v, c, now); hold != nil {
 		return hold
 	}
@@ -65,6 +70,45 @@ func nodesThatMayHold(v fsm.View, volume string) (nodes []*corev1.Node) {
 		}
 	}
 	return nodes
+}
+
+// holdForOtherVolume holds a claim that had a volume with another name before a restore, such as one that it had adopted.
+func holdForOtherVolume(v fsm.View, c *corev1.PersistentVolumeClaim) *Hold {
+	name := c.Annotations[volumedata.DataOnNodeAnnotation]
+	if !volumedata.ValidName(name) {
+		return nil
+	}
+	volume := formerVolume(v, c, volumeutil.Node(v, name))
+	if volume == "" {
+		return nil
+	}
+	return &Hold{
+		Cause: "no empty volume is created, because this PVC used volume " + volume + " before a restore",
+		Next: "have a cluster administrator attach that volume to the PVC, or remove the PVC's annotation " +
+			volumedata.DataOnNodeAnnotation + " to get an empty one",
+		Command: fmt.Sprintf("holt volume adopt %s %s -n %s", volume, c.Name, c.Namespace),
+	}
+}
+
+// formerVolume returns the name of a retained volume, or of unused data on the node, that last belonged to a claim with the same
+// name as c. It returns "" if there is none. node may be nil.
+func formerVolume(v fsm.View, c *corev1.PersistentVolumeClaim, node *corev1.Node) string {
+	if node != nil {
+		report, _ := volumedata.ReportOf(node)
+		for _, data := range report.Data {
+			if data.Namespace == c.Namespace && data.Claim == c.Name && !data.InTrash() {
+				return data.Volume
+			}
+		}
+	}
+	for o := range v.ByIndex(volumeutil.Volumes, kinds.ByClaim, c.Namespace+"/"+c.Name) {
+		pv := o.Value.(*corev1.PersistentVolume)
+		builtIn := localvolume.NodeOf(pv) != "" || volumeutil.IsDiskImage(pv)
+		if builtIn && !volumeutil.Reserves(pv, c) && volumedata.LabelOf(pv).Retain {
+			return pv.Name
+		}
+	}
+	return ""
 }
 
 // holdForNamedNode holds a claim until the node in its volumedata.DataOnNodeAnnotation has reported its whole disk. The node

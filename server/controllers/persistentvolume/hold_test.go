@@ -65,6 +65,18 @@ func TestAClaimWithDataOnANodeGetsNoEmptyVolume(t *testing.T) {
 	})
 }
 
+func TestAClaimThatHadAdoptedDataGetsNoEmptyVolume(t *testing.T) {
+	withPendingClaim(t, func(f *fixture, _, id string) {
+		adopted := dataOf("pvc-older")
+		adopted.Data[0].Label = volumedata.Label{Namespace: "default", Claim: "c"}
+		f.report("b", adopted)
+		ct.Edit(f.Cluster, "c", func(c *claim) { c.Annotations[volumedata.DataOnNodeAnnotation] = "b" })
+		f.wantHeld("holt volume adopt pvc-older c -n default")
+		ct.Edit(f.Cluster, "c", func(c *claim) { delete(c.Annotations, volumedata.DataOnNodeAnnotation) })
+		f.wantBound(id)
+	})
+}
+
 func TestAnotherClaimsReservationSkipsAHeldClaim(t *testing.T) {
 	withPendingClaim(t, func(f *fixture, _, id string) {
 		f.report("b", dataOf(id))
