@@ -19,7 +19,7 @@ const unsettledInterval = 2 * time.Second
 // maxInventoryPause is the longest that a change waits for the next pass of the inventory.
 const maxInventoryPause = 500 * time.Millisecond
 
-// newInventory wires the inventory of the node's volumes, except for its Images.
+// newInventory wires the inventory of the node's volumes, except for Images and RenameImage.
 func newInventory(cluster *cluster, images *sizedVolumes, headroom func(capacity int64) int64) *inventory.Inventory {
 	api := inventory.API{Client: cluster.api, Node: cluster.node}
 	return &inventory.Inventory{

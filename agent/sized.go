@@ -63,6 +63,7 @@ func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *size
 	cluster.transfers.Images = s.Manager
 	cluster.transfers.Inventory = cluster.inventory
 	cluster.inventory.Images = s.Manager
+	cluster.inventory.RenameImage = s.Rename
 	s.mirror.Images = s.Manager
 	return s, nil
 }

@@ -65,6 +65,7 @@ func TestRecoverVolumes(t *testing.T) {
 		{"newer than the backup", recovery.newer},
 		{"Pending in the backup", recovery.pending},
 		{"deleted since the backup", recovery.deleted},
+		{"snapshot as a volume", recovery.snapshotAsVolume},
 		{"move onto other data", recovery.moveOntoOtherData},
 		{"refill without a trash", recovery.refill},
 		{"disk under another node name", recovery.otherNodeName},
@@ -264,6 +265,23 @@ func (r recovery) deleted() {
 		r.awaitRow(r.volumes[class+"-deleted"], "Healthy")
 	}
 	r.wantFilled("deleted")
+}
+
+// snapshotAsVolume adopts the data of a volume snapshot, and then restores a backup that has the snapshot.
+func (r recovery) snapshotAsVolume() {
+	r.run("holt snapshot save without.holt")
+	r.apply("apiVersion: snapshot.storage.k8s.io/v1\nkind: VolumeSnapshot\nmetadata: {name: taken}\n" +
+		"spec: {source: {persistentVolumeClaimName: sized-deleted}}")
+	r.run("kubectl wait --for=jsonpath={.status.readyToUse}=true volumesnapshot/taken")
+	snapshot := "snapshot-" + strings.TrimSpace(r.run("kubectl get volumesnapshot taken -o jsonpath={.metadata.uid}"))
+	r.run("holt snapshot save with.holt; holt snapshot restore without.holt --yes")
+	r.awaitRow(snapshot, "Unclaimed")
+	r.run("holt volume adopt "+snapshot+" from-snapshot", "now uses volume pvc-"+snapshot)
+
+	r.run("holt snapshot restore with.holt --yes", "Orphaned", "Back without their data")
+	r.run(r.awaitRow("pvc-"+snapshot, "Unclaimed").Command)
+	r.run("kubectl delete volumesnapshot taken")
+	r.typeLine(`test "$(holt volume export from-snapshot - | tar -xO ./note)" = deleted`)
 }
 
 func (r recovery) moveOntoOtherData() {

@@ -63,6 +63,9 @@ func (a *adopter) run(ctx context.Context) error {
 	if err := a.check(ctx); err != nil {
 		return err
 	}
+	if a.needsConversion() {
+		return a.convert(ctx)
+	}
 	for _, f := range a.chosen {
 		if err := a.ask(ctx, f, volumedata.Keep); err != nil {
 			return err
@@ -81,6 +84,26 @@ func (a *adopter) run(ctx context.Context) error {
 	return a.finish(ctx)
 }
 
+// needsConversion reports whether the chosen data still has the name of the volume snapshot that it was.
+func (a *adopter) needsConversion() bool {
+	if a.v.record != nil || len(a.chosen) != 1 {
+		return false
+	}
+	image := a.chosen[0].Image
+	return image != nil && image.Snapshot && a.Volume != volumedata.ConvertedName(a.Volume)
+}
+
+// convert has the data of a volume snapshot renamed, and adopts it under its new name.
+func (a *adopter) convert(ctx context.Context) error {
+	if err := a.ask(ctx, a.chosen[0], volumedata.Convert); err != nil {
+		return err
+	}
+	renamed := a.Adoption
+	renamed.Volume = volumedata.ConvertedName(a.Volume)
+	a.notef("The data of the volume snapshot %s is now called %s.", a.Volume, renamed.Volume)
+	return a.Adopt(ctx, renamed)
+}
+
 func (a *adopter) read(ctx context.Context) (err error) {
 	if a.disks, err = a.surveyAsAdministrator(ctx); err != nil {
 		return err
@@ -90,6 +113,9 @@ func (a *adopter) read(ctx context.Context) (err error) {
 	}
 	if a.v.beingDeleted() {
 		return errBeingDeleted(a.Volume)
+	}
+	if a.v.snapshot() && a.Claim != "" {
+		return fmt.Errorf("%s is a volume snapshot; to use its data, create a PVC whose dataSource is its VolumeSnapshot", a.Volume)
 	}
 	a.chosen, err = a.choose()
 	if err != nil || a.v.snapshot() {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -234,6 +235,11 @@ func TestAdoptingReplicas(t *testing.T) {
 				s.report(node, s.data("replicated"))
 			}
 			s.wantRejected(s.adopt(Adoption{}), "remove all but two")
+			discarded := s.data("replicated")
+			discarded.Deleted = time.Now()
+			s.report("a", discarded)
+			testkit.Must(s.t, s.adopt(Adoption{}))
+			s.wantBound("b", "c")
 		},
 		"one of two is down": func(s *scene) {
 			s.report("a", s.data("replicated"))

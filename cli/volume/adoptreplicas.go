@@ -22,6 +22,9 @@ func (a *adopter) chooseReplicas(candidates []volumedata.Found, usable bool) ([]
 	if a.Node == "" {
 		candidates = append(candidates, a.survivors()...)
 	}
+	if kept := slices.DeleteFunc(slices.Clone(candidates), volumedata.Found.InTrash); len(kept) >= 2 {
+		candidates = kept // a replica that was discarded stays in the trash for a while
+	}
 	switch {
 	case len(candidates) == 2:
 		for _, f := range candidates {
@@ -33,7 +36,7 @@ func (a *adopter) chooseReplicas(candidates []volumedata.Found, usable bool) ([]
 		return candidates, nil
 	case len(candidates) > 2:
 		return nil, fmt.Errorf("there are replicas of volume %s on %s; remove all but two with holt volume discard, "+
-			"or choose one with --node and --accept-loss", a.Volume, nodesOf(candidates))
+			"starting with the one that the volume left first, or choose one with --node and --accept-loss", a.Volume, nodesOf(candidates))
 	case a.AcceptLoss:
 		return candidates, nil
 	}

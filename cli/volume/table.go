@@ -8,6 +8,8 @@ import (
 	"text/tabwriter"
 
 	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/holt-project/holt/internal/contract/volumedata"
 )
 
 // PrintTable writes the rows as a table.
@@ -25,10 +27,17 @@ func PrintTable(out io.Writer, rows []Row) error {
 	return w.Flush()
 }
 
-// NextSteps returns a line for each row that has a next step.
+// maxTrashSteps keeps a full trash from burying the steps for volumes that need attention.
+const maxTrashSteps = 10
+
+// NextSteps returns a line for each row that has a next step, but only for the first few in the trash.
 func NextSteps(rows []Row) (lines []string) {
+	trashed := 0
 	for _, r := range rows {
-		if r.Next == "" {
+		if r.Health == volumedata.Trashed {
+			trashed++
+		}
+		if r.Next == "" || r.Health == volumedata.Trashed && trashed > maxTrashSteps {
 			continue
 		}
 		subject := r.Namespace + "/" + r.Claim
@@ -36,6 +45,9 @@ func NextSteps(rows []Row) (lines []string) {
 			subject = r.Volume + " on " + strings.Join(r.Nodes, " and ")
 		}
 		lines = append(lines, subject+": "+nextStep(r.Next, r.Command))
+	}
+	if more := trashed - maxTrashSteps; more > 0 {
+		lines = append(lines, fmt.Sprintf("%d more in the trash: bring them back in the same way; -o json has each command", more))
 	}
 	return lines
 }

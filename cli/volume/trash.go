@@ -113,6 +113,7 @@ func (c Cluster) EmptyTrash(ctx context.Context, name, node string, confirm Conf
 	if node != "" && !disks.Exists(node) {
 		return errNoNode(node)
 	}
+	defer c.notePendingDeletions(ctx)
 	doomed := disks.trash(name, node)
 	if len(doomed) == 0 && name != "" {
 		return fmt.Errorf("volume %s is not in the trash; see holt volume trash", name)
@@ -147,6 +148,15 @@ func (c Cluster) EmptyTrash(ctx context.Context, name, node string, confirm Conf
 	c.notef("Erased %d of %d volumes.", len(doomed)-len(errs), len(doomed))
 	c.noteIncompleteReports(disks)
 	return errors.Join(errs...)
+}
+
+// notePendingDeletions says if more volumes are on their way to the trash. It stays silent if it cannot find out.
+func (c Cluster) notePendingDeletions(ctx context.Context) {
+	all, _ := c.storedOn(ctx, "")
+	pending := slices.DeleteFunc(all, func(v stored) bool { return v.snapshot() || !v.beingDeleted() })
+	if len(pending) > 0 {
+		c.notef("Some volumes are still being deleted (%d), and may reach the trash later.", len(pending))
+	}
 }
 
 // trash returns the data in the trash. An empty name or node selects all.
@@ -187,7 +197,7 @@ func (c Cluster) Discard(ctx context.Context, name, node string, confirm Confirm
 	}
 	action := "The trash is off, so this erases"
 	if keep > 0 {
-		action = "This moves to the trash"
+		action = "This moves to the trash, or erases if the node is short of disk space"
 	}
 
 	unused := slices.DeleteFunc(disks.Unused(v.records()), func(f volumedata.Found) bool { return node != "" && f.Node != node })

@@ -29,6 +29,8 @@ func (i *Inventory) Serve(_ http.ResponseWriter, r *http.Request) error {
 	switch r.PathValue("operation") {
 	case volumedata.Keep:
 		err = i.holding(k, "an adoption", func() error { return i.Keep(k.kind, k.name) })
+	case volumedata.Convert:
+		err = i.holding(k, "an adoption", func() error { return i.convert(ctx, k) })
 	case volumedata.Discard:
 		err = i.holding(k, "its deletion", func() error { return i.discard(ctx, k) })
 	case volumedata.Erase:
@@ -56,6 +58,21 @@ func (i *Inventory) holding(k key, purpose string, f func() error) error {
 	}
 	defer release()
 	return f()
+}
+
+// convert renames the disk image of a volume snapshot that has no record. The caller holds the volume.
+func (i *Inventory) convert(ctx context.Context, k key) error {
+	where, err := i.reference(ctx, k)
+	if err != nil {
+		return err
+	}
+	if !k.isImage() || where != nowhere {
+		return transfer.Conflictf("%s is not an unused volume snapshot; see holt volume list", k.name)
+	}
+	if err := i.Keep(k.kind, k.name); err != nil {
+		return err
+	}
+	return i.RenameImage(ctx, k.name, volumedata.ConvertedName(k.name))
 }
 
 // discard treats data that no record uses on this node as deleted. The caller holds the volume.

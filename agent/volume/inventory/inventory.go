@@ -45,6 +45,8 @@ type Inventory struct {
 	Transfers Transfers
 	Reader    Reader
 	Writer    Writer
+	// RenameImage gives another name to a disk image without a record, and fails if that name is taken.
+	RenameImage func(ctx context.Context, name, to string) error
 	// Cached returns the records without a request. They may be out of date.
 	Cached func() Records
 	// CachedNode returns the agent's Node without a request, or nil.

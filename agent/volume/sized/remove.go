@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
@@ -181,6 +183,25 @@ func (v *volume) mayContinue(record *copies.VolumeCopies, marks markers) bool {
 
 // Erase removes a disk image that no record uses on this node. The caller has established that nobody needs its data.
 func (m *Manager) Erase(ctx context.Context, name string) error {
+	return m.withUnused(ctx, name, func(v *volume) error { return v.erase(ctx) })
+}
+
+// Rename gives another name to a disk image that has no record on this node. It fails if that name is taken.
+func (m *Manager) Rename(ctx context.Context, name, to string) error {
+	return m.withUnused(ctx, name, func(v *volume) error {
+		if err := v.takeOutOfService(ctx); err != nil {
+			return err
+		}
+		if err := unix.Renameat2(unix.AT_FDCWD, v.dir, unix.AT_FDCWD, m.Dir(to), unix.RENAME_NOREPLACE); err != nil {
+			return fmt.Errorf("rename %s to %s: %w", v.dir, m.Dir(to), err)
+		}
+		v.state = state{}
+		return datadir.Sync(m.cfg.Dir)
+	})
+}
+
+// withUnused calls f while holding the turn of a disk image, unless a record has a copy on this node.
+func (m *Manager) withUnused(ctx context.Context, name string, f func(*volume) error) error {
 	m.mu.Lock()
 	v := m.volumes[name]
 	if v == nil { // somebody has put the files there while the agent was running
@@ -199,7 +220,7 @@ func (m *Manager) Erase(ctx context.Context, name string) error {
 		if own != nil && !blocksNewCopy {
 			return struct{}{}, errors.New("a volume is using the disk image again")
 		}
-		return struct{}{}, v.erase(ctx)
+		return struct{}{}, f(v)
 	})
 	return err
 }
