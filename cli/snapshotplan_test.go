@@ -38,6 +38,10 @@ func useRestoreServer(t *testing.T, answers map[string]any) *[]string {
 		if answer, ok := answers[r.URL.Path]; ok {
 			_ = json.NewEncoder(w).Encode(answer)
 		} else {
+			if r.Method != http.MethodGet { // this is how v0.3.0 answers on a route that it does not have
+				http.Error(w, "only GET is possible here", http.StatusMethodNotAllowed)
+				return
+			}
 			http.NotFound(w, r)
 		}
 	})

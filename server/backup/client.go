@@ -108,7 +108,7 @@ func (c *Client) Preview(ctx context.Context, path string, ring encryption.Ring)
 		ContentType: "application/octet-stream",
 		Idempotent:  true,
 	})
-	if apierrors.IsNotFound(err) {
+	if apierrors.IsNotFound(err) || apierrors.IsMethodNotSupported(err) {
 		return plan, ErrNoPreview
 	}
 	if err != nil {

@@ -13,7 +13,7 @@ const (
 	// PathRestore takes a file by POST, and answers with an Answer. It answers GET with 200 if the cluster takes a
 	// large backup now, and otherwise with 413 and the reason. Release v0.2.0 answers GET with 405.
 	PathRestore = "/holt/v1/snapshot/restore"
-	// PathPreview takes a file by POST, changes nothing, and answers with a Plan. Release v0.3.0 answers with 404.
+	// PathPreview takes a file by POST, changes nothing, and answers with a Plan. Release v0.3.0 answers with 405.
 	PathPreview = "/holt/v1/snapshot/preview"
 	// PathList answers GET with the backups on this server's disk, a list of backup.Entry.
 	PathList = "/holt/v1/snapshots"
