@@ -108,5 +108,5 @@ func volumesText(v statusapi.Volumes) string {
 			counts = append(counts, fmt.Sprint(v.Health[h], " ", h))
 		}
 	}
-	return fmt.Sprintf("%s; %s in total, %s used on mounted volumes", strings.Join(counts, ", "), whyapi.Size(v.Bytes), whyapi.Size(v.UsedBytes))
+	return fmt.Sprintf("%s (not counting local ones); %s in total, %s used on mounted volumes", strings.Join(counts, ", "), whyapi.Size(v.Bytes), whyapi.Size(v.UsedBytes))
 }

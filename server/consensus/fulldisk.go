@@ -26,8 +26,8 @@ const (
 )
 
 // FreeSpaceAdvice tells the operator how to free space on a server through the API.
-const FreeSpaceAdvice = "delete PersistentVolumeClaims or images that you do not need, " +
-	"and then run \"holt volume trash empty\""
+const FreeSpaceAdvice = "delete images or PersistentVolumeClaims on that machine that you do not need, including the PVCs' evicted pods, " +
+	"and then run \"holt volume trash empty --node NODE\""
 
 // MakeRoomToStart frees a little of the reserve in dataDir if its disk is full. A server that writes files before it calls
 // Open calls this first.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
-	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -111,7 +110,7 @@ func (v visit) provisioning(c *corev1.PersistentVolumeClaim, waiting string) {
 func (v visit) usersOf(c *corev1.PersistentVolumeClaim) {
 	all, _ := list[*corev1.Pod](v, pods)
 	for _, pod := range all {
-		if pod.Spec.NodeName == "" || podrules.HasEnded(pod) {
+		if pod.Spec.NodeName == "" { // as in Kubernetes, a pod that has finished or was evicted still protects its claims
 			continue
 		}
 		usesClaim := slices.ContainsFunc(pod.Spec.Volumes, func(volume corev1.Volume) bool {

@@ -36,6 +36,21 @@ func myClaim() *corev1.PersistentVolumeClaim {
 	return claim
 }
 
+func TestAnEvictedPodBlocksTheDeletionOfItsClaim(t *testing.T) {
+	c := ct.New(t)
+	claim := myClaim()
+	claim.DeletionTimestamp = new(metav1.Now())
+	claim.Finalizers = []string{"kubernetes.io/pvc-protection"}
+	evicted := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "evicted"}}
+	evicted.Spec.NodeName = "a"
+	evicted.Spec.Volumes = []corev1.Volume{{Name: "data"}}
+	evicted.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim.Name}
+	evicted.Status.Phase = corev1.PodFailed
+	c.Put(claim)
+	c.Put(evicted)
+	findingWith(t, c, nil, "persistentvolumeclaims", "pod evicted still uses it")
+}
+
 func TestAnUnfinishedImportIsAFinding(t *testing.T) {
 	c := ct.New(t)
 	claim := myClaim()

@@ -51,7 +51,7 @@ func TestARetainedDirectoryThatIsMissingIsAnError(t *testing.T) {
 func TestVolumesOfUnknownHealthAreCounted(t *testing.T) {
 	objects := append(diskImage("db", `copies: [{node: a, state: Current}]`), reportingNode("a", volumedata.Report{Restored: now}))
 	r := Build(t.Context(), input(cluster(t, objects...)))
-	if text := clusterstatus.Text(&r.Report, false); r.Errors > 0 || !strings.Contains(text, "Volumes         1 Unknown;") {
+	if text := clusterstatus.Text(&r.Report, false); r.Errors > 0 || !strings.Contains(text, "Volumes         1 Unknown (not counting local ones);") {
 		t.Error(text)
 	}
 }

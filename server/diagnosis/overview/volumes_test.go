@@ -57,7 +57,7 @@ func TestVolumes(t *testing.T) {
 	if *asked != 1 {
 		t.Errorf("the node was asked %d times", *asked)
 	}
-	const row = "Volumes         2 Healthy, 1 Degraded, 2 Unavailable; 4.0 GiB in total, 960 MiB used on mounted volumes\n"
+	const row = "Volumes         2 Healthy, 1 Degraded, 2 Unavailable (not counting local ones); 4.0 GiB in total, 960 MiB used on mounted volumes\n"
 	if text := clusterstatus.Text(&Build(t.Context(), in).Report, false); !strings.Contains(text, row) {
 		t.Error(text)
 	}
