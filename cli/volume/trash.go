@@ -197,7 +197,7 @@ func (c Cluster) Discard(ctx context.Context, name, node string, confirm Confirm
 	}
 	action := "The trash is off, so this erases"
 	if keep > 0 {
-		action = "This moves to the trash, or erases if the node is short of disk space"
+		action = "A node that is short of disk space empties its trash at once.\nThis moves to the trash"
 	}
 
 	unused := slices.DeleteFunc(disks.Unused(v.records()), func(f volumedata.Found) bool { return node != "" && f.Node != node })
