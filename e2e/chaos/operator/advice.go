@@ -40,7 +40,7 @@ func adviceOf(row judge.Row, all []judge.Row) (a advice, ok bool) {
 		return a, false
 	}
 	a = advice{row: row, args: words[1:]}
-	unfillable := func(arg string) bool { return arg != "FILE" && placeholder.MatchString(arg) }
+	unfillable := func(arg string) bool { return arg != "FILE" && arg != "NODE" && placeholder.MatchString(arg) }
 	flag := slices.Index(a.args, "-n")
 	if slices.ContainsFunc(a.args, unfillable) || flag < 0 || flag == len(a.args)-1 {
 		return a, false
@@ -134,6 +134,9 @@ func (r *run) refill(ctx context.Context, a advice) {
 		return
 	}
 	a.args[3] = archive
+	if i := slices.Index(a.args, "NODE"); i >= 0 {
+		a.args[i] = r.anyNode()
+	}
 	if !r.obey(ctx, a) {
 		return
 	}

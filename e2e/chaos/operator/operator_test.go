@@ -43,6 +43,7 @@ func TestAdviceIsFollowedOnlyIfTheRunCanCompleteIt(t *testing.T) {
 		"holt volume adopt v db -n shop --node a":           true,
 		"holt volume adopt v db -n shop --node a --replace": true,
 		"holt volume import db FILE -n shop":                true,
+		"holt volume import db FILE -n shop --node NODE":    true,
 		"holt volume adopt v db -n shop":                    false,
 		"holt volume adopt v CLAIM -n NAMESPACE --node a":   false,
 		"": false,

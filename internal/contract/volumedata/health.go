@@ -57,6 +57,9 @@ func (d Disks) Health(v Volume) Verdict {
 		verdict.ResolvesItself = false
 		if ref := v.Claim(); ref != nil && ValidName(ref.Namespace) && ValidName(ref.Name) {
 			verdict.Command = fmt.Sprintf("holt volume import %s FILE -n %s", ref.Name, ref.Namespace)
+			if slices.ContainsFunc(spec.Copies, func(c copies.Copy) bool { return !d.Ready(c.Node) }) {
+				verdict.Command += " --node NODE" // the new volume cannot take the place of the old one
+			}
 		}
 	}
 	return verdict

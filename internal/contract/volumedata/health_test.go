@@ -62,6 +62,7 @@ func TestHealth(t *testing.T) {
 	}{
 		"all agree":           {localOn("a"), disksOf(Report{}), copies.Healthy, false, ""},
 		"missing":             {localOn("a"), disksOf(missing), copies.Unavailable, false, "holt volume import db FILE -n shop"},
+		"node gone":           {localOn("old"), disksOf(Report{}), copies.Unavailable, false, "holt volume import db FILE -n shop --node NODE"},
 		"moved":               {localOn("a"), disksOf(missing, hasData), copies.Unavailable, false, "holt volume adopt v db -n shop --node b"},
 		"node renamed":        {localOn("old"), disksOf(hasData), copies.Unavailable, false, "holt volume adopt v db -n shop --node a"},
 		"two candidates":      {localOn("old"), disksOf(hasData, hasData), copies.Unavailable, false, "holt volume adopt v db -n shop"},
