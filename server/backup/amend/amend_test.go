@@ -173,6 +173,13 @@ func TestVolumeSnapshots(t *testing.T) {
 	}
 }
 
+func TestAGoneOwnerDoesNotDeleteARescuedClaimAgain(t *testing.T) {
+	view, _ := restore(t, state{deleting(owned(claim(), "StatefulSet", "db")), local("a")}, state{reporting("a", trashed)})
+	if got := volumeutil.Claim(view, "shop", claimName); got.DeletionTimestamp != nil || len(got.OwnerReferences) > 0 {
+		t.Errorf("the claim is %+v", got.ObjectMeta)
+	}
+}
+
 func TestNoEmptyVolumeReplacesData(t *testing.T) {
 	made := func(v fsm.View) any { return volumeutil.Volume(v, volumeName).Annotations[localvolume.MadeAnnotation] }
 	spec := func(v fsm.View) any { return volumeutil.Record(v, volumeName).Spec }

@@ -74,6 +74,7 @@ func (a *amendment) cancelClaimDeletions() {
 			continue
 		}
 		cancelDeletion(claim, admission.ClaimProtection)
+		claim.OwnerReferences = nil // an owner that is gone would have the garbage collector delete it again
 		about := a.backup.describe(name)
 		about.Namespace = claim.Namespace
 		about.Claim = claim.Name

@@ -113,6 +113,7 @@ func (a *amendment) cancelSnapshotDeletion(key fsm.Key, s *snapshot) {
 	a.cancelNamespaceDeletion(key.Namespace)
 	if terminating(s) {
 		cancelDeletion(s)
+		s.SetOwnerReferences(nil) // as for a claim
 		a.note(snapshotapi.DeletionCanceled, c.describe(), "VolumeSnapshot "+s.Name)
 	}
 }
