@@ -20,7 +20,6 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -119,20 +118,6 @@ func (c Cluster) records(ctx context.Context, selector string) ([]copies.VolumeC
 		return nil, nil
 	}
 	return all, err
-}
-
-// checkUnused fails if a pod uses the claim. It asks the API, so it also finds pods on a lost node, which no agent sees.
-func (c Cluster) checkUnused(ctx context.Context, namespace, claim string) error {
-	all, err := c.podsOf(ctx, namespace, claim)
-	if err != nil {
-		return err
-	}
-	for _, pod := range all {
-		if !podrules.HasEnded(&pod) {
-			return fmt.Errorf("pod %s on node %s is using claim %s; stop the pod first, for example with kubectl scale --replicas=0", pod.Name, pod.Spec.NodeName, claim)
-		}
-	}
-	return nil
 }
 
 func isReady(node *corev1.Node) bool {

@@ -106,8 +106,8 @@ func (c Cluster) checkNoStatefulSet(ctx context.Context, claim *corev1.Persisten
 	for _, pod := range all {
 		owner := metav1.GetControllerOf(&pod)
 		if owner != nil && owner.Kind == "StatefulSet" && slices.Contains(podrules.VolumeClaims(&pod), claim.Name) {
-			return fmt.Errorf("pod %s is waiting for PVC %s, and would start on an empty volume; first run: "+
-				"kubectl scale statefulset/%s -n %s --replicas=0", pod.Name, claim.Name, owner.Name, claim.Namespace)
+			return fmt.Errorf("pod %s is waiting for PVC %s, and would start on an empty volume; stop the pod first, %s",
+				pod.Name, claim.Name, c.howToStop(ctx, &pod))
 		}
 	}
 	return err

@@ -83,6 +83,7 @@ func TestRefill(t *testing.T) {
 			testkit.Await(s.t, "the namespace accepts pods", func() bool { return s.real.Create(s.context(), pods, pod) == nil })
 			_, err := s.refill(Import{})
 			s.wantRejected(err, "kubectl scale statefulset/db")
+			s.wantRejected(err, `"whenScaled": "Retain"`) // its policy cannot be read
 		},
 	})
 }

@@ -84,8 +84,8 @@ func (s *Service) Admit(ctx context.Context, claim *corev1.PersistentVolumeClaim
 		return fmt.Errorf("a holt volume command has locked PVC %s for %s; the pod starts when that command has finished", claim.Name, purpose)
 	}
 	if claim.Annotations[transfer.IncompleteAnnotation] != "" {
-		return fmt.Errorf("an import into claim %s has not finished; stop this pod first, for example with kubectl scale --replicas=0, "+
-			"and then run holt volume import again", claim.Name)
+		return fmt.Errorf("an import into claim %s has not finished; stop this pod first, and then run "+
+			"holt volume import again, which says how to stop the pod safely", claim.Name)
 	}
 	moving := localvolume.MoveOf(pv).Active
 	isImage := pv.Spec.CSI != nil && pv.Spec.CSI.Driver == copies.Driver
