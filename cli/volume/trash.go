@@ -118,6 +118,16 @@ func (c Cluster) EmptyTrash(ctx context.Context, name, node string, confirm Conf
 	if len(doomed) == 0 && name != "" {
 		return fmt.Errorf("volume %s is not in the trash; see holt volume trash", name)
 	}
+	if name == "" {
+		before := len(doomed)
+		doomed, err = c.withoutNeeded(ctx, doomed)
+		if err != nil {
+			return err
+		}
+		if before > 0 && len(doomed) == 0 {
+			return nil
+		}
+	}
 	if len(doomed) == 0 && node != "" {
 		c.notef("The trash of node %s is empty.", node)
 		return nil
@@ -148,6 +158,25 @@ func (c Cluster) EmptyTrash(ctx context.Context, name, node string, confirm Conf
 	c.notef("Erased %d of %d volumes.", len(doomed)-len(errs), len(doomed))
 	c.noteIncompleteReports(disks)
 	return errors.Join(errs...)
+}
+
+// withoutNeeded leaves out the trash that a restored volume refers to, which its node would not erase, and says so.
+func (c Cluster) withoutNeeded(ctx context.Context, trash []volumedata.Found) ([]volumedata.Found, error) {
+	all, err := c.storedOn(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	restored := map[string]bool{}
+	for _, v := range all {
+		restored[v.name] = !v.beingDeleted()
+	}
+	return slices.DeleteFunc(trash, func(f volumedata.Found) bool {
+		needed := restored[f.Volume] && !f.Discarded
+		if needed {
+			c.notef("Keeping %s, because a volume with that name exists again; see holt volume list.", describeData(f))
+		}
+		return needed
+	}), nil
 }
 
 // notePendingDeletions says if more volumes are on their way to the trash. It stays silent if it cannot find out.

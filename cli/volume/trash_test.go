@@ -105,6 +105,19 @@ func TestTrash(t *testing.T) {
 				s.t.Errorf("the plan is %q", err)
 			}
 		},
+		"emptying spares what a restored volume refers to": func(s *scene) {
+			s.use(s.data("local"), "a")
+			s.lose("a")
+			s.report("b", trashed(s.data("local")))
+			testkit.Must(s.t, s.EmptyTrash(s.context(), "", "", agree))
+			s.wantAsked()
+
+			discarded := trashed(s.data("local"))
+			discarded.Discarded = true
+			s.report("b", discarded)
+			testkit.Must(s.t, s.EmptyTrash(s.context(), "", "", agree))
+			s.wantAsked("b/erase")
+		},
 		"emptying": func(s *scene) {
 			s.report("a", trashed(s.data("local")))
 			s.report("b", s.data("local"))

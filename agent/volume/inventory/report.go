@@ -183,6 +183,7 @@ func (i *Inventory) describe(k key, found disk) (volumedata.Data, error) {
 	data := volumedata.Data{Volume: k.name, Kind: k.kind, Label: t.Label}
 	if item := i.trashed[k]; item != nil {
 		data.Deleted = item.Deleted.UTC().Truncate(time.Second)
+		data.Discarded = item.Discarded
 		data.Expires = item.deadline.UTC().Truncate(time.Second)
 	}
 	i.mu.Unlock()

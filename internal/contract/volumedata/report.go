@@ -53,6 +53,8 @@ type Data struct {
 	Deleted time.Time `json:"deleted,omitzero"`
 	// Expires is the earliest time at which the data leaves the trash, unless the node runs short of space.
 	Expires time.Time `json:"expires,omitzero"`
+	// Discarded is set if an administrator has put this copy into the trash although its volume has data elsewhere.
+	Discarded bool `json:"discarded,omitempty"`
 }
 
 // Image has the facts that a new record needs in order to use a disk image.
