@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -13,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 )
@@ -38,6 +40,8 @@ type adopter struct {
 	claim *corev1.PersistentVolumeClaim
 	// chosen is the data that the records must point to. It is empty if they do already.
 	chosen []volumedata.Found
+	// marks are the annotations that a new PersistentVolume and a new claim must have.
+	marks map[string]string
 }
 
 // Adopt attaches data to a claim. It erases nothing, and each step can be repeated after an interruption:
@@ -71,6 +75,9 @@ func (a *adopter) run(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := a.markIncomplete(ctx); err != nil {
+		return err
+	}
 	if err := a.pointRecords(ctx); err != nil {
 		return fmt.Errorf("%w\nNo data was changed, and you can run the command again", err)
 	}
@@ -82,6 +89,28 @@ func (a *adopter) run(ctx context.Context) error {
 		return fmt.Errorf("%w\nNo data was changed, and you can run the command again", err)
 	}
 	return a.finish(ctx)
+}
+
+// incomplete reports whether an import into the data has not finished.
+func (a *adopter) incomplete() bool {
+	if len(a.chosen) == 0 && a.v.pv != nil {
+		return volumedata.LabelOf(a.v.pv).Incomplete
+	}
+	return a.label().Incomplete
+}
+
+// markIncomplete keeps pods away from data whose import has not finished. A claim that has yet to be created gets the mark then.
+func (a *adopter) markIncomplete(ctx context.Context) error {
+	if a.v.snapshot() || !a.incomplete() {
+		return nil
+	}
+	a.notef("An import into this data has not finished, so no pod can use PVC %s until you repeat that import. "+
+		"To use the data as it is, run: kubectl annotate pvc -n %s %[1]s %[3]s-", a.Claim, a.Namespace, transfer.IncompleteAnnotation)
+	a.marks = map[string]string{transfer.IncompleteAnnotation: "true"}
+	if a.claim == nil || a.replacesClaim() {
+		return nil
+	}
+	return a.annotate(ctx, a.claim, map[string]any{transfer.IncompleteAnnotation: "true"})
 }
 
 // needsConversion reports whether the chosen data still has the name of the volume snapshot that it was.
@@ -289,7 +318,7 @@ func (a *adopter) bind(ctx context.Context) error {
 // newClaim returns a claim for the volume, whose PersistentVolume need not exist yet.
 func (a *adopter) newClaim() *corev1.PersistentVolumeClaim {
 	claim := &corev1.PersistentVolumeClaim{
-		ObjectMeta: metav1.ObjectMeta{Namespace: a.Namespace, Name: a.Claim},
+		ObjectMeta: metav1.ObjectMeta{Namespace: a.Namespace, Name: a.Claim, Annotations: a.marks},
 		Spec: corev1.PersistentVolumeClaimSpec{
 			VolumeName:       a.Volume,
 			StorageClassName: new(a.class()),
@@ -327,6 +356,7 @@ func (a *adopter) replace(ctx context.Context) error {
 	}
 	next := successor(a.claim)
 	next.Spec.VolumeName = a.Volume
+	maps.Copy(next.Annotations, a.marks)
 	return a.replaceClaim(ctx, a.claim, next)
 }
 

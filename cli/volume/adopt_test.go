@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -190,6 +191,15 @@ func TestTheClaimOfAnAdoption(t *testing.T) {
 				ObjectMeta: metav1.ObjectMeta{Namespace: s.name, Name: "small"}, Spec: corev1.LimitRangeSpec{Limits: []corev1.LimitRangeItem{limit}}}))
 			s.report("a", s.data("local"))
 			s.wantRejected(s.adopt(Adoption{Replace: true}), "could not be created again")
+		},
+		"the data of an unfinished import": func(s *scene) {
+			data := trashed(s.data("local"))
+			data.Incomplete = true
+			s.report("a", data)
+			testkit.Must(s.t, s.adopt(Adoption{}))
+			if got := s.boundClaim().Annotations; got[transfer.IncompleteAnnotation] == "" {
+				s.t.Errorf("pods can use the claim, whose annotations are %v", got)
+			}
 		},
 		"not an administrator": func(s *scene) {
 			s.report("a", s.data("local"))

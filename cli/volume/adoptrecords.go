@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"path"
 
 	corev1 "k8s.io/api/core/v1"
@@ -234,6 +235,7 @@ func (a *adopter) createVolume(ctx context.Context) error {
 		return err
 	}
 	a.fitClaim(pv)
+	maps.Copy(pv.Annotations, a.marks)
 	err = a.API.Create(ctx, volumes, pv)
 	if apierrors.IsAlreadyExists(err) { // the leader has provisioned it from the new record, for the claim that it is named after
 		return nil

@@ -164,6 +164,9 @@ func (d Disks) Judge(v Volume, f Found) Verdict {
 		verdict.Reason = "another copy of the data of " + owner + ", which may be older or newer than the one in use"
 		verdict.Next = "use this copy instead, or remove it with " + discard
 	}
+	if f.Incomplete {
+		verdict.Reason += "; an import into it has not finished"
+	}
 	return verdict
 }
 

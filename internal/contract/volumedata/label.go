@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/transfer"
 )
 
 const (
@@ -28,15 +29,18 @@ type Label struct {
 	Retain bool `json:"retain,omitempty"`
 	// Ephemeral data belongs to one pod, and does not go to the trash.
 	Ephemeral bool `json:"ephemeral,omitempty"`
+	// Incomplete is set while an import has not finished. The leader copies that mark from the claim to the PersistentVolume.
+	Incomplete bool `json:"incomplete,omitempty"`
 }
 
 // LabelOf returns the label for the data of a PersistentVolume.
 func LabelOf(pv *corev1.PersistentVolume) Label {
 	label := Label{
-		Class:     pv.Spec.StorageClassName,
-		Bytes:     pv.Spec.Capacity.Storage().Value(),
-		Retain:    pv.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete,
-		Ephemeral: pv.Annotations[EphemeralAnnotation] != "",
+		Class:      pv.Spec.StorageClassName,
+		Bytes:      pv.Spec.Capacity.Storage().Value(),
+		Retain:     pv.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete,
+		Ephemeral:  pv.Annotations[EphemeralAnnotation] != "",
+		Incomplete: pv.Annotations[transfer.IncompleteAnnotation] != "",
 	}
 	if ref := pv.Spec.ClaimRef; ref != nil {
 		label.Namespace = ref.Namespace

@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -30,6 +31,20 @@ func TestARecordHasItsLabelFromTheStart(t *testing.T) {
 	if want := volumedata.LabelOf(ct.Get[*volume](f.Cluster, id)); first != want {
 		t.Errorf("the first label is %+v, want %+v", first, want)
 	}
+}
+
+func TestALabelShowsAnUnfinishedImport(t *testing.T) {
+	f := imageFixture(t, "a")
+	id := f.provisioned("c", "1Gi", "sized", "a")
+	want := volumedata.Label{Namespace: "default", Claim: "c", Class: "sized", Bytes: gib, Incomplete: true}
+	ct.Edit(f.Cluster, "c", func(c *claim) { c.Annotations[transfer.IncompleteAnnotation] = "true" })
+	f.settle()
+	f.wantLabel(id, want)
+
+	ct.Edit(f.Cluster, "c", func(c *claim) { delete(c.Annotations, transfer.IncompleteAnnotation) })
+	f.settle()
+	want.Incomplete = false
+	f.wantLabel(id, want)
 }
 
 func TestALabelFollowsItsVolumeAndOutlivesIt(t *testing.T) {

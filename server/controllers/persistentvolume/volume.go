@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -29,13 +30,41 @@ func (b *binder) volume(pv *corev1.PersistentVolume) {
 	case c == nil || c.UID != ref.UID:
 		b.release(pv)
 	case c.Spec.VolumeName == pv.Name:
-		b.setVolumePhase(pv, corev1.VolumeBound, "")
+		changed := b.setVolumePhase(pv, corev1.VolumeBound, "")
+		if !changed {
+			b.followImport(pv, c)
+		}
 	case c.Spec.VolumeName == "":
 		b.reportMismatch(pv, c)
 	case volumeutil.Has(pv, localvolume.ProvisionedBy) && pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete:
 		b.release(pv) // provisioned for a claim that is bound to another volume
 	default:
 		b.unbind(pv)
+	}
+}
+
+// followImport keeps the mark of an unfinished import on a built-in volume equal to that on its claim. From there it reaches
+// the data's label, which outlives both objects.
+func (b *binder) followImport(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) {
+	inStep := isIncomplete(pv) == isIncomplete(c)
+	builtIn := localvolume.NodeOf(pv) != "" || volumeutil.IsDiskImage(pv)
+	if inStep || !builtIn {
+		return
+	}
+	next := pv.DeepCopy()
+	copyIncompleteMark(next, c)
+	b.plan.Update(volumeutil.Volumes, next)
+}
+
+func isIncomplete(obj metav1.Object) bool {
+	return obj.GetAnnotations()[transfer.IncompleteAnnotation] != ""
+}
+
+func copyIncompleteMark(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) {
+	if isIncomplete(c) {
+		volumeutil.Annotate(pv, transfer.IncompleteAnnotation, "true")
+	} else {
+		delete(pv.Annotations, transfer.IncompleteAnnotation)
 	}
 }
 
