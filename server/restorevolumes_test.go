@@ -64,6 +64,7 @@ func TestARestoreProtectsVolumesAndCanBeUndone(t *testing.T) {
 }
 
 func TestALargeRestoreProtectsVolumesAndCanBeUndone(t *testing.T) {
+	testkit.Slow(t)
 	testkit.WithoutRace(t)
 	checkProtectedRestore(t, 9)
 }
