@@ -135,8 +135,11 @@ func (v *volume) holdsData(record *copies.VolumeCopies, marks markers) bool {
 func (v *volume) clearForNewCopy(ctx context.Context, record *copies.VolumeCopies) error {
 	own := v.m.own(record)
 	exists, err := v.hasImage()
-	if err != nil || !exists || own.State == copies.Current {
+	if err != nil || own.State == copies.Current {
 		return err
+	}
+	if !exists {
+		return v.clearLeftovers(ctx, own)
 	}
 	marks, err := readMarkers(v.dir)
 	if err != nil {
@@ -168,6 +171,22 @@ func (v *volume) clearForNewCopy(ctx context.Context, record *copies.VolumeCopie
 	}
 	return fmt.Errorf("this node already has other data for the volume, which Holt does not overwrite; "+
 		"to see it and the next steps, run: holt volume list --node %s", own.Node)
+}
+
+// clearLeftovers prepares for a new copy by removing what belonged to an image that is gone, because it was lost or its erasure
+// was interrupted. With that image's metadata, DRBD would resync only the latest writes to the new, empty image.
+func (v *volume) clearLeftovers(ctx context.Context, own *copies.Copy) error {
+	if !own.IsNew() {
+		return nil // the copy counts as lost, and its image may come back
+	}
+	entries, err := os.ReadDir(v.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if len(entries) == 0 && v.state.ID == 0 {
+		return nil
+	}
+	return v.erase(ctx)
 }
 
 // mayContinue reports whether a copy that is not Current may use the existing image.

@@ -292,6 +292,30 @@ func TestANewReplicaWaitsUntilOtherDataIsErased(t *testing.T) {
 	}
 }
 
+// With the metadata of an earlier replica, DRBD would take the new, empty image for one that needs only the latest writes.
+func TestANewReplicaInheritsNothingFromAMissingImage(t *testing.T) {
+	for name, lost := range map[string][]string{
+		"image":           {"image"},
+		"image and state": {"image", "copy.json"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := withReplica(t, 2)
+			n.Stop()
+			metadata := filepath.Join(n.Dir("v"), "drbd")
+			n.write(metadata, "up to date", 0)
+			for _, file := range lost {
+				testkit.Must(t, os.Remove(filepath.Join(n.Dir("v"), file)))
+			}
+			n.restoreMirror(false, newCopy(10, copies.Stale), copyOn("there", 9, copies.Current))
+			n.Start(true)
+			n.awaitImage()
+			if _, err := os.Stat(metadata); !os.IsNotExist(err) {
+				t.Errorf("the new replica has the old metadata: %v", err)
+			}
+		})
+	}
+}
+
 func TestARetiredReplicaStaysIfItMayBeTheLastOrTheNewest(t *testing.T) {
 	for name, all := range map[string][]copies.Copy{
 		"newer than the record": {copyOn(here, 1, copies.Retired), copyOn("there", 3, copies.Current)},
