@@ -157,31 +157,44 @@ func TestAShortDiskErasesTheOldestTrashFirst(t *testing.T) {
 	})
 }
 
-// slowHolds makes every erasure take a while.
-type slowHolds struct{ inventory.Transfers }
+// afterHold calls a function whenever a volume has been held.
+type afterHold struct {
+	inventory.Transfers
+	held func()
+}
 
-func (s slowHolds) Hold(name, purpose string) (func(), error) {
-	release, err := s.Transfers.Hold(name, purpose)
-	if name == "a" && err == nil {
-		time.Sleep(200 * time.Millisecond)
+func (a afterHold) Hold(name, purpose string) (func(), error) {
+	release, err := a.Transfers.Hold(name, purpose)
+	if err == nil {
+		a.held()
 	}
 	return release, err
 }
 
+// A second caller notices the shortage while the first one is about to erase a.
 func TestOneShortageErasesOnce(t *testing.T) {
 	n := newNode(t)
 	n.trash("a", 1)
 	n.trash("b", 1)
-	n.Transfers = slowHolds{n.Transfers}
 	enough := func() bool {
 		_, err := os.Stat(n.path("a"))
 		return err != nil
 	}
-	var group sync.WaitGroup
-	for range 2 {
-		group.Go(func() { n.MakeRoom(t.Context(), n.dir, enough) })
+
+	measured := make(chan struct{})
+	signalMeasured := sync.OnceFunc(func() { close(measured) })
+	secondEnough := func() bool {
+		defer signalMeasured()
+		return enough()
 	}
-	group.Wait()
+	var second sync.WaitGroup
+	startSecond := sync.OnceFunc(func() {
+		second.Go(func() { n.MakeRoom(t.Context(), n.dir, secondEnough) })
+		<-measured
+	})
+	n.Transfers = afterHold{n.Transfers, startSecond}
+	n.MakeRoom(t.Context(), n.dir, enough)
+	second.Wait()
 	n.wantDirs("b")
 }
 

@@ -224,7 +224,6 @@ func TestAnInterruptedMoveLeavesOneCopy(t *testing.T) {
 	}
 }
 
-// A move stops after any step. Then any two of its backups are restored, and after each, one agent runs while the other is off.
 func TestARepeatedMoveReplacesTheCopyOfACanceledOne(t *testing.T) {
 	for _, targetSettles := range []bool{false, true} {
 		w := newWorld(t)
@@ -244,6 +243,7 @@ func TestARepeatedMoveReplacesTheCopyOfACanceledOne(t *testing.T) {
 	}
 }
 
+// A move stops after any step. Then any two of its backups are restored, and after each, one agent runs while the other is off.
 func TestNoRestoreDuringAMoveErasesTheLatestWrite(t *testing.T) {
 	t.Setenv("GOTMPDIR", "/dev/shm") // on a disk, the syncs of all these moves take a minute
 	for done := 1; done <= 5; done++ {
