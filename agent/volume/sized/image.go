@@ -186,11 +186,14 @@ type content struct {
 }
 
 // fillHoles allocates any blocks that the image is missing, for example after someone has restored it with cp.
-func (v *volume) fillHoles(ctx context.Context, size int64) error {
-	// Reserved returns 0 if it cannot examine the image, so all blocks count as missing. Filling them changes no content.
+func (v *volume) fillHoles(ctx context.Context, record *copies.VolumeCopies, size int64) error {
 	missing := size - diskimage.Reserved(v.image)
 	if missing <= 0 {
 		return nil
+	}
+	// Reserved also returns 0 if the image has just disappeared, and no trash should be erased for such an image.
+	if _, err := v.imageSize(record); err != nil {
+		return err
 	}
 	if err := v.m.ensureRoom(ctx, missing, missing); err != nil {
 		return fmt.Errorf("cannot reserve the missing space for the sparse disk image: %w", err)

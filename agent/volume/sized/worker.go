@@ -212,7 +212,7 @@ func (v *volume) keep(ctx context.Context, record *copies.VolumeCopies) error {
 	// The first failure skips the remaining steps. It is reported in the record, and then returned so that run retries.
 	size, err := v.ensureImage(ctx, record)
 	if err == nil {
-		err = v.fillHoles(ctx, size)
+		err = v.fillHoles(ctx, record, size)
 	}
 	reason := "ProvisioningFailed"
 	if err == nil {
