@@ -2,7 +2,11 @@ package auth
 
 import (
 	"context"
+	"crypto/x509"
 	"net/http"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/bearer"
@@ -24,7 +28,7 @@ type Requests struct {
 }
 
 // Authenticate returns the request's user, which is anonymous if the request has neither a certificate nor a token. It
-// returns an error for an invalid token or a revoked certificate.
+// returns an error for an invalid token, and for a certificate that is revoked or has expired.
 func (a Requests) Authenticate(r *http.Request) (User, error) {
 	if checked, ok := r.Context().Value(consoleKey{}).(consoleResult); ok {
 		return checked.user, checked.err
@@ -35,8 +39,8 @@ func (a Requests) Authenticate(r *http.Request) (User, error) {
 		return User{}, err
 	}
 	user.Trusted = user.Privileged()
-	if a.View != nil && user.Name != Anonymous {
-		if err := Refusal(a.View(), a.ClusterID, r.TLS.VerifiedChains[0][0]); err != nil {
+	if user.Name != Anonymous {
+		if err := a.checkCertificate(user, r.TLS.VerifiedChains[0][0]); err != nil {
 			return User{}, err
 		}
 	}
@@ -45,4 +49,16 @@ func (a Requests) Authenticate(r *http.Request) (User, error) {
 		return user, nil
 	}
 	return a.Tokens.User(r.Context(), token)
+}
+
+// checkCertificate checks what can change after the handshake, because a client can keep its connection open indefinitely.
+// The expiry of a server's certificate is ignored, because a server can sign a new one for itself.
+func (a Requests) checkCertificate(user User, cert *x509.Certificate) error {
+	if time.Now().After(cert.NotAfter) && !user.In(ServersGroup) {
+		return apierrors.NewUnauthorized("the client certificate has expired, or the server's clock is wrong")
+	}
+	if a.View == nil {
+		return nil
+	}
+	return Refusal(a.View(), a.ClusterID, cert)
 }
