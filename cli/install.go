@@ -27,7 +27,7 @@ import (
 func newInstall() *cobra.Command {
 	var tokenFile string
 	var skipCheck bool
-	i := install.Installer{Program: "/proc/self/exe", Settings: map[string]any{}, KnowsCluster: join.KnowsCluster}
+	i := install.Installer{Program: "/proc/self/exe", Settings: map[string]any{}, IsOwnToken: join.IsOwnToken}
 	cmd := &cobra.Command{
 		Use:   "install",
 		Short: "Install or upgrade Holt on this machine as a systemd service",

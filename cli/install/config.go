@@ -165,11 +165,16 @@ func (i *Installer) checkJoin(ctx context.Context, s Service, config map[string]
 	if own.Trust().ClusterID() == "" || own.Trust().Find(token.Fingerprint) != nil {
 		return nil
 	}
-	missedRotation := s.Role == pki.RoleAgent && i.KnowsCluster(ctx, serverURLs(config["join"]), own)
-	if missedRotation {
-		return nil
+	// IsOwnToken is also false if no server answers.
+	if !i.IsOwnToken(ctx, serverURLs(config["join"]), own, token) {
+		return errors.New("this machine belongs to another cluster, not the one that issued the token, or it has missed a rotation " +
+			"and cannot reach the servers; check --join, and use a token from this machine's cluster; " + resetAdvice)
 	}
-	return errors.New("this machine belongs to another cluster, not the one that issued the token; use a token from this machine's cluster; " + resetAdvice)
+	if s.Role == pki.RoleServer {
+		return fmt.Errorf("this server has missed a rotation of the cluster's CA, and cannot join with its old data; "+
+			"run: systemctl stop %s && mv -T %s %[2]s.old; then repeat this command", s.unit(), s.dataDir())
+	}
+	return nil
 }
 
 // serverURLs returns the valid addresses in the setting join, which is a list or a string with commas.

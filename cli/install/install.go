@@ -45,8 +45,8 @@ type Installer struct {
 	ApplyTimeout time.Duration
 	// Check may reject the services before anything is written.
 	Check func([]Service) error
-	// KnowsCluster reports whether one of the servers belongs to the identity's cluster, even if its CA has been rotated since.
-	KnowsCluster func(ctx context.Context, servers []string, id pki.Identity) bool
+	// IsOwnToken asks the servers whether the token is from the identity's cluster, whose CA may have been rotated since.
+	IsOwnToken func(ctx context.Context, servers []string, id pki.Identity, token pki.Token) bool
 	// Command runs systemctl or journalctl, and returns all of its output.
 	Command func(ctx context.Context, name string, args ...string) ([]byte, error)
 	Out     io.Writer

@@ -31,7 +31,8 @@ func newMachine(t *testing.T) *machine {
 	m := &machine{t: t}
 	root := t.TempDir()
 	m.Installer = Installer{Root: root, Program: root + "/srv/holt", LinkKubectl: true, Out: io.Discard, Command: m.systemd,
-		Check: func([]Service) error { return nil }, KnowsCluster: func(context.Context, []string, pki.Identity) bool { return false }}
+		Check:      func([]Service) error { return nil },
+		IsOwnToken: func(context.Context, []string, pki.Identity, pki.Token) bool { return false }}
 	for _, path := range []string{"/srv/holt", "/run/systemd/system/other", "/etc/systemd/system/other", "/proc/1/stat"} {
 		m.put(path, "1")
 	}
@@ -224,7 +225,7 @@ func TestANodeThatHasMissedARotationAcceptsANewToken(t *testing.T) {
 	m.put(configFile("agent"), "")
 	m.enrol("agent")
 	m.join(agentToken)
-	m.KnowsCluster = func(_ context.Context, servers []string, _ pki.Identity) bool {
+	m.IsOwnToken = func(_ context.Context, servers []string, _ pki.Identity, _ pki.Token) bool {
 		return slices.Equal(servers, []string{"https://10.0.0.1:6443"})
 	}
 	m.install("holt@agent")
@@ -250,6 +251,12 @@ func TestARefusalChangesNothing(t *testing.T) {
 			m.put(configFile("agent"), "")
 			m.enrol("agent")
 			m.join(agentToken)
+		},
+		"systemctl stop holt@server && mv -T /var/lib/holt/server /var/lib/holt/server.old": func(m *machine) {
+			m.put(configFile("server"), "")
+			m.enrol("server")
+			m.join(strings.Replace(agentToken, "agent", "server", 1))
+			m.IsOwnToken = func(context.Context, []string, pki.Identity, pki.Token) bool { return true }
 		},
 		"without a systemd unit": func(m *machine) { m.enrol("agent") },
 		"server.yaml":            func(m *machine) { m.put(configFile("server"), "{") },

@@ -51,3 +51,12 @@ func KnowsCluster(ctx context.Context, servers []string, id pki.Identity) bool {
 		return err == nil
 	})
 }
+
+// IsOwnToken reports whether one of the servers claims to know both the first CA of the cluster of id and the token's CA. A
+// node that has missed a rotation cannot tell that from its own CAs. The claim is not verified.
+func IsOwnToken(ctx context.Context, servers []string, id pki.Identity, token pki.Token) bool {
+	return slices.ContainsFunc(servers, func(server string) bool {
+		_, err := fetchAuthority(ctx, server, token.Fingerprint)
+		return err == nil && KnowsCluster(ctx, []string{server}, id)
+	})
+}
