@@ -53,6 +53,7 @@ func (c *Config) renewIfInvalid(ctx context.Context, id pki.Identity, g join.Gra
 func (c *Config) rejoin(ctx context.Context, holder *pki.Holder, g join.Grant, rejection error) (pki.Identity, join.Grant, error) {
 	earlier := holder.Identity()
 	if c.Token != "" {
+		c.Log.Warn("the cluster has rejected the renewal of the node's certificate; joining with the token", "reason", rejection)
 		id, granted, err := c.joinCluster(ctx, &earlier)
 		if err == nil {
 			return id, granted, nil
@@ -63,7 +64,7 @@ func (c *Config) rejoin(ctx context.Context, holder *pki.Holder, g join.Grant, r
 		return earlier, g, expiredError(rejection)
 	}
 	// The certificate may be valid for the servers, if it is this machine's clock that is behind.
-	c.Log.Error("the node's certificate is not valid yet; set this machine's clock, or "+join.RejoinAdvice, "error", rejection)
+	c.Log.Error("the node's certificate is not valid yet; set this machine's clock, or "+join.AdviceAfter(rejection), "error", rejection)
 	return earlier, g, nil
 }
 
@@ -71,7 +72,7 @@ func hasExpired(holder *pki.Holder) bool { return time.Now().After(holder.Certif
 
 func expiredError(rejection error) error {
 	return fmt.Errorf("the node's certificate expired while the agent was not running, and cannot be renewed (%w); %s",
-		rejection, join.RejoinAdvice)
+		rejection, join.AdviceAfter(rejection))
 }
 
 // KeepRenewed renews and saves the certificate whenever it is due, until ctx ends. It fails only if the agent started with an
@@ -95,7 +96,7 @@ func (i *Identity) KeepRenewed(ctx context.Context, api *client.Client) error {
 			final = expiredError(err)
 			stop()
 		}
-		return nil, fmt.Errorf("%w; %s", err, join.RejoinAdvice)
+		return nil, fmt.Errorf("%w; %s", err, join.AdviceAfter(err))
 	}
 	i.Keep(ctx, sign, i.cfg.saveIdentity, i.cfg.Log)
 	return final

@@ -17,6 +17,16 @@ import (
 const RejoinAdvice = "give the node a new token: on a server, run: holt token create --role agent; then save the token in a file on " +
 	"this machine, and run: holt install --token-file FILE (or start holt agent once with --token-file FILE)"
 
+// AdviceAfter returns the operator's next step after the cluster has rejected a renewal.
+func AdviceAfter(rejection error) string {
+	refused, ok := errors.AsType[refusedError](rejection)
+	if ok && refused.code == http.StatusConflict { // the name is revoked or taken, so a token alone does not help
+		return "to join under another name, move the agent's tls directory aside, and keep the rest of its data directory, which " +
+			"holds its volumes; then pass --name when you " + RejoinAdvice
+	}
+	return RejoinAdvice
+}
+
 // ErrMissedRotation explains why the servers reject the CA of an agent's certificate.
 var ErrMissedRotation = errors.New("the cluster no longer trusts the CA of this node's certificate, because the node has missed " +
 	"a rotation; " + RejoinAdvice)

@@ -58,7 +58,7 @@ func (h *Handler) signForProof(ctx context.Context, req join.Request) ([]byte, e
 		return nil, rejection{http.StatusForbidden, err.Error()}
 	}
 	if err := checkRenewable(v, cluster.Trust, old); err != nil {
-		return nil, rejection{http.StatusForbidden, err.Error()}
+		return nil, err
 	}
 	cert, err := cluster.Authority.Renew(old, req.CSR, now)
 	if err != nil {
@@ -71,23 +71,24 @@ func (h *Handler) signForProof(ctx context.Context, req join.Request) ([]byte, e
 
 // checkRenewable is stricter than auth.Refusal, which lets an agent with a valid certificate register its Node again. Without
 // the Node, an expired certificate may be from a machine that was retired years ago.
+//
+// The status 409 tells the agent that it has lost its name, so that it does not advise a new token.
 func checkRenewable(v fsm.View, trust pki.Trust, cert *x509.Certificate) error {
 	user := auth.FromCertificate(cert)
 	name, isNode := user.NodeName()
+	if !isNode || !isAgent(cert) || user.Privileged() {
+		return rejection{http.StatusForbidden, "only an agent can renew an expired certificate"}
+	}
+	stored, hasNode := v.Get(fsm.Key{Resource: "nodes", Name: name})
 	switch {
-	case !isNode || !isAgent(cert) || user.Privileged():
-		return errors.New("only an agent can renew an expired certificate")
-	case !trust.IsCurrent(cert):
-		return fmt.Errorf("the node %s has missed a rotation of the cluster's CA", name)
 	case auth.Revoked(v, user.Name):
-		return fmt.Errorf("the name %s is revoked, so the machine needs another --name and an empty data directory", name)
-	}
-	stored, ok := v.Get(fsm.Key{Resource: "nodes", Name: name})
-	if !ok {
-		return fmt.Errorf("the cluster has no Node named %s", name)
-	}
-	if !isSameMachine(stored.Value.(*corev1.Node), cert) {
-		return errors.New(auth.NameTaken(name))
+		return rejection{http.StatusConflict, fmt.Sprintf("the name %s is revoked: choose another with --name", name)}
+	case !trust.IsCurrent(cert):
+		return rejection{http.StatusForbidden, fmt.Sprintf("the node %s has missed a rotation of the cluster's CA", name)}
+	case !hasNode:
+		return rejection{http.StatusForbidden, fmt.Sprintf("the cluster has no Node named %s", name)}
+	case !isSameMachine(stored.Value.(*corev1.Node), cert):
+		return rejection{http.StatusConflict, auth.NameTaken(name)}
 	}
 	return nil
 }

@@ -72,6 +72,10 @@ func TestRenewExpired(t *testing.T) {
 			if !errors.Is(err, join.ErrRefused) || !strings.Contains(err.Error(), c.rejection) {
 				t.Errorf("%s: got %v, want %q", name, err, c.rejection)
 			}
+			lostItsName := c.rejection == "is revoked" || c.rejection == "belongs to another machine"
+			if advice := join.AdviceAfter(err); strings.Contains(advice, "tls directory") != lostItsName {
+				t.Errorf("%s: the advice is: %s", name, advice)
+			}
 			continue
 		}
 		testkit.Must(t, err)
@@ -121,5 +125,18 @@ func TestRenewExpiredNeedsTheKeyAndTheNewestState(t *testing.T) {
 	w.mu.Unlock()
 	if _, err := join.RenewExpired(t.Context(), []string{w.server.URL}, own, csr); err == nil || errors.Is(err, join.ErrRefused) {
 		t.Errorf("without a leader: got %v, want an error that is retried", err)
+	}
+}
+
+func TestATokenIsOwnOnlyIfOneServerKnowsBothCAs(t *testing.T) {
+	own := newWorld(t)
+	other := newWorld(t)
+	id := own.issue(t, pki.Subject{User: "n1"}, time.Now())
+	servers := []string{other.server.URL, own.server.URL}
+	if !join.IsOwnToken(t.Context(), servers, id, own.agent) {
+		t.Error("the cluster's token was rejected")
+	}
+	if join.IsOwnToken(t.Context(), servers, id, other.agent) {
+		t.Error("another cluster's token was accepted")
 	}
 }
