@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holt-project/holt/internal/shellword"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup/s3"
 )
@@ -75,9 +76,9 @@ recover instead, because it loses less data.`,
 }
 
 func printRestored(out io.Writer, c server.Config, restored server.Restored) error {
-	start := fmt.Sprintf("holt server --name %s --bind %s --port %d --data-dir %s", c.Name, c.Bind, c.Port, c.DataDir)
+	start := fmt.Sprintf("holt server --name %s --bind %s --port %d --data-dir %s", c.Name, c.Bind, c.Port, shellword.Quote(c.DataDir))
 	if c.Keyring != "" {
-		start += " --keyring " + c.Keyring
+		start += " --keyring " + shellword.Quote(c.Keyring)
 	}
 
 	var text strings.Builder
@@ -89,8 +90,8 @@ func printRestored(out io.Writer, c server.Config, restored server.Restored) err
 		fmt.Fprintf(&text, "  restart the agents with --join https://%s, because they still expect the servers at %s\n",
 			address, strings.Join(restored.OldServers, ", "))
 	}
-	fmt.Fprintf(&text, "  add servers with empty data directories: holt token create --role server --kubeconfig %s/admin.kubeconfig\n",
-		c.DataDir)
+	fmt.Fprintf(&text, "  add servers with empty data directories: holt token create --role server --kubeconfig %s\n",
+		shellword.Quote(c.DataDir+"/admin.kubeconfig"))
 	text.WriteString("Do not start the old servers with their old data, because a majority of them would form a second cluster.\n")
 	_, err := io.WriteString(out, text.String())
 	return err

@@ -332,7 +332,7 @@ func (f *restoreFlags) preview(cmd *cobra.Command, c *client.Client, source stri
 	case f.output.isJSON():
 		err = printJSON(cmd, plan)
 	default:
-		err = printPreview(cmd.OutOrStdout(), plan)
+		err = printPreview(cmd, plan)
 	}
 	return errors.Join(err, errors.New(unconfirmed))
 }

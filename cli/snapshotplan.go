@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/shellword"
 )
 
 const (
@@ -47,12 +48,12 @@ var effectTexts = map[snapshotapi.Kind]struct{ heading, next string }{
 		"Their data outlives a deletion, until you change the policy again with kubectl edit."},
 }
 
-func printPreview(w io.Writer, plan snapshotapi.Plan) error {
+func printPreview(cmd *cobra.Command, plan snapshotapi.Plan) error {
 	summary := "The restore would affect these volumes. Run the commands below only after the restore."
 	if len(plan.Effects) == 0 {
 		summary = "The restore would not orphan, misplace or delete any volume."
 	}
-	_, err := io.WriteString(w, summary+"\n"+formatPlan(plan))
+	_, err := io.WriteString(cmd.OutOrStdout(), summary+"\n"+formatPlan(plan, explicitClusterFlags(cmd)))
 	return err
 }
 
@@ -60,7 +61,7 @@ func printRestoreAnswer(cmd *cobra.Command, answer snapshotapi.Answer) error {
 	text := fmt.Sprintf("restored %d objects from revision %d and kept %d; the cluster's revision moved from %d to %d\n",
 		answer.Objects, answer.Snapshot, answer.Kept, answer.Before, answer.After)
 	if answer.Volumes != nil {
-		text += formatPlan(*answer.Volumes)
+		text += formatPlan(*answer.Volumes, explicitClusterFlags(cmd))
 	}
 	if file := answer.Backup; file != nil {
 		text += fmt.Sprintf("\nServer %s has the previous state in %s. To undo the restore, run:\n", file.Server, file.Path)
@@ -73,24 +74,19 @@ func printRestoreAnswer(cmd *cobra.Command, answer snapshotapi.Answer) error {
 // explicitClusterFlags repeats the flags with which the user chose the cluster, so that a printed command reaches the same one.
 func explicitClusterFlags(cmd *cobra.Command) (text string) {
 	for _, name := range []string{"kubeconfig", "context"} {
-		if !cmd.Flags().Changed(name) {
-			continue
+		if cmd.Flags().Changed(name) {
+			text += " --" + name + " " + shellword.Quote(flagValue(cmd, name))
 		}
-		value := flagValue(cmd, name)
-		if strings.ContainsAny(value, " \t\"'\\$&;|<>()*?`#") {
-			value = "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
-		}
-		text += " --" + name + " " + value
 	}
 	return text
 }
 
-// formatPlan returns one paragraph for each kind of effect, each after an empty line.
-func formatPlan(plan snapshotapi.Plan) string {
+// formatPlan returns one paragraph for each kind of effect, each after an empty line. It appends flags to each command.
+func formatPlan(plan snapshotapi.Plan, flags string) string {
 	var text strings.Builder
 	for _, kind := range snapshotapi.Kinds {
 		effects := slices.DeleteFunc(slices.Clone(plan.Effects), func(e snapshotapi.Effect) bool { return e.Kind != kind })
-		formatEffects(&text, kind, effects, len(effects)+plan.Omitted[kind])
+		formatEffects(&text, kind, effects, len(effects)+plan.Omitted[kind], flags)
 	}
 	nodes := plan.UnreportedNodes
 	if len(nodes) == 0 {
@@ -105,7 +101,7 @@ func formatPlan(plan snapshotapi.Plan) string {
 	return text.String()
 }
 
-func formatEffects(text *strings.Builder, kind snapshotapi.Kind, effects []snapshotapi.Effect, total int) {
+func formatEffects(text *strings.Builder, kind snapshotapi.Kind, effects []snapshotapi.Effect, total int, flags string) {
 	if total == 0 {
 		return
 	}
@@ -127,7 +123,7 @@ func formatEffects(text *strings.Builder, kind snapshotapi.Kind, effects []snaps
 	fmt.Fprintln(text, effectTexts[kind].next)
 	for _, e := range shown {
 		if e.Command != "" {
-			fmt.Fprintln(text, "  "+e.Command)
+			fmt.Fprintln(text, "  "+e.Command+flags)
 		}
 	}
 }

@@ -75,6 +75,7 @@ func TestARestoreShowsItsEffects(t *testing.T) {
 	restores := useRestoreServer(t, map[string]any{snapshotapi.PathPreview: plan, snapshotapi.PathRestore: answer})
 
 	checkRestoreOutput(t, "state.holt", false, "shop db pvc-1 local a", adopt, "and 6 more", "on their disks: b", "pass --yes")
+	checkRestoreOutput(t, "state.holt --context one", false, adopt+" --context one")
 	checkRestoreOutput(t, "state.holt -o json", false, `"kind": "Orphaned"`, "pass --yes")
 	if text := checkRestoreOutput(t, "missing.holt", false, "missing.holt"); strings.Contains(text, "--yes") {
 		t.Errorf("a missing file asks for confirmation: %s", text)
@@ -83,7 +84,7 @@ func TestARestoreShowsItsEffects(t *testing.T) {
 		t.Fatal("a preview has restored the backup")
 	}
 
-	checkRestoreOutput(t, "state.holt --yes --context one", true, adopt, "Server s1 has the previous state in /backups/before",
+	checkRestoreOutput(t, "state.holt --yes --context one", true, adopt+" --context one", "Server s1 has the previous state in /backups/before",
 		"holt snapshot restore before --from-server s1 --context one --yes")
 	checkRestoreOutput(t, "state.holt --yes --no-backup", true)
 	if got := fmt.Sprint(*restores); got != "[noBackup=false&since=7 noBackup=true&since=7]" {

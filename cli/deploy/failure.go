@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
+	"github.com/holt-project/holt/internal/shellword"
 )
 
 // logTimeout limits the wait for a log if its node does not respond.
@@ -94,17 +94,10 @@ func (r *run) printRollback(w workload, broken []*corev1.Pod) {
 func (r *run) command(verb string, live object) string {
 	line := fmt.Sprintf("holt %s %s -n %s", verb, apply.Name(live), live.GetNamespace())
 	if r.Kubeconfig != "" {
-		line += " --kubeconfig " + shellQuote(r.Kubeconfig)
+		line += " --kubeconfig " + shellword.Quote(r.Kubeconfig)
 	}
 	if r.Context != "" {
-		line += " --context " + shellQuote(r.Context)
+		line += " --context " + shellword.Quote(r.Context)
 	}
 	return line
-}
-
-func shellQuote(word string) string {
-	if runtime.GOOS == "windows" { // its paths have no double quotes
-		return `"` + word + `"`
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/backoff"
+	"github.com/holt-project/holt/internal/shellword"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -169,7 +170,7 @@ func repeatCommand(m machine.Machine, o Options) string {
 	command := "holt reset"
 	flag := func(wanted bool, name, value string) {
 		if wanted {
-			command += fmt.Sprintf(" --%s '%s'", name, strings.ReplaceAll(value, "'", `'\''`))
+			command += " --" + name + " " + shellword.Quote(value)
 		}
 	}
 	flag(m.Server.Present, "server-data-dir", m.Server.Settings["data-dir"])

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/shellword"
 )
 
 // Question is the kernel's name for a reason to run the handler.
@@ -45,7 +46,7 @@ fence-peer) await() { read -r code; } ;;
 before-resync-target | split-brain) await() { code=$(timeout 10 head -n 1); } ;;
 *) exit 0 ;;
 esac
-cd '%s' && mkfifo -m 600 ".$$" || exit 1
+cd %s && mkfifo -m 600 ".$$" || exit 1
 exec 3<>".$$"
 mv ".$$" "$1.${2##*-}.$$"
 await <&3
@@ -63,7 +64,7 @@ func (e *Engine) writeHandler() error {
 
 	// Write the script only if it has changed, so that a full disk does not keep the volumes from starting. A script that
 	// cannot be read counts as changed.
-	text := fmt.Sprintf(script, strings.ReplaceAll(e.CallDir, `'`, `'\''`))
+	text := fmt.Sprintf(script, shellword.Quote(e.CallDir))
 	if old, _ := os.ReadFile(e.Handler); string(old) != text {
 		err := datadir.Write(e.Handler, datadir.Options{}, func(f *os.File) error {
 			if _, err := f.WriteString(text); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/shellword"
 )
 
 // Dir holds the results, relative to the root of the repository.
@@ -38,10 +39,7 @@ func Begin(command string, args ...string) Result {
 		if flag, value, ok := strings.Cut(arg, "="); ok && (filepath.IsAbs(value) || strings.HasPrefix(value, "../")) {
 			arg = flag + "=" + filepath.Base(value)
 		}
-		if strings.ContainsAny(arg, " |&;<>()[]{}*?$\\\"'") {
-			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
-		}
-		command += " " + arg
+		command += " " + shellword.Quote(arg)
 	}
 	return Result{Command: command, Commit: commit(), Machine: Machine(), Time: time.Now().UTC()}
 }
