@@ -71,7 +71,6 @@ func TestNoDeletionOfAClaimIsRevived(t *testing.T) {
 	doomed := state{deleting(claim()), local("a")}
 	doomedNamespace := state{deleting(namespace("shop")), claim(), local("a")}
 	ephemeral := func() *corev1.PersistentVolumeClaim { return owned(claim(), "Pod", "web") }
-	otherCluster := with(namespace("kube-system"), func(n *corev1.Namespace) { n.UID = "other" })
 	const canceled = "DeletionCanceled"
 	checkRules(t, []ruleTest{
 		{"the volume exists", doomed, live, "pvc pv:Delete", canceled},
@@ -84,7 +83,7 @@ func TestNoDeletionOfAClaimIsRevived(t *testing.T) {
 		{"a truncated report", doomed, state{node("a", volumedata.Report{Omitted: 1})}, "pvc pv:Delete", "Unverified " + canceled},
 		{"an outdated report", doomed, state{node("a", volumedata.Report{Restored: now})}, "pvc pv:Delete", "WithoutData " + canceled},
 		{"a deleted Node", state{deleting(claim()), local("c")}, state{}, "pvc pv:Delete", "Unverified " + canceled},
-		{"another cluster", doomed, state{otherCluster}, "pvc pv:Delete", "WithoutData " + canceled},
+		{"another cluster", doomed, state{otherCluster()}, "pvc pv:Delete", "WithoutData " + canceled},
 		{"no cluster", doomed, nil, "pvc pv:Delete", "Unverified " + canceled},
 		{"CSI", state{deleting(claim()), external()}, state{claim(), external()}, "pvc pv:Delete", canceled},
 		{"CSI, deleted since", state{deleting(claim()), external()}, state{}, "pvc! pv:Retain", "Retained"},
@@ -202,6 +201,10 @@ func TestNoEmptyVolumeReplacesData(t *testing.T) {
 		{"a directory that was created since", state{claim(), unmade("a")}, state{local("b")}, made, "true"},
 		{"a reported directory", state{claim(), unmade("a")}, state{reporting("a", trashed)}, made, "true"},
 		{"a directory that is still not created", state{claim(), unmade("a")}, state{unmade("a")}, made, ""},
+		{"a directory without a cluster to ask", state{claim(), unmade("a")}, nil, made, "true"},
+		{"a directory of another cluster", state{claim(), unmade("a")}, state{otherCluster()}, made, "true"},
+		{"an ephemeral directory", state{owned(claim(), "Pod", "web"), unmade("a")}, nil, made, ""},
+		{"a directory without a claim", state{retained(unmade("a"))}, nil, made, ""},
 		{"an image that was filled since", empty, state{sized(), record("b")}, spec, record("b").Spec},
 		{"a reported image", empty, state{reporting("b", image)}, spec, fromReport},
 		{"an image that is being deleted", empty, state{deleting(record("b"))}, spec, record("a").Spec},

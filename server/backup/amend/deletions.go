@@ -216,7 +216,7 @@ func (a *amendment) stopVolumeDeletion(pv *corev1.PersistentVolume) {
 		if !a.volumeIsGone(pv.Name) {
 			a.note(snapshotapi.Deleted, a.backup.describe(pv.Name), "")
 		}
-	case !builtIn(pv):
+	case !volumeutil.IsBuiltIn(pv):
 		a.retain(pv, retainedDeletion)
 	case claim == nil:
 		a.leaveOut(pv.Name)

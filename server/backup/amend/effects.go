@@ -167,7 +167,7 @@ func (a *amendment) compareExternalVolumes() {
 		claim := a.backup.claimOf(pv)
 		hasClaim := claim != nil && !a.backup.doomed(claim)
 		restored[handleOfVolume(pv)] = restored[handleOfVolume(pv)] || hasClaim
-		if builtIn(pv) || !hasClaim || len(a.present.sameVolumes(pv)) > 0 {
+		if volumeutil.IsBuiltIn(pv) || !hasClaim || len(a.present.sameVolumes(pv)) > 0 {
 			continue
 		}
 		if a.present.sameCluster && !retains(pv) {
@@ -179,7 +179,7 @@ func (a *amendment) compareExternalVolumes() {
 	for name, pv := range a.present.volumes {
 		hasClaim, exists := restored[handleOfVolume(pv)]
 		losesClaim := a.present.claimOf(pv) != nil && !hasClaim
-		if !builtIn(pv) && (!exists || losesClaim) {
+		if !volumeutil.IsBuiltIn(pv) && (!exists || losesClaim) {
 			a.note(snapshotapi.Orphaned, a.present.describe(name), handleOfVolume(pv).String())
 		}
 	}

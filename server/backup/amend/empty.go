@@ -14,13 +14,13 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// markExistingData changes the records that would make an agent create a volume which has been created since.
+// markExistingData changes the records that would make an agent create a volume which may have been created since.
 func (a *amendment) markExistingData() {
-	for name, pv := range a.backup.volumes {
+	for _, pv := range a.backup.volumes {
 		if localvolume.NodeOf(pv) == "" || pv.Annotations[localvolume.MadeAnnotation] != "" {
 			continue
 		}
-		if len(a.present.recorded(name)) > 0 || len(a.present.reported(name)) > 0 {
+		if a.directoryMayExist(pv) {
 			pv.Annotations[localvolume.MadeAnnotation] = "true"
 		}
 	}
@@ -29,6 +29,17 @@ func (a *amendment) markExistingData() {
 			a.advanceRecord(record)
 		}
 	}
+}
+
+// directoryMayExist reports whether a local volume that no pod had used in the backup may have been used since. Without the
+// cluster's later history, that is so for every volume with a claim. It may have moved too, and its first node would then
+// create an empty directory. An ephemeral volume cannot move, because its pod exists for as long as it does.
+func (a *amendment) directoryMayExist(pv *corev1.PersistentVolume) bool {
+	if len(a.present.recorded(pv.Name)) > 0 || len(a.present.reported(pv.Name)) > 0 {
+		return true
+	}
+	claim := a.backup.claimOf(pv)
+	return !a.present.sameCluster && claim != nil && !a.ephemeral(claim)
 }
 
 // hasHadData reports whether agents neither create nor format the image of a Current copy.

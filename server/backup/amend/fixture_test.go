@@ -155,6 +155,11 @@ func owned[T fsm.Value](obj T, kind, name string) T {
 
 func namespace(name string) *corev1.Namespace { return &corev1.Namespace{ObjectMeta: meta("", name)} }
 
+// otherCluster returns the object that identifies a cluster which the backups are not from.
+func otherCluster() *corev1.Namespace {
+	return with(namespace("kube-system"), func(n *corev1.Namespace) { n.UID = "other" })
+}
+
 // silentNode is Ready, and has an agent that does not report.
 func silentNode(name string) *corev1.Node {
 	ready := corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionTrue}

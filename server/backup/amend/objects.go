@@ -144,11 +144,6 @@ func (o *objects) doomed(obj metav1.Object) bool {
 
 func terminating(obj metav1.Object) bool { return obj.GetDeletionTimestamp() != nil }
 
-// builtIn reports whether the volume's data is on the nodes' disks, where the agents report it.
-func builtIn(pv *corev1.PersistentVolume) bool {
-	return localvolume.NodeOf(pv) != "" || volumeutil.IsDiskImage(pv)
-}
-
 // holding is one node's data for a volume.
 type holding struct {
 	volumedata.Found

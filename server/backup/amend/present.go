@@ -8,6 +8,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // present is the state that the restore replaces. Its objects are shared with the store, and must not be changed.
@@ -121,7 +122,7 @@ func (a *amendment) dataIsGone(name string) bool {
 // the PersistentVolume. That is no proof, so such a volume must still get the policy Retain before it is deleted again.
 func (a *amendment) volumeIsGone(name string) bool {
 	pv := a.backup.volumes[name]
-	if pv == nil || builtIn(pv) {
+	if pv == nil || volumeutil.IsBuiltIn(pv) {
 		return a.dataIsGone(name)
 	}
 	return a.present.sameCluster && len(a.present.sameVolumes(pv)) == 0

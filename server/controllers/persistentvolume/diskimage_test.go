@@ -297,6 +297,25 @@ func TestADiskImageGrows(t *testing.T) {
 	f.told("c VolumeResizeSuccessful")
 }
 
+// After a restore from before an expansion, the agent reports an image that is larger than the claim.
+func TestAnImageThatIsLargerThanItsClaimKeepsItsSize(t *testing.T) {
+	f := imageFixture(t, "a")
+	id := f.provisioned("c", "1Gi", "sized", "a")
+	f.edit(id, func(s *copies.Spec) {
+		s.Copies[0].Size = 10 * gib // all that the node offers
+		s.Capacity = 10 * gib
+	})
+	if spec := ct.Get[*record](f.Cluster, id).Spec; spec.Capacity != 10*gib || spec.Copies[0].Size != 10*gib {
+		t.Fatalf("the record is %+v", spec)
+	}
+
+	ct.Edit(f.Cluster, "c", func(c *claim) { c.Spec.Resources.Requests = sizeOf("10Gi") })
+	f.settle()
+	if status := ct.Get[*claim](f.Cluster, "c").Status; status.Capacity.Storage().Value() != 10*gib || len(status.Conditions) > 0 {
+		t.Errorf("the claim's status is %+v; events: %q", status, f.events())
+	}
+}
+
 func cloneOf(name string) func(*claim) {
 	return func(c *claim) {
 		c.Spec.DataSourceRef = &corev1.TypedObjectReference{Kind: "PersistentVolumeClaim", Name: name}

@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
@@ -103,8 +102,7 @@ func formerVolume(v fsm.View, c *corev1.PersistentVolumeClaim, node *corev1.Node
 	}
 	for o := range v.ByIndex(volumeutil.Volumes, kinds.ByClaim, c.Namespace+"/"+c.Name) {
 		pv := o.Value.(*corev1.PersistentVolume)
-		builtIn := localvolume.NodeOf(pv) != "" || volumeutil.IsDiskImage(pv)
-		if builtIn && !volumeutil.Reserves(pv, c) && volumedata.LabelOf(pv).Retain {
+		if volumeutil.IsBuiltIn(pv) && !volumeutil.Reserves(pv, c) && volumedata.LabelOf(pv).Retain {
 			return pv.Name
 		}
 	}

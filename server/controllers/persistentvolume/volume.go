@@ -47,8 +47,7 @@ func (b *binder) volume(pv *corev1.PersistentVolume) {
 // the data's label, which outlives both objects.
 func (b *binder) followImport(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) {
 	inStep := isIncomplete(pv) == isIncomplete(c)
-	builtIn := localvolume.NodeOf(pv) != "" || volumeutil.IsDiskImage(pv)
-	if inStep || !builtIn {
+	if inStep || !volumeutil.IsBuiltIn(pv) {
 		return
 	}
 	next := pv.DeepCopy()

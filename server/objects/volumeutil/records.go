@@ -7,6 +7,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -18,6 +19,11 @@ func Record(v fsm.View, name string) *copies.VolumeCopies {
 // IsDiskImage reports whether the volume belongs to Holt's own driver.
 func IsDiskImage(pv *corev1.PersistentVolume) bool {
 	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == copies.Driver
+}
+
+// IsBuiltIn reports whether the volume is a local, sized or replicated one, whose data the agents manage and report.
+func IsBuiltIn(pv *corev1.PersistentVolume) bool {
+	return localvolume.NodeOf(pv) != "" || IsDiskImage(pv)
 }
 
 // RecordOf returns the record of a volume, or nil. Only the volume of a record's name gets it, so no record has two volumes.
