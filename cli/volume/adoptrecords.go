@@ -14,7 +14,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
@@ -268,8 +267,6 @@ func (a *adopter) describeImage(ctx context.Context, pv *corev1.PersistentVolume
 	if err != nil && !apierrors.IsNotFound(err) {
 		return err
 	}
-	if ptr.Deref(pv.Spec.VolumeMode, "") != corev1.PersistentVolumeBlock {
-		pv.Spec.MountOptions = class.MountOptions
-	}
+	pv.Spec.MountOptions = class.MountOptions
 	return nil
 }
