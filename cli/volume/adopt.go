@@ -38,6 +38,8 @@ type adopter struct {
 	v     stored
 	// claim is nil if it has to be created.
 	claim *corev1.PersistentVolumeClaim
+	// saved is the claim that an interrupted command was about to create, or nil.
+	saved *corev1.PersistentVolumeClaim
 	// chosen is the data that the records must point to. It is empty if they do already.
 	chosen []volumedata.Found
 	// marks are the annotations that a new PersistentVolume and a new claim must have.
@@ -156,6 +158,9 @@ func (a *adopter) read(ctx context.Context) (err error) {
 	}
 	if a.Claim == "" {
 		return fmt.Errorf("volume %s has no PVC; choose one with: holt volume adopt %[1]s CLAIM -n NAMESPACE", a.Volume)
+	}
+	if a.saved, err = a.nextClaim(ctx, a.Namespace, a.Claim); err != nil {
+		return err
 	}
 	// An interrupted adoption may just have deleted the claim.
 	return await(ctx, settleTimeout, func(ctx context.Context) (err error) {
@@ -301,6 +306,9 @@ func (a *adopter) bind(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := a.forgetNextClaim(ctx, a.Namespace, a.Claim); err != nil {
+		return err
+	}
 	return await(ctx, stepTimeout, func(ctx context.Context) error {
 		claim, err := a.Cluster.claim(ctx, a.Namespace, a.Claim)
 		switch {
@@ -329,6 +337,14 @@ func (a *adopter) newClaim() *corev1.PersistentVolumeClaim {
 	}
 	if a.v.pv != nil {
 		claim.Spec.AccessModes = a.v.pv.Spec.AccessModes
+	}
+	if a.saved == nil {
+		return claim
+	}
+	claim.ObjectMeta = successor(a.saved).ObjectMeta
+	maps.Copy(claim.Annotations, a.marks)
+	if a.saved.Spec.VolumeName == a.Volume { // the requests for another volume may not fit this one
+		claim.Spec = a.saved.Spec
 	}
 	return claim
 }

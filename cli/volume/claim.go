@@ -101,12 +101,15 @@ func (c Cluster) hasQuota(ctx context.Context, namespace string) bool {
 }
 
 // replaceClaim deletes a claim and creates next in its place. It finishes even if ctx is canceled, because the namespace
-// would otherwise be left without the claim.
+// would otherwise be left without the claim. In case the process is killed, it saves next until the caller forgets it.
 func (c Cluster) replaceClaim(ctx context.Context, old, next *corev1.PersistentVolumeClaim) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	ctx = context.WithoutCancel(ctx)
+	if err := c.saveNextClaim(ctx, next); err != nil {
+		return err
+	}
 	c.notef("Creating PVC %s/%s again, because a PVC cannot change its volume.", old.Namespace, old.Name)
 	options := metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &old.UID}}
 	if err := c.API.Delete(ctx, claims, old.Namespace, old.Name, options); err != nil && !apierrors.IsNotFound(err) {
@@ -131,7 +134,7 @@ func (c Cluster) replaceClaim(ctx context.Context, old, next *corev1.PersistentV
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("PVC %s was deleted, but could not be created again: %w\nCreate it from its manifest, and repeat this command", old.Name, err)
+		return fmt.Errorf("PVC %s was deleted, but could not be created again: %w\nFix the cause, and repeat this command", old.Name, err)
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ type Import struct {
 // Import fills a claim from an archive. A new volume and a Block volume stay marked as incomplete until an import succeeds.
 // A claim whose data is gone gets a new volume.
 func (c Cluster) Import(ctx context.Context, o Import) error {
-	claim, err := c.claim(ctx, o.Namespace, o.Claim)
+	claim, err := c.claimToFill(ctx, o.Namespace, o.Claim)
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
@@ -332,5 +333,23 @@ func runScenes(t *testing.T, tests map[string]func(*scene)) {
 	api := startServer(t)
 	for _, name := range slices.Sorted(maps.Keys(tests)) {
 		t.Run(name, func(t *testing.T) { tests[name](newScene(t, api)) })
+	}
+}
+
+// decorateClaim gives the claim "data" a label and an annotation.
+func (s *scene) decorateClaim() {
+	const patch = `{"metadata": {"labels": {"app": "db"}, "annotations": {"team": "shop"}}}`
+	testkit.Must(s.t, s.real.Patch(s.context(), claims, s.name, "data", "", types.MergePatchType, []byte(patch), &corev1.PersistentVolumeClaim{}))
+}
+
+// wantDecorated checks that the claim has kept what decorateClaim gave it, and that no saved claim is left.
+func (s *scene) wantDecorated() {
+	s.t.Helper()
+	claim := s.boundClaim()
+	if claim.Labels["app"] != "db" || claim.Annotations["team"] != "shop" {
+		s.t.Errorf("the claim has the labels %v and the annotations %v", claim.Labels, claim.Annotations)
+	}
+	if saved, err := s.nextClaim(s.context(), s.name, "data"); saved != nil || err != nil {
+		s.t.Errorf("got the saved claim %v and the error %v", saved, err)
 	}
 }

@@ -21,6 +21,25 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
+// claimToFill returns the claim of an import. If an earlier import was killed while it was replacing the claim, claimToFill
+// completes that step.
+func (c Cluster) claimToFill(ctx context.Context, namespace, name string) (*corev1.PersistentVolumeClaim, error) {
+	claim, err := c.claim(ctx, namespace, name)
+	if apierrors.IsNotFound(err) {
+		next, readErr := c.nextClaim(ctx, namespace, name)
+		if next == nil || next.Spec.VolumeName != "" { // a claim with a volume was saved by an adoption
+			return nil, errors.Join(err, readErr)
+		}
+		c.notef("Creating PVC %s/%s again, because an interrupted import has deleted it.", namespace, name)
+		claim = next
+		err = c.API.Create(ctx, claims, claim)
+	}
+	if err != nil || claim.Annotations[transfer.IncompleteAnnotation] == "" {
+		return claim, err
+	}
+	return claim, c.forgetNextClaim(ctx, namespace, name)
+}
+
 // replaceIfLost gives an import a new volume to fill if the claim's data is gone. A missing volume is never created again under
 // its old name, where it could be taken for the old data. Instead, the claim is created again, marked as incomplete so that no
 // pod starts on it.
@@ -80,7 +99,7 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 	if err := c.replaceClaim(ctx, claim, next); err != nil {
 		return nil, err
 	}
-	return c.claim(ctx, claim.Namespace, claim.Name)
+	return c.claimToFill(ctx, claim.Namespace, claim.Name)
 }
 
 // checkProvisioner fails unless Holt would create a volume for a new claim of the same class.

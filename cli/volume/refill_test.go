@@ -32,6 +32,36 @@ func (s *scene) wantRefill(o Import, want bool) {
 	}
 }
 
+func TestARefillCanBeInterruptedAfterEachWrite(t *testing.T) {
+	testkit.Slow(t)
+	api := startServer(t)
+	finished := false
+	for lastWrite := 1; !finished && !t.Failed(); lastWrite++ {
+		s := newScene(t, api)
+		s.use(s.data("local"), "a")
+		s.decorateClaim()
+		old := s.boundClaim()
+		s.lose("a")
+		s.locked(func() { s.lastWrite = lastWrite })
+		_, err := s.refill(Import{})
+		finished = err == nil
+		s.locked(func() { s.lastWrite = 0 })
+		testkit.Await(t, "the claim is not being deleted", func() bool {
+			claim, err := s.findClaim(s.context(), s.name, "data")
+			return err == nil && (claim == nil || claim.DeletionTimestamp == nil)
+		})
+
+		claim, err := s.claimToFill(s.context(), s.name, "data")
+		testkit.Must(t, err)
+		claim, err = s.replaceIfLost(s.context(), claim, &Import{})
+		testkit.Must(t, err)
+		if claim.UID == "" || claim.UID == old.UID || claim.Annotations[transfer.IncompleteAnnotation] == "" {
+			t.Errorf("after write %d, got %+v", lastWrite, claim)
+		}
+		s.wantDecorated()
+	}
+}
+
 func TestRefill(t *testing.T) {
 	testkit.Slow(t)
 	runScenes(t, map[string]func(*scene){
