@@ -3,6 +3,7 @@ package volume
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +30,7 @@ func TestAdoptionsCanBeInterruptedAfterEachWrite(t *testing.T) {
 			t.Run(fmt.Sprint(class, " ", lastWrite), func(t *testing.T) {
 				s := newScene(t, api)
 				other := s.useOther()
+				s.decorateClaim()
 				for _, node := range holders {
 					s.report(node, trashed(s.data(class)))
 				}
@@ -38,6 +40,7 @@ func TestAdoptionsCanBeInterruptedAfterEachWrite(t *testing.T) {
 				s.locked(func() { s.lastWrite = 0 })
 				s.follow(command)
 				s.wantBound(holders...)
+				s.wantDecorated()
 				s.wantPolicy(s.name, corev1.PersistentVolumeReclaimDelete)
 				s.wantPolicy(other, corev1.PersistentVolumeReclaimRetain)
 			})
@@ -70,6 +73,10 @@ func TestTheChoiceOfData(t *testing.T) {
 			record := &copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: s.name}, Spec: copies.Spec{Snapshot: true, FSType: "ext4",
 				Request: dataSize, Capacity: dataSize, Copies: []copies.Copy{{Node: "old", ID: 1, State: copies.Current, Size: dataSize}}}}
 			testkit.Must(s.t, s.real.Create(s.context(), copies.Resource, record))
+			_, err := s.List(s.context(), "old")
+			if !strings.Contains(s.notes.String(), "delete its VolumeSnapshot") {
+				s.t.Errorf("got the error %v and the notes %q", err, &s.notes)
+			}
 			s.report("a", s.data("sized"))
 			s.follow(s.row(volumedata.Unclaimed).Command)
 			if v := s.stored(s.name); v.pv != nil || !v.snapshot() || v.node() != "a" {
@@ -200,6 +207,11 @@ func TestTheClaimOfAnAdoption(t *testing.T) {
 			if got := s.boundClaim().Annotations; got[transfer.IncompleteAnnotation] == "" {
 				s.t.Errorf("pods can use the claim, whose annotations are %v", got)
 			}
+			if row := s.row(copies.Unavailable); !strings.Contains(row.Next, "holt volume import") || row.Command != "" {
+				s.t.Errorf("got %+v", row)
+			}
+			s.release()
+			s.follow(s.row(copies.Unavailable).Command)
 		},
 		"not an administrator": func(s *scene) {
 			s.report("a", s.data("local"))

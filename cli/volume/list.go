@@ -13,7 +13,6 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 )
@@ -61,11 +60,13 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 
 	rows := unusedRows(disks, all, claims)
 	mountedOn := map[string]bool{}
-	for _, v := range slices.DeleteFunc(all, stored.snapshot) {
-		row := v.row(disks, claims)
-		if claim := claims[row.key()]; claim != nil && claim.Annotations[transfer.IncompleteAnnotation] != "" {
-			row.addNote("an import has not finished, so no pod can use the claim")
+	for _, v := range all {
+		if v.snapshot() {
+			c.noteIfLost(disks, v, node)
+			continue
 		}
+		row := v.row(disks, claims)
+		row.showImport(claims[row.key()])
 		row.Pods = users[row.key()]
 		if row.Pods != nil && disks.Ready(v.node()) && row.isOn(node) {
 			mountedOn[v.node()] = true
@@ -87,6 +88,14 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 	})
 	c.noteIncompleteReports(disks)
 	return rows, nil
+}
+
+// noteIfLost reports a volume snapshot whose data is missing, because a snapshot has no row. An empty node means any node.
+func (c Cluster) noteIfLost(disks survey, v stored, node string) {
+	selected := node == "" || v.isOn(node)
+	if selected && !v.beingDeleted() && disks.Lost(v.records()) {
+		c.notef("The %s is Unavailable, because %s", v, explain(disks.Health(v.records())))
+	}
 }
 
 // users returns the names of the pods that use each claim.
@@ -154,11 +163,18 @@ func (r *Row) setVerdict(verdict volumedata.Verdict) {
 
 // replaceIfTaken completes the row's holt volume adopt if the claim in that command has another volume.
 func (r *Row) replaceIfTaken(claim *corev1.PersistentVolumeClaim) {
-	const flag = " --replace"
-	taken := claim != nil && claim.Spec.VolumeName != "" && claim.Spec.VolumeName != r.Volume
-	if taken && r.Command != "" && !strings.HasSuffix(r.Command, flag) {
-		r.Command += flag
+	r.Command = volumedata.ReplaceIfTaken(r.Command, r.Volume, claim)
+}
+
+// showImport reports an unfinished import into the row's claim, which may be nil. The row gets no command, because the import
+// may still be running.
+func (r *Row) showImport(claim *corev1.PersistentVolumeClaim) {
+	if !volumedata.ImportUnfinished(claim) {
+		return
 	}
+	r.Health = volumedata.HealthOfClaim(claim, r.Health)
+	r.addNote("an import has not finished, so no pod can use the claim")
+	r.Next = cmp.Or(r.Next, "unless the import is still running, run holt volume import again")
 }
 
 func (r Row) formerKey() nodestats.ClaimRef {
@@ -210,11 +226,11 @@ func (v stored) row(disks survey, claims claimIndex) Row {
 	default:
 		row.addNote("it was retained, and has no PVC")
 	}
-	switch {
-	case row.Command != "":
-	case disks.Lost(v.records()):
-		row.Next = "if a disk is not mounted or a node is off, bring it back; otherwise remove the volume with holt volume discard " + v.name
-	case row.Next == "":
+	if label.Incomplete {
+		row.Health = copies.Unavailable
+		row.Note += "; an import into it has not finished"
+	}
+	if row.Next == "" {
 		row.Next = "attach it to a PVC, or remove it with holt volume discard " + v.name
 		row.Command = adopt
 	}

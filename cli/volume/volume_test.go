@@ -268,7 +268,7 @@ func TestAMissingObjectIsReportedWithItsNamespace(t *testing.T) {
 }
 
 func TestTheListShowsAnUnfinishedImport(t *testing.T) {
-	for _, incomplete := range []string{"", "true"} {
+	for incomplete, health := range map[string]copies.Health{"": copies.Healthy, "true": copies.Unavailable} {
 		w := newWorld(t, sized())
 		claim := corev1.PersistentVolumeClaim{Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "v"}}
 		claim.Annotations = map[string]string{transferapi.IncompleteAnnotation: incomplete}
@@ -276,7 +276,7 @@ func TestTheListShowsAnUnfinishedImport(t *testing.T) {
 		rows, err := w.List(t.Context(), "")
 		testkit.Must(t, err)
 		noted := strings.Contains(rows[0].Note, "an import has not finished")
-		if noted != (incomplete != "") || rows[0].Health != copies.Healthy {
+		if noted != (incomplete != "") || rows[0].Health != health {
 			t.Errorf("with the annotation %q, got %+v", incomplete, rows[0])
 		}
 	}

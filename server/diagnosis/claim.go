@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -29,7 +30,7 @@ func (v visit) claim(c *corev1.PersistentVolumeClaim) {
 
 // unfinishedImport reports a claim that no agent will mount. The claim does not show whether the import is still running.
 func (v visit) unfinishedImport(c *corev1.PersistentVolumeClaim, severity whyapi.Severity) {
-	if c.Annotations[transfer.IncompleteAnnotation] == "" {
+	if !volumedata.ImportUnfinished(c) {
 		return
 	}
 	v.add(severity, "an import has not finished, so no pod can use the PVC",

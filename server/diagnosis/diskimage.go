@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
@@ -93,6 +94,9 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 		v.blockedRepair(pv)
 	}
 	image := whyapi.DiskImage{Health: verdict.Health, Bytes: record.Spec.Capacity, UsedBytes: v.fullness(pv, &record.Spec)}
+	if ref := volume.Claim(); ref != nil {
+		image.Health = volumedata.HealthOfClaim(volumeutil.Claim(v.View, ref.Namespace, ref.Name), image.Health)
+	}
 	text := fmt.Sprintf("%s, %s", image.Health, whyapi.Size(image.Bytes))
 	if image.UsedBytes != nil {
 		text += " (" + whyapi.Size(*image.UsedBytes) + " used)"

@@ -34,9 +34,22 @@ func (x *Examiner) Disks() volumedata.Disks {
 // UnusedData returns the data on all nodes that no record uses. It does not check the caller's permissions.
 func (x *Examiner) UnusedData() []volumeutil.UnusedData {
 	if x.unused == nil {
-		x.unused = new(slices.Collect(volumeutil.Unused(x.View, x.Disks())))
+		all := slices.Collect(volumeutil.Unused(x.View, x.Disks()))
+		for i, data := range all {
+			all[i].Verdict.Command = x.replaceIfTaken(data.Verdict.Command, data.Found)
+		}
+		x.unused = &all
 	}
 	return *x.unused
+}
+
+// replaceIfTaken completes the command that adopts the data. If the volume has no claim, that command uses the one in the
+// data's label, which may have received another volume since.
+func (x *Examiner) replaceIfTaken(command string, data volumedata.Found) string {
+	if volumeutil.RecordsNamed(x.View, data.Volume).Claim() != nil {
+		return command
+	}
+	return volumedata.ReplaceIfTaken(command, data.Volume, volumeutil.Claim(x.View, data.Namespace, data.Claim))
 }
 
 // health judges a volume, which must exist. A node's own problem may mention the volumes of other namespaces, so only a
@@ -45,6 +58,9 @@ func (v visit) health(volume volumedata.Volume) volumedata.Verdict {
 	verdict := v.Disks().Health(volume)
 	if verdict.Health == volumedata.Unknown && !verdict.ResolvesItself && !v.may(nodes, "", "") {
 		verdict.Reason = "its node cannot check its disk"
+	}
+	if unused := v.Disks().Unused(volume); len(unused) > 0 {
+		verdict.Command = v.replaceIfTaken(verdict.Command, unused[0])
 	}
 	return verdict
 }
@@ -117,7 +133,8 @@ func (v visit) withoutRecord(name, cause, next string) {
 		v.fail(cause, next, "")
 		return
 	}
-	v.fail(cause+"; "+volumedata.DescribeHolders(found), "attach that data to its PVC again", volumedata.AdoptCommand(volume, found))
+	command := v.replaceIfTaken(volumedata.AdoptCommand(volume, found), found[0])
+	v.fail(cause+"; "+volumedata.DescribeHolders(found), "attach that data to its PVC again", command)
 }
 
 // held explains a claim that gets no new volume because its data may exist already.

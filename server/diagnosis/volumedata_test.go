@@ -163,6 +163,33 @@ func TestNamingAVolumeDoesNotLeadItsDataToTheClaim(t *testing.T) {
 	}
 }
 
+func TestDataReplacesTheVolumeThatItsClaimHasReceivedSince(t *testing.T) {
+	c := reporting(t, volumedata.Report{}, dataOf("v"))
+	former := myClaim()
+	former.Namespace = "secret"
+	former.Name = "db"
+	former.Spec.VolumeName = "newer"
+	c.Put(former)
+	lost := myClaim()
+	lost.Status.Phase = corev1.ClaimLost
+	c.Put(lost)
+	for _, key := range []fsm.Key{nodeKey("b"), claimKey} {
+		wantFirst(t, c, diagnosis.Examiner{Survey: true}, key, `\$ holt volume adopt v db -n secret --node b --replace$`)
+	}
+}
+
+func TestAVolumeWithAnUnfinishedImportIsNotHealthy(t *testing.T) {
+	withVolume(t, volumedata.Report{}, volumedata.Report{}, func(t *testing.T, c *ct.Cluster) {
+		claim := myClaim()
+		claim.Annotations = map[string]string{transfer.IncompleteAnnotation: "true"}
+		c.Put(claim)
+		text := wantFirst(t, c, diagnosis.Examiner{}, claimKey, "^warning: an import has not finished")
+		if strings.Contains(text, "Healthy") {
+			t.Error(text)
+		}
+	})
+}
+
 func TestAHeldClaimShowsItsCommand(t *testing.T) {
 	for pattern, report := range map[string]volumedata.Report{
 		`^error: .*node b has data.* \$ holt volume adopt pvc-1 mine -n default --node b$`: dataOf("pvc-1"),

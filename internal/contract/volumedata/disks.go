@@ -27,6 +27,8 @@ func (v Volume) Exists() bool {
 	return v.Record != nil || v.PV != nil && localvolume.NodeOf(v.PV) != ""
 }
 
+func (v Volume) snapshot() bool { return v.Record != nil && v.Record.Spec.Snapshot }
+
 // Claim returns the volume's PersistentVolumeClaim, or nil if it has none.
 func (v Volume) Claim() *corev1.ObjectReference {
 	if v.PV == nil || v.PV.Status.Phase == corev1.VolumeReleased {

@@ -6,7 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/transfer"
 )
 
 // The values of copies.Health that only a node's report can show.
@@ -53,16 +56,46 @@ func (d Disks) Health(v Volume) Verdict {
 		verdict.ResolvesItself = true
 	case d.Lost(v):
 		verdict.Reason += "; no node reports any data for it"
-		verdict.Next = "if a disk is not mounted or a node is off, bring it back; otherwise fill the PVC from an archive"
+		step, command := d.lastResort(v)
+		verdict.Next = "if a disk is not mounted or a node is off, bring it back; otherwise " + step
+		verdict.Command = command
 		verdict.ResolvesItself = false
-		if ref := v.Claim(); ref != nil && ValidName(ref.Namespace) && ValidName(ref.Name) {
-			verdict.Command = fmt.Sprintf("holt volume import %s FILE -n %s", ref.Name, ref.Namespace)
-			if slices.ContainsFunc(spec.Copies, func(c copies.Copy) bool { return !d.Ready(c.Node) }) {
-				verdict.Command += " --node NODE" // the new volume cannot take the place of the old one
-			}
-		}
 	}
 	return verdict
+}
+
+// lastResort says what to do with a volume whose data is gone for good. The command may be empty.
+func (d Disks) lastResort(v Volume) (step, command string) {
+	ref := v.Claim()
+	switch {
+	case v.snapshot():
+		return "delete its VolumeSnapshot, and take a new one", ""
+	case ref == nil:
+		return "remove the volume with holt volume discard " + v.Name, ""
+	case LabelOf(v.PV).Ephemeral: // an import needs the pod to stop, and the PVC is deleted along with the pod
+		return "delete the pod that owns this ephemeral volume, because a new pod gets an empty one", ""
+	}
+	if ValidName(ref.Namespace) && ValidName(ref.Name) {
+		command = fmt.Sprintf("holt volume import %s FILE -n %s", ref.Name, ref.Namespace)
+		if slices.ContainsFunc(v.Spec().Copies, func(c copies.Copy) bool { return !d.Ready(c.Node) }) {
+			command += " --node NODE" // the new volume cannot take the place of the old one
+		}
+	}
+	return "fill the PVC from an archive", command
+}
+
+// HealthOfClaim returns the health of a claim whose volume has this health. No pod can use a claim with an unfinished import,
+// whatever the state of its copies. claim may be nil.
+func HealthOfClaim(claim *corev1.PersistentVolumeClaim, health copies.Health) copies.Health {
+	if ImportUnfinished(claim) {
+		return copies.Unavailable
+	}
+	return health
+}
+
+// ImportUnfinished reports whether an import into the claim is running or has failed. claim may be nil.
+func ImportUnfinished(claim *corev1.PersistentVolumeClaim) bool {
+	return claim != nil && claim.Annotations[transfer.IncompleteAnnotation] != ""
 }
 
 // describeAbsence says in plain words why the data is not where the records expect it. It returns "" if some copy has another
@@ -180,9 +213,20 @@ func AdoptCommand(v Volume, candidates []Found) string {
 	return command
 }
 
+// ReplaceIfTaken adds --replace to a command that adopts the volume, if the claim in that command has another volume. The
+// command may be empty, and claim is nil if it does not exist.
+func ReplaceIfTaken(command, volume string, claim *corev1.PersistentVolumeClaim) string {
+	const flag = " --replace"
+	taken := claim != nil && claim.Spec.VolumeName != "" && claim.Spec.VolumeName != volume
+	if !taken || command == "" {
+		return command
+	}
+	return strings.TrimSuffix(command, flag) + flag
+}
+
 // adoptInto returns the command up to the flags that choose the data.
 func adoptInto(v Volume, f Found) string {
-	if v.Record != nil && v.Record.Spec.Snapshot {
+	if v.snapshot() {
 		return "holt volume adopt " + v.Name
 	}
 	namespace := cmp.Or(f.Namespace, "NAMESPACE")

@@ -81,6 +81,21 @@ func TestHealth(t *testing.T) {
 	}
 }
 
+func TestOnlyAnOrdinaryClaimCanBeRefilled(t *testing.T) {
+	snapshot := imageOn(nil, copyOn("a", copies.Current))
+	snapshot.Record.Spec.Snapshot = true
+	ephemeral := localOn("a")
+	ephemeral.PV.Annotations[EphemeralAnnotation] = "true"
+	retained := localOn("a")
+	retained.PV.Status.Phase = corev1.VolumeReleased
+	for step, volume := range map[string]Volume{"delete its VolumeSnapshot": snapshot, "delete the pod": ephemeral, "holt volume discard v": retained} {
+		got := disksOf(missing).Health(volume)
+		if got.Health != copies.Unavailable || got.Command != "" || !strings.Contains(got.Next, step) {
+			t.Errorf("got %+v, want the step %q", got, step)
+		}
+	}
+}
+
 func TestUnusedData(t *testing.T) {
 	trashed := directory("v")
 	trashed.Deleted = time.Unix(1, 0)
