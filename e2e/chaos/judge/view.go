@@ -65,6 +65,11 @@ func (r Row) String() string {
 // Unused reports whether the row is about data that no volume uses.
 func (r Row) Unused() bool { return r.Health == Unclaimed || r.Health == Trashed }
 
+// Intact reports whether the volume's files are in order. It may still be Unavailable, because an import into it was interrupted.
+func (r Row) Intact() bool {
+	return r.Health == Healthy || r.Health == Unavailable && strings.HasPrefix(r.Next, "unless the import is still running")
+}
+
 // Shows reports whether the row has the copy's volume and node.
 func (r Row) Shows(c Copy) bool { return r.Volume == c.Volume && slices.Contains(r.Nodes, c.Node) }
 
@@ -115,7 +120,7 @@ func (v View) trashed(c Copy) bool {
 
 // deadEnd reports whether a volume is Unavailable, and none of its rows has a command that attaches data.
 func (v View) deadEnd(volume string) bool {
-	unavailable := func(r Row) bool { return r.Volume == volume && r.Health == Unavailable }
+	unavailable := func(r Row) bool { return r.Volume == volume && r.Health == Unavailable && !r.Intact() }
 	adoptable := func(r Row) bool { return r.Volume == volume && strings.HasPrefix(r.Command, "holt volume adopt ") }
 	return slices.ContainsFunc(v.Rows, unavailable) && !slices.ContainsFunc(v.Rows, adoptable)
 }
@@ -128,7 +133,7 @@ func (v View) violations() (out []Violation) {
 		}
 		for _, node := range row.Nodes {
 			_, exists := v.Find(row.Volume, node)
-			if row.Health == Healthy && !exists {
+			if row.Intact() && !exists {
 				out = append(out, Violation{FalselyHealthy, row.Volume, node + " does not have its files; " + v.describe(row.Volume)})
 			}
 		}

@@ -153,7 +153,7 @@ func (r *run) leavePending(ctx context.Context) {
 // usable returns the copy that a PVC uses, if holt volume list and the disks agree that it is fine.
 func usable(view judge.View, c claim) (found judge.Copy, ok bool) {
 	for _, row := range view.Rows {
-		if row.Namespace == c.namespace && row.Claim == c.name && row.Health == judge.Healthy && len(row.Nodes) == 1 {
+		if row.Namespace == c.namespace && row.Claim == c.name && row.Intact() && len(row.Nodes) == 1 {
 			return view.Find(row.Volume, row.Nodes[0])
 		}
 	}

@@ -105,7 +105,7 @@ func (a *amendment) allLack(expected []holding) bool {
 
 func importCommand(v volumedata.Volume) string {
 	label := labelOf(v)
-	if v.Claim() == nil || label.Claim == "" {
+	if v.Claim() == nil || label.Claim == "" || label.Ephemeral {
 		return ""
 	}
 	return fmt.Sprintf("holt volume import %s FILE -n %s", label.Claim, label.Namespace)

@@ -6,7 +6,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -35,8 +34,7 @@ func Storage(v fsm.View) []*fsm.Object {
 	for o := range objects(v, volumeutil.Volumes) {
 		pv := o.Value.(*corev1.PersistentVolume)
 		unclaimed := pv.Status.Phase == corev1.VolumeReleased || pv.Spec.ClaimRef == nil
-		builtin := volumeutil.IsDiskImage(pv) || localvolume.NodeOf(pv) != ""
-		if builtin && unclaimed {
+		if volumeutil.IsBuiltIn(pv) && unclaimed {
 			all = append(all, o)
 		}
 	}

@@ -22,7 +22,7 @@ func collectVolumes(v fsm.View, to chan<- prometheus.Metric) {
 	images := map[copies.Health]float64{copies.Healthy: 0, copies.Degraded: 0, copies.Unavailable: 0, volumedata.Unknown: 0}
 	for o := range v.List(copies.Store, "") {
 		if record := o.Value.(*copies.VolumeCopies); !record.Spec.Snapshot && record.DeletionTimestamp == nil {
-			images[disks.Health(volumedata.Volume{Name: record.Name, Record: record}).Health]++
+			images[healthOf(v, disks, volumeutil.RecordsNamed(v, record.Name))]++
 		}
 	}
 	sendByHealth(to, volumes, images)
@@ -30,7 +30,7 @@ func collectVolumes(v fsm.View, to chan<- prometheus.Metric) {
 	directories := map[copies.Health]float64{copies.Healthy: 0, copies.Unavailable: 0, volumedata.Unknown: 0}
 	for pv := range volumeutil.All(v) {
 		if localvolume.NodeOf(pv) != "" && pv.DeletionTimestamp == nil {
-			directories[disks.Health(volumeutil.RecordsOf(v, pv)).Health]++
+			directories[healthOf(v, disks, volumeutil.RecordsOf(v, pv))]++
 		}
 	}
 	sendByHealth(to, localVolumes, directories)
@@ -40,6 +40,16 @@ func collectVolumes(v fsm.View, to chan<- prometheus.Metric) {
 		unused[data.Verdict.Health]++
 	}
 	sendByHealth(to, unusedData, unused)
+}
+
+// healthOf returns the health that holt volume list shows.
+func healthOf(v fsm.View, disks volumedata.Disks, volume volumedata.Volume) copies.Health {
+	health := disks.Health(volume).Health
+	ref := volume.Claim()
+	if ref == nil {
+		return health
+	}
+	return volumedata.HealthOfClaim(volumeutil.Claim(v, ref.Namespace, ref.Name), health)
 }
 
 func sendByHealth(to chan<- prometheus.Metric, d *prometheus.Desc, counts map[copies.Health]float64) {
