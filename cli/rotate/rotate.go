@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/holtapi/rotateapi"
+	"github.com/holt-project/holt/internal/shellword"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -110,9 +111,9 @@ func (r *run) announce(s rotateapi.State) {
 }
 
 func (r *run) resume() string {
-	command := "holt rotate --kubeconfig " + r.Kubeconfig
+	command := "holt rotate --kubeconfig " + shellword.Quote(r.Kubeconfig)
 	if r.Context != "" {
-		command += " --context " + r.Context
+		command += " --context " + shellword.Quote(r.Context)
 	}
 	return command
 }
