@@ -170,6 +170,17 @@ func TestAReplacedCopyBeginsAnewOrIsRemoved(t *testing.T) {
 	n.awaitRemoved("v")
 }
 
+// A restored record can list a replica that has moved away since. DRBD gets a device for it before it finds the image missing.
+func TestAReplicaWithoutFilesIsDroppedWithItsRecord(t *testing.T) {
+	n, m := newMirrorNode(t)
+	n.Stop()
+	testkit.Must(t, os.RemoveAll(n.Dir("v")))
+	n.Start(true)
+	drops := m.drops.Load()
+	n.Change("v", func(v *copies.VolumeCopies) { v.Spec.On(here).Node = "third" })
+	n.await("the mirror has dropped the volume", func() bool { return m.drops.Load() > drops })
+}
+
 func TestAWaitingPodIsWokenWhenTheMirrorOpens(t *testing.T) {
 	n, m := newMirrorNode(t)
 	m.waits.Store(true)

@@ -184,9 +184,10 @@ func (v *volume) detach(ctx context.Context) error {
 	return loop.Detach(v.image)
 }
 
-// drop stops replicating the copy.
+// drop stops replicating the copy. The saved state cannot tell whether that is necessary, because the Mirror also creates a
+// device for a replica whose files are missing.
 func (v *volume) drop(ctx context.Context) error {
-	if !v.state.Mirrored || v.m.cfg.Mirror == nil || v.dropped {
+	if v.m.cfg.Mirror == nil || v.dropped {
 		return nil
 	}
 	err := v.m.cfg.Mirror.Drop(ctx, v.name)
