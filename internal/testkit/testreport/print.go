@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -79,10 +80,31 @@ func (p *packageRun) finishTest(e event, out io.Writer) {
 	switch {
 	case e.Action == "fail":
 		fmt.Fprint(out, strings.Join(output, ""))
+		repeatMessages(e.Test, output, out)
 	case e.Action == "skip":
 		r.SkipMessage = skipMessage(output)
 	}
 	p.results = append(p.results, r)
+}
+
+const (
+	// longOutput is the number of lines beyond which the cause of a failure is easily missed, or cut off by a CI service.
+	longOutput       = 30
+	repeatedMessages = 10
+)
+
+// messageStart matches the first line of what a test has passed to Log, Error or Fatal.
+var messageStart = regexp.MustCompile(`^\s+\S+\.go:\d+: `)
+
+// repeatMessages follows a long output with the first lines of its last messages. In a test of a cluster, the servers' logs
+// come after the failed assertion.
+func repeatMessages(test string, output []string, out io.Writer) {
+	messages := slices.DeleteFunc(slices.Clone(output), func(line string) bool { return !messageStart.MatchString(line) })
+	if len(output) <= longOutput || len(messages) == 0 {
+		return
+	}
+	last := messages[max(len(messages)-repeatedMessages, 0):]
+	fmt.Fprintf(out, "The last messages of %s:\n%s", test, strings.Join(last, ""))
 }
 
 // skipMessage returns the line that testkit has written, or else all output. A cleanup may have printed more after that line.

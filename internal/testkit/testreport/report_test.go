@@ -38,6 +38,18 @@ func TestOnlyVerdictsAndFailuresArePrinted(t *testing.T) {
 	}
 }
 
+func TestTheCauseOfAFailureIsRepeatedAfterALongLog(t *testing.T) {
+	events := []event{says("a", "TestBad", "    a_test.go:7: got 1"), says("a", "TestBad", "    a_test.go:9: the log:")}
+	for range longOutput {
+		events = append(events, says("a", "TestBad", "        level=INFO"))
+	}
+	printed, _ := play(t, append(events, event{Action: "fail", Package: "a", Test: "TestBad"})...)
+	want := "level=INFO\nThe last messages of TestBad:\n    a_test.go:7: got 1\n    a_test.go:9: the log:\n"
+	if !strings.HasSuffix(printed, want) {
+		t.Errorf("the output is:\n%s", printed)
+	}
+}
+
 func TestTheSlowestTestsLeaveOutWaitsAndCachedResults(t *testing.T) {
 	_, results := play(t,
 		event{Action: "attr", Package: "a", Test: "TestQueued", Key: testkit.SecondsAttribute, Value: "3"},
