@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"net/netip"
 	"os"
 	"sync/atomic"
@@ -75,7 +74,7 @@ func (a *Address) compete(ctx context.Context, cluster Cluster, outside *outside
 	others := servers{}
 	processes := grace.Processes{Ports: cluster.Members}
 	c := contender{
-		election:  election{self: a.link.ethernet.MAC, delay: rand.N(maxDelay), ended: processes.Ended},
+		election:  election{self: a.link.ethernet.MAC, ended: processes.Ended},
 		ip:        a.ip,
 		own:       a.own,
 		send:      func(m neighbor.Message) error { return a.link.conn.Send(m, others.receivers()...) },
@@ -101,8 +100,10 @@ func (a *Address) compete(ctx context.Context, cluster Cluster, outside *outside
 			lastRenewal = now
 			// An error from follow or speak ends the loop, and is returned after the last heartbeat.
 			err = a.follow(&c, wasHolder)
+			members := cluster.Members()
+			c.delay = delayOf(a.own, members)
 			// If the kernel's neighbor table cannot be read, a server with an unknown MAC still gets the broadcasts.
-			others.update(cluster.Members(), a.own, a.link.ethernet)
+			others.update(members, a.own, a.link.ethernet)
 		}
 		if err == nil {
 			err = c.speak(now)

@@ -13,8 +13,8 @@ const (
 	heartbeatInterval = 200 * time.Millisecond
 	// silence is the time without a heartbeat after which the holder counts as lost in a calm cluster.
 	silence = 3 * heartbeatInterval
-	// maxDelay bounds the random time that each server waits beyond silence, so that they seldom take over together.
-	maxDelay = 150 * time.Millisecond
+	// turnInterval is the time between the turns of two servers to take over; see delayOf.
+	turnInterval = 150 * time.Millisecond
 	// leaderless is how long a server may know no leader and still claim the address. An election fits into it.
 	leaderless = 3 * time.Second
 	// doubtTicks is the number of ticks in which a holder reads the messages that have arrived during its stall.
@@ -32,7 +32,7 @@ const (
 // election decides whether this server holds the address. It reads no clock and does no I/O.
 type election struct {
 	self  neighbor.MAC
-	delay time.Duration
+	delay time.Duration // from delayOf
 	// ended reports whether the process of the server at an address is known to have exited.
 	ended func(now time.Time, server netip.Addr) bool
 
@@ -50,6 +50,17 @@ type election struct {
 	sawLeader, sawNoLeader time.Time // the last ticks with and without a Raft leader
 	took                   time.Time // when this server last took the address over
 	claimed                time.Time // the last tick at which this server claimed the address
+}
+
+// delayOf returns how long a server waits beyond silence. The servers take turns in the order of their addresses. If two took
+// over together, clients could connect to the one that then has to yield, and their requests would fail.
+func delayOf(own netip.Addr, members []netip.AddrPort) (delay time.Duration) {
+	for _, member := range members {
+		if member.Addr().Less(own) {
+			delay += turnInterval
+		}
+	}
+	return delay
 }
 
 func (e *election) state() neighbor.Kind {

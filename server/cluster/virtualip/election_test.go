@@ -40,7 +40,7 @@ func inNetwork(t *testing.T, faults neighbortest.Faults, test func(*testing.T, *
 			p.own = netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
 			p.self = p.MAC
 			p.outsiders = &outsiders{members: members, created: time.Now(), log: slog.New(slog.DiscardHandler)}
-			p.delay = maxDelay
+			p.delay = turnInterval
 			all = append(all, p.MAC)
 			p.ended = func(_ time.Time, server netip.Addr) bool { return n.peers[server.As4()[3]].killed }
 			p.send = func(m neighbor.Message) error {
@@ -153,6 +153,26 @@ func testElection(t *testing.T, n *network) {
 			t.Errorf("server %d has sent %d packets of ARP in a second, and has the rival %s", i, p.Peak, p.conflict.Rival())
 		}
 	}
+}
+
+// The other tests give all servers the same delay, so that they cover two servers that take over together.
+func TestOnlyOneServerTakesOverFromAHolderThatStops(t *testing.T) {
+	inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
+		for i := range n.peers {
+			n.peers[i].delay = delayOf(n.peers[i].own, membersAt(2, 0, 1))
+		}
+		for round, successor := range []int{1, 0, 1} {
+			holder := n.holder(t, 2*time.Second)
+			_ = holder.heartbeat(time.Now(), standingBy)
+			holder.standAside(time.Now())
+			holder.frozen = true
+			n.expect(t, 900*time.Millisecond, "the holder stops", successor)
+			if n.takeovers != round+1 {
+				t.Fatalf("%d stops have led to %d takeovers", round+1, n.takeovers)
+			}
+			holder.frozen = false
+		}
+	})
 }
 
 func TestSurveyDelaysNoAnnouncement(t *testing.T) {

@@ -35,7 +35,7 @@ func (n *network) boot(i byte, age time.Duration, members ...byte) *strings.Buil
 	p.killed = false
 	p.Inbox = nil
 	p.contender = contender{
-		election: election{self: p.MAC, delay: maxDelay, ended: func(time.Time, netip.Addr) bool { return false }},
+		election: election{self: p.MAC, delay: turnInterval, ended: func(time.Time, netip.Addr) bool { return false }},
 		ip:       netip.MustParseAddr("192.0.2.10"),
 		own:      membersAt(i)[0].Addr(),
 		outsiders: &outsiders{
