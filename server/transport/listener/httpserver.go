@@ -22,6 +22,8 @@ const (
 	// goAwayPeriod is how long a stopping server still serves its open connections, so that each client gets a GOAWAY
 	// with a response. Closing a connection under a write would leave its result unknown.
 	goAwayPeriod = 500 * time.Millisecond
+	// lastWritesWait bounds how long SendClientsAway then waits for the writes under way.
+	lastWritesWait = 2 * time.Second
 )
 
 // HTTPServer is the API's HTTP server with a graceful shutdown.
@@ -52,10 +54,14 @@ func NewHTTPServer(handler http.Handler, c *tls.Config, log *slog.Logger) *HTTPS
 // CloseAfterAnswers closes each connection after its next response.
 func (w *HTTPServer) CloseAfterAnswers() { w.writes.leaving.Store(true) }
 
-// SendClientsAway asks active clients to use another server. Close the port first.
+// SendClientsAway asks active clients to use another server, and waits for their last writes. Close the port first, and keep the
+// virtual IP until it returns, because the next holder resets the connections that are still open.
 func (w *HTTPServer) SendClientsAway() {
 	w.CloseAfterAnswers()
 	time.Sleep(goAwayPeriod)
+	ctx, cancel := context.WithTimeout(context.Background(), lastWritesWait)
+	defer cancel()
+	w.writes.wait(ctx)
 }
 
 // Shutdown stops serving. It waits for the writes under way, then cancels watches and streams. After shutdownTimeout it
