@@ -76,6 +76,6 @@ func awaitOwnClusterAtVirtualIP(t *testing.T, c *harness.Cluster) {
 	tlsConfig, err := rest.TLSConfigFor(config)
 	testkit.Must(t, err)
 	testkit.Must(t, harness.Await(within(t, bound), "the cluster serves at the virtual IP", func(context.Context) error {
-		return createOverNewConnection(config, tlsConfig, "default", "written-"+strings.ToLower(rand.Text()))
+		return createOverNewConnection(t.Context(), config, tlsConfig, "default", "written-"+strings.ToLower(rand.Text()))
 	}))
 }
