@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holt-project/holt/internal/shellword"
 	"github.com/holt-project/holt/server"
 )
 
@@ -26,7 +27,8 @@ entries of its log, even though nobody can tell any more whether they were commi
 
 Writes that the lost majority had acknowledged but this server had not yet received are lost. So if several
 servers are left, choose the one with the highest term, and among those the one with the highest entry. The
-command prints both numbers before it asks for confirmation.
+command prints both numbers before it asks for confirmation. As in holt server restore, pending deletions of
+PersistentVolumeClaims are canceled, because a lost write may have rescued their data.
 
 Afterwards the other servers are rejected, even with their old data, so move their data directories aside and
 join them again. Do not start them before you have done that, because two of them could still form a majority
@@ -73,13 +75,15 @@ func confirmRecovery(cmd *cobra.Command, s server.Survivor, yes bool) error {
 }
 
 func printRecovered(out io.Writer, s server.Survivor, dataDir string) error {
+	kubeconfig := shellword.Quote(dataDir + "/admin.kubeconfig")
 	_, err := fmt.Fprintf(out, `%[1]s is now the only server in its cluster.
 
 Next:
   start it as before: holt server --data-dir %[2]s ...
-  holt token create --role server --kubeconfig %[2]s/admin.kubeconfig
+  once the nodes are Ready, check that each volume has its data: holt volume list --kubeconfig %[4]s
+  holt token create --role server --kubeconfig %[4]s
   move the data directories of the other servers aside, and start each with --join https://%[3]s and that token
   keep those directories until you have checked the cluster, because they may contain writes and backups that %[1]s lacks
-`, s.Name, dataDir, s.Address)
+`, s.Name, shellword.Quote(dataDir), s.Address, kubeconfig)
 	return err
 }

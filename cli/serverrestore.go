@@ -90,8 +90,9 @@ func printRestored(out io.Writer, c server.Config, restored server.Restored) err
 		fmt.Fprintf(&text, "  restart the agents with --join https://%s, because they still expect the servers at %s\n",
 			address, strings.Join(restored.OldServers, ", "))
 	}
-	fmt.Fprintf(&text, "  add servers with empty data directories: holt token create --role server --kubeconfig %s\n",
-		shellword.Quote(c.DataDir+"/admin.kubeconfig"))
+	kubeconfig := shellword.Quote(c.DataDir + "/admin.kubeconfig")
+	fmt.Fprintf(&text, "  once the nodes are Ready, check that each PVC has its latest data: holt volume list --kubeconfig %s\n", kubeconfig)
+	fmt.Fprintf(&text, "  add servers with empty data directories: holt token create --role server --kubeconfig %s\n", kubeconfig)
 	text.WriteString("Do not start the old servers with their old data, because a majority of them would form a second cluster.\n")
 	_, err := io.WriteString(out, text.String())
 	return err

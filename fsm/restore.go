@@ -264,6 +264,34 @@ func (s *Store) TreatAsBackup() error {
 	return nil
 }
 
+// Renumber gives every object a new revision above floor, so that no client takes a state with lost entries for the one that it
+// has cached. changes has new stored forms for some objects, and nil for those that are removed. As with TreatAsBackup, only
+// the last remaining server may call it, just before it writes a snapshot. If it fails, the store is unchanged.
+func (s *Store) Renumber(floor uint64, changes map[Key][]byte) error {
+	current := s.state.Load()
+	t := current.txn(s.schema, s.cache, current.index)
+	t.revision = max(floor, current.revision+RevisionJump)
+	for old := range current.objects.WithPrefix(nil) {
+		t.revision++
+		raw, changed := changes[old.Key]
+		if changed && raw == nil {
+			t.remove(old)
+			continue
+		}
+		if !changed {
+			raw = old.Raw
+		}
+		o, err := t.object(old.Key, raw, t.revision)
+		if err != nil {
+			return err
+		}
+		t.put(old, o)
+	}
+	next, _ := t.commit() // the second result is the dropped outcomes, not an error
+	s.reset(next)
+	return nil
+}
+
 // Staged returns the ID of the restore whose snapshot is staged, or "".
 func (v View) Staged() string {
 	if v.s.staged == nil {

@@ -376,3 +376,26 @@ func FuzzReplace(f *testing.F) {
 		}
 	})
 }
+
+func TestRenumberLeavesNoOldRevision(t *testing.T) {
+	for _, floor := range []uint64{0, 5 * fsm.RevisionJump} {
+		s := newStore()
+		apply(t, s, create(cm("x", "kept", "old")), create(cm("x", "changed", "old")), create(cm("x", "removed", "old")))
+		changed := cm("x", "changed", "new").op(fsm.Create)
+		key := func(name string) fsm.Key { return fsm.Key{Resource: "configmaps", Namespace: "x", Name: name} }
+		if err := s.Renumber(floor, map[fsm.Key][]byte{key("changed"): changed.Raw, key("removed"): nil}); err != nil {
+			t.Fatal(err)
+		}
+
+		want := newStore()
+		apply(t, want, create(cm("x", "kept", "old")), changed)
+		if diff := cmp.Diff(values(want), values(copyOf(t, s))); diff != "" {
+			t.Error(diff)
+		}
+		for o := range s.View().All() {
+			if o.Revision <= max(floor, fsm.RevisionJump) || o.Revision > s.View().Revision() {
+				t.Errorf("with the floor %d, %s has the revision %d of %d", floor, o.Key, o.Revision, s.View().Revision())
+			}
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/kinds"
@@ -53,7 +54,8 @@ func Recover(ctx context.Context, c Config, confirm, done func(Survivor) error) 
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if err := s.Recover(fsm.New(kinds.Builtin().Schema(), 0)); err != nil {
+	amend := func(store *fsm.Store) error { return backup.AmendSurvivor(store, revisionFloor()) }
+	if err := s.Recover(fsm.New(kinds.Builtin().Schema(), 0), amend); err != nil {
 		return fmt.Errorf("%w; no data was lost, and you can run the command again", err)
 	}
 	return done(me)

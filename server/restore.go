@@ -165,10 +165,7 @@ type restore struct {
 // load reads and verifies the backup, and issues the server's certificate.
 func (r *restore) load(ctx context.Context, f *backup.File, keys encryption.Ring) (err error) {
 	r.store = fsm.New(r.kinds.Schema(), 0)
-	// Clients have seen revisions that the backup lacks, perhaps including those of an earlier restore. The current time in
-	// microseconds is higher than all of them, so the new revisions start there.
-	floor := uint64(max(0, time.Now().UnixMicro()))
-	if err := f.Load(ctx, r.store, keys, api.DefaultVersion.GitVersion, []fsm.Selection{bootstrap.KeyListing}, floor); err != nil {
+	if err := f.Load(ctx, r.store, keys, api.DefaultVersion.GitVersion, []fsm.Selection{bootstrap.KeyListing}, revisionFloor()); err != nil {
 		return err
 	}
 	if r.cluster, err = clusterkeys.Load(r.store.View()); err != nil {
@@ -181,6 +178,10 @@ func (r *restore) load(ctx context.Context, f *backup.File, keys encryption.Ring
 	r.identity = pki.NewIdentity(pair, r.cluster.Trust)
 	return nil
 }
+
+// revisionFloor returns where the revisions of an outdated state start again. Clients have seen revisions that it lacks, perhaps
+// including those of an earlier restore, and the current time in microseconds is higher than all of them.
+func revisionFloor() uint64 { return uint64(max(0, time.Now().UnixMicro())) }
 
 // oldServers returns the addresses of the servers that were alive when the backup was saved.
 func oldServers(v fsm.View) (addresses []string) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +23,7 @@ import (
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
 	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
 )
 
@@ -188,5 +190,42 @@ func TestOnlyStoredBackupsCanBeDownloaded(t *testing.T) {
 	}
 	if err := fetch("s2", regular); !strings.Contains(fmt.Sprint(err), "the servers are s1") {
 		t.Errorf("an unknown server: %v", err)
+	}
+}
+
+// The survivor of a lost quorum misses writes that agents have seen, one of which rescues a claim's data.
+func TestARecoveryTreatsTheSurvivorsStateLikeABackup(t *testing.T) {
+	t.Parallel()
+	first := config(t, "s1")
+	stopFirst := run(t, first)
+	second := joining(t, first, "s2")
+	survivor := joining(t, first, "s3")
+	stopSecond := run(t, second)
+	stopSurvivor := run(t, survivor)
+	cl := api(t, first)
+	createBoundClaim(t, cl, "rescued")
+	testkit.Must(t, cl.Delete(t.Context(), restoredClaims, "default", "rescued", metav1.DeleteOptions{}))
+	var claim corev1.PersistentVolumeClaim
+	testkit.Must(t, api(t, survivor).Get(t.Context(), restoredClaims, "default", "rescued", &claim)) // it has the deletion now
+	stopSurvivor()
+	for i := range 50 {
+		testkit.Must(t, cl.Create(t.Context(), configMaps, note(fmt.Sprint("missed-", i))))
+	}
+	seen := statusOf(t, first).Revision
+	stopFirst()
+	stopSecond()
+
+	agree := func(server.Survivor) error { return nil }
+	testkit.Must(t, server.Recover(t.Context(), survivor, agree, agree))
+	run(t, survivor)
+	var recovered corev1.PersistentVolumeClaim
+	testkit.Must(t, api(t, survivor).Get(t.Context(), restoredClaims, "default", "rescued", &recovered))
+	if recovered.DeletionTimestamp != nil {
+		t.Error("the claim is still being deleted")
+	}
+	revision, err := strconv.ParseUint(recovered.ResourceVersion, 10, 64)
+	testkit.Must(t, err)
+	if revision <= seen {
+		t.Errorf("the claim has the revision %d, but clients have seen %d", revision, seen)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/server/backup/amend"
 )
 
 // Load fills an empty store with the file's objects, except those that leaveOut selects. kubernetes is the version of the
@@ -31,6 +32,22 @@ func (f *File) Load(ctx context.Context, store *fsm.Store, ring encryption.Ring,
 	}
 	_, err = propose(ctx, log, fsm.Replace{ID: id, Size: count, Keep: leaveOut})
 	return err
+}
+
+// AmendSurvivor does to the state of a recovered server what Load does to a backup, because that server may have missed any
+// number of writes. The objects get revisions above floor.
+func AmendSurvivor(store *fsm.Store, floor uint64) error {
+	held := map[fsm.Key][]byte{}
+	for o := range store.View().All() {
+		if amend.Needs(o.Key) {
+			held[o.Key] = o.Raw
+		}
+	}
+	result, err := amendBackup(held, nil)
+	if err != nil {
+		return err
+	}
+	return store.Renumber(floor, result.Changes)
 }
 
 // localLog applies commands to a store that no other server follows.

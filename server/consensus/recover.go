@@ -156,11 +156,12 @@ func (s *Survivor) member() (Member, error) {
 // It keeps every entry of the log, although it cannot know which of the last ones were committed. Dropping one could lose
 // an acknowledged write, while keeping one can at worst apply a write whose outcome the client never learned. Writes that a
 // majority had acknowledged but this server had not received are lost, so the objects are treated like those of a backup.
+// In that case Recover calls amend once the store has the last entry, and saves the store as amend leaves it.
 //
 // The server gets a new ID and begins a new Raft lineage, because the same index and term could now mean different entries
 // here and on the old members. Those servers, including any that were removed earlier, can neither vote with it nor send it
 // entries, and are rejected if they try to join with their old data.
-func (s *Survivor) Recover(store *fsm.Store) (err error) {
+func (s *Survivor) Recover(store *fsm.Store, amend func(*fsm.Store) error) (err error) {
 	defer disk.RecoverDamage(&err)
 	me, err := s.member()
 	if err != nil {
@@ -172,7 +173,7 @@ func (s *Survivor) Recover(store *fsm.Store) (err error) {
 	var applyErr error
 	var m raft.FSM = newOfflineMachine(store, func(err error) { applyErr = err })
 	if len(s.Members) > 1 { // a server that was the only member cannot have missed a committed entry
-		m = laggingFSM{m, store}
+		m = laggingFSM{FSM: m, store: store, amend: amend}
 	}
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(me.Address))
 	defer func() { err = errors.Join(err, trans.Close()) }()
@@ -202,11 +203,15 @@ func (s *Survivor) Recover(store *fsm.Store) (err error) {
 type laggingFSM struct {
 	raft.FSM
 	store *fsm.Store
+	amend func(*fsm.Store) error
 }
 
 // Snapshot implements raft.FSM. A recovery calls it once, after the last entry.
 func (l laggingFSM) Snapshot() (raft.FSMSnapshot, error) {
 	if err := l.store.TreatAsBackup(); err != nil {
+		return nil, err
+	}
+	if err := l.amend(l.store); err != nil {
 		return nil, err
 	}
 	return l.FSM.Snapshot()

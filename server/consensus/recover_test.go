@@ -63,8 +63,16 @@ func TestARecoveredStateCountsAsABackupUnlessTheServerWasAlone(t *testing.T) {
 		}
 		store := fsm.New(fsm.NewSchema(nil, fsm.Resource{Name: "configmaps", Decode: decodeConfigMap,
 			FromBackup: func([]byte) ([]byte, error) { return configMap(t, "x", "doubted"), nil }}), 0)
-		if err := errors.Join(s.Recover(store), s.Close()); err != nil {
+		amended := false
+		amend := func(*fsm.Store) error {
+			amended = true
+			return nil
+		}
+		if err := errors.Join(s.Recover(store, amend), s.Close()); err != nil {
 			t.Fatal(err)
+		}
+		if amended != (servers > 1) {
+			t.Errorf("of %d servers: amended is %t", servers, amended)
 		}
 		c.start(left)
 		c.write(create(t, "after", "1"))
@@ -84,7 +92,7 @@ func recoverFrom(t *testing.T, c *cluster, left *server) {
 		if s.Index == 0 || s.Term == 0 || len(s.Members) == 0 {
 			t.Errorf("the survivor: index %d, term %d, %+v", s.Index, s.Term, s.Members)
 		}
-		if err := errors.Join(s.Recover(newStore()), s.Close()); err != nil {
+		if err := errors.Join(s.Recover(newStore(), func(*fsm.Store) error { return nil }), s.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}
