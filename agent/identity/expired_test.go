@@ -29,6 +29,7 @@ const (
 	renewing = iota
 	leaderless
 	tooOld // it ignores Request.Renew
+	rejecting
 )
 
 func newFakeServer(t *testing.T, ca *pki.Authority, state int32) *fakeServer {
@@ -59,6 +60,9 @@ func (f *fakeServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case f.state.Load() == leaderless:
 		w.WriteHeader(http.StatusServiceUnavailable)
+	case f.state.Load() == rejecting:
+		w.WriteHeader(http.StatusConflict)
+		_ = json.NewEncoder(w).Encode(join.Refusal{Error: "the name is taken"})
 	case f.state.Load() == tooOld && req.TokenID == "":
 		w.WriteHeader(http.StatusUnauthorized)
 	default:

@@ -101,7 +101,7 @@ func (i *Identity) store(g join.Grant) error {
 func (c *Config) loadOrJoin(ctx context.Context) (pki.Identity, join.Grant, error) {
 	id, err := pki.LoadIdentity(c.data(identityDir))
 	if errors.Is(err, fs.ErrNotExist) {
-		return c.joinCluster(ctx, nil)
+		return c.joinAsNew(ctx)
 	}
 	var g join.Grant
 	if err != nil {
@@ -130,6 +130,17 @@ func (c *Config) loadOrJoin(ctx context.Context) (pki.Identity, join.Grant, erro
 	if join.Address(id) != c.NodeIP {
 		g.Servers = slices.Concat(c.Join, g.Servers) // the servers may have moved too, so --join is asked first
 		id, err = c.moveCertificate(ctx, id, g.Servers)
+	}
+	return id, g, err
+}
+
+// joinAsNew joins from a data directory that has no identity. The directory of a node whose disk is not mounted looks the
+// same, and the server's advice would make such a node give up its name, so a rejection first asks to check the disk.
+func (c *Config) joinAsNew(ctx context.Context) (pki.Identity, join.Grant, error) {
+	id, g, err := c.joinCluster(ctx, nil)
+	if errors.Is(err, join.ErrRefused) {
+		err = fmt.Errorf("%s has no node identity; if this machine has joined before, first check that its data disk is mounted "+
+			"and that --data-dir is correct; otherwise, %w", c.DataDir, err)
 	}
 	return id, g, err
 }
