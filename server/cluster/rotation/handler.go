@@ -44,6 +44,7 @@ type Handler struct {
 
 	writing sync.Mutex // held while a phase is written
 	answers answers
+	clock   phaseClock
 }
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {

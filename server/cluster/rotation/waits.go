@@ -28,6 +28,8 @@ const (
 	// askTimeout bounds the request to one machine, and roundTimeout the requests to all nodes.
 	askTimeout   = 5 * time.Second
 	roundTimeout = 20 * time.Second
+	// slowUpdate is how long the controllers may take to update their objects before that counts as abnormal.
+	slowUpdate = 30 * time.Second
 	// maxAsks is how many nodes are asked at once.
 	maxAsks = 64
 	// maxBody bounds a request, and a machine's answer, in bytes.
@@ -66,6 +68,24 @@ func (a *answers) set(revision uint64, node types.UID, last answer) {
 		a.nodes = map[types.UID]answer{}
 	}
 	a.nodes[node] = last
+}
+
+// phaseClock measures how long this server has been asked about the current keys. The Secret does not record when it changed.
+type phaseClock struct {
+	mu       sync.Mutex
+	revision uint64 // guarded by mu, like began
+	began    time.Time
+}
+
+// elapsed returns the time since the first call with this revision of the Secret.
+func (c *phaseClock) elapsed(revision uint64) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.revision != revision {
+		c.revision = revision
+		c.began = time.Now()
+	}
+	return time.Since(c.began)
 }
 
 // waits asks all machines to switch to the keys of v, and lists everything that is lagging. The required waits, which
@@ -131,12 +151,15 @@ func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressReq
 
 // controllerWaits lists the objects that a controller has yet to update since the Secret changed.
 func (h *Handler) controllerWaits(v fsm.View, secret *fsm.Object) (all []rotateapi.Wait) {
+	why := "it still has an old CA bundle or token"
+	if h.clock.elapsed(secret.Revision) >= slowUpdate {
+		why += "; the update is taking unusually long, so check whether a webhook is rejecting it"
+	}
 	for _, c := range h.Controllers {
 		for _, key := range c.Watches[secret.Resource](v, secret) {
 			for _, change := range c.Plan(v, key, time.Now()).Changes {
 				name := change.Resource + "/" + change.Object.GetNamespace() + "/" + change.Object.GetName()
-				all = append(all, rotateapi.Wait{For: name,
-					Why: "it has an old CA bundle or token; if this persists, check whether a webhook is rejecting the update", Optional: true})
+				all = append(all, rotateapi.Wait{For: name, Why: why, Optional: true})
 			}
 		}
 	}

@@ -14,10 +14,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
 	"github.com/holt-project/holt/server/transport/peers"
@@ -68,6 +70,28 @@ func TestWaitsForNodes(t *testing.T) {
 		}
 		if want := "[node/released false node/silent true node/stuck true pod/shop/web true]"; fmt.Sprint(got) != want {
 			t.Errorf("got %v, want %s", got, want)
+		}
+	})
+}
+
+func TestOnlyASlowUpdateSuggestsAWebhook(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &Handler{Controllers: []controllers.Controller{{
+			Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{"secrets": controllers.Self},
+			Plan: func(fsm.View, fsm.Key, time.Time) controllers.Plan {
+				return controllers.Plan{Changes: []controllers.Change{{Resource: "configmaps", Object: &corev1.ConfigMap{}}}}
+			},
+		}}}
+		for _, step := range []struct {
+			delay    time.Duration
+			revision uint64
+			wantHint bool
+		}{{0, 1, false}, {slowUpdate - time.Second, 1, false}, {time.Second, 1, true}, {time.Second, 2, false}} {
+			time.Sleep(step.delay)
+			why := h.controllerWaits(fsm.View{}, &fsm.Object{Key: clusterkeys.Key, Revision: step.revision})[0].Why
+			if strings.Contains(why, "webhook") != step.wantHint {
+				t.Errorf("%+v: got %q", step, why)
+			}
 		}
 	})
 }
