@@ -1,10 +1,13 @@
 package diagnosis
 
 import (
+	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
@@ -107,8 +110,9 @@ func (v visit) provisioning(c *corev1.PersistentVolumeClaim, waiting string) {
 	}
 }
 
-// usersOf reports the pods that keep a claim from being deleted.
+// usersOf reports the pods that keep a claim from being deleted, after saying what the deletion will do to the data.
 func (v visit) usersOf(c *corev1.PersistentVolumeClaim) {
+	var users []*corev1.Pod
 	all, _ := list[*corev1.Pod](v, pods)
 	for _, pod := range all {
 		if pod.Spec.NodeName == "" { // as in Kubernetes, a pod that has finished or was evicted still protects its claims
@@ -119,8 +123,56 @@ func (v visit) usersOf(c *corev1.PersistentVolumeClaim) {
 			return name == c.Name
 		})
 		if usesClaim {
-			v.warn("deletion is blocked because pod "+pod.Name+" still uses it", "delete the pod, if you no longer need the PVC's data",
-				v.at(pods, pod.Namespace, pod.Name).change("delete"))
+			users = append(users, pod)
 		}
 	}
+	if len(users) == 0 {
+		return
+	}
+	next := v.dataAfterDeletion(c)
+	for _, pod := range users {
+		v.warn("deletion is blocked because pod "+pod.Name+" still uses it", next, v.at(pods, pod.Namespace, pod.Name).change("delete"))
+	}
+}
+
+// dataAfterDeletion warns if the deletion of a claim will delete its data, and says how to keep it. It returns the next step
+// for a pod that blocks the deletion.
+func (v visit) dataAfterDeletion(c *corev1.PersistentVolumeClaim) (next string) {
+	pv := volumeutil.Volume(v.View, c.Spec.VolumeName)
+	if pv == nil || !volumeutil.Reserves(pv, c) {
+		return "delete the pod, if you no longer need the PVC's data"
+	}
+	attach := "remove the volume's claimRef and create a PVC with volumeName: " + pv.Name
+	if volumeutil.IsBuiltIn(pv) {
+		attach = fmt.Sprintf("run: holt volume adopt %s %s -n %s", pv.Name, c.Name, c.Namespace)
+	}
+	attach = "to use the data again once the PVC is gone, " + attach
+	if pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain {
+		return "the data will be kept, because the volume's reclaim policy is Retain, so you can delete the pod; " + attach
+	}
+	retain := ""
+	if !v.Survey { // as in change
+		retain = "kubectl patch pv " + pv.Name + ` -p '{"spec": {"persistentVolumeReclaimPolicy": "Retain"}}'`
+	}
+	v.warn("once no pod uses the PVC, "+v.fateOfData(pv),
+		"to keep the data, set the reclaim policy of volume "+pv.Name+" to Retain before the pods stop; "+attach, retain)
+	return "delete the pod, but only after you have set the reclaim policy to Retain, or if you no longer need the PVC's data"
+}
+
+// fateOfData says what happens to the data of a volume that is not retained, when its claim is gone.
+func (v visit) fateOfData(pv *corev1.PersistentVolume) string {
+	if !volumeutil.IsBuiltIn(pv) {
+		return fmt.Sprintf("its data may be erased immediately, because the volume's reclaim policy is %s",
+			pv.Spec.PersistentVolumeReclaimPolicy)
+	}
+	if volumedata.LabelOf(pv).Ephemeral {
+		return "its data will be erased immediately, because ephemeral volumes skip the trash"
+	}
+	setting, trashIsOn := v.View.Get(fsm.Key{Resource: "configmaps", Namespace: volumedata.TrashNamespace, Name: volumedata.TrashName})
+	if !trashIsOn {
+		return "its data will be erased immediately, because the trash is off"
+	}
+	keep, _ := volumedata.KeepOf(setting.Value.(*corev1.ConfigMap)) // the nodes also use the default if the setting is invalid
+	return fmt.Sprintf("its data will go to the trash, and be erased after %s, or sooner if its node runs short of space",
+		duration.HumanDuration(keep))
 }
