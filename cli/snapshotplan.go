@@ -31,7 +31,7 @@ var effectTexts = map[snapshotapi.Kind]struct{ heading, next string }{
 	snapshotapi.Orphaned: {"Orphaned, because the backup has no PVC for them",
 		"Their data stays. To use a built-in volume, create its namespace if necessary, and adopt it. For any other, create its PersistentVolume again."},
 	snapshotapi.Misplaced: {"Misplaced, because they have moved since the backup",
-		"Their data stays. Point each volume to it before you start its pods."},
+		"Their data stays. Their pods cannot start until you point each volume to it."},
 	snapshotapi.WithoutData: {"Back without their data",
 		"Fill each PVC from an archive, or delete it."},
 	snapshotapi.Unverified: {"Back, but no node can confirm that their data exists",
@@ -120,10 +120,32 @@ func formatEffects(text *strings.Builder, kind snapshotapi.Kind, effects []snaps
 	if total > len(shown) {
 		fmt.Fprintf(text, "  and %d more; see the preview with -o json, or holt volume list after the restore\n", total-len(shown))
 	}
-	fmt.Fprintln(text, effectTexts[kind].next)
+	for _, step := range nextSteps(kind, shown) {
+		fmt.Fprintln(text, step)
+	}
 	for _, e := range shown {
 		if e.Command != "" {
 			fmt.Fprintln(text, "  "+e.Command+flags)
 		}
 	}
+}
+
+// nextSteps returns the advice for some effects of one kind. Only for WithoutData does it depend on the effects.
+func nextSteps(kind snapshotapi.Kind, effects []snapshotapi.Effect) (steps []string) {
+	if kind != snapshotapi.WithoutData || len(effects) == 0 {
+		return []string{effectTexts[kind].next}
+	}
+	for _, e := range effects {
+		step := effectTexts[kind].next
+		switch {
+		case e.Claim == "":
+			step = "The data of a volume snapshot cannot be brought back. Delete its VolumeSnapshot, and take a new one."
+		case strings.HasPrefix(e.Command, "holt volume adopt "):
+			step = "If a PVC has used another volume since, stop its pods and adopt that volume instead of importing an archive."
+		}
+		if !slices.Contains(steps, step) {
+			steps = append(steps, step)
+		}
+	}
+	return steps
 }

@@ -106,3 +106,16 @@ func TestEveryKindOfEffectIsExplained(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAPVCWithoutOtherDataIsFilledFromAnArchive(t *testing.T) {
+	for want, effect := range map[string]snapshotapi.Effect{
+		"Fill each PVC":             {Claim: "db", Command: "holt volume import db FILE -n shop"},
+		"adopt that volume":         {Claim: "db", Command: "holt volume adopt v db -n shop --node a --replace"},
+		"Delete its VolumeSnapshot": {Volume: "snapshot-daily"},
+	} {
+		steps := nextSteps(snapshotapi.WithoutData, []snapshotapi.Effect{effect, effect})
+		if len(steps) != 1 || !strings.Contains(steps[0], want) {
+			t.Errorf("got %q, want %q", steps, want)
+		}
+	}
+}

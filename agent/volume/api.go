@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 )
 
 var (
@@ -96,6 +97,9 @@ func (c API) Volume(ctx context.Context, pod *corev1.Pod, v *corev1.Volume) (*co
 	}
 	if ref := pv.Spec.ClaimRef; ref == nil || ref.UID != claim.UID {
 		return nil, fmt.Errorf("PV %q is bound to a claim other than %s/%s", pv.Name, pod.Namespace, name)
+	}
+	if err := volumedata.CheckNotMisplaced(pv); err != nil {
+		return nil, err
 	}
 	if c.Admit != nil {
 		if err := c.Admit(ctx, claim, pv); err != nil {

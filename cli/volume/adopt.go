@@ -185,6 +185,20 @@ func (a *adopter) choose() ([]volumedata.Found, error) {
 	hasData := records.Exists() && !a.disks.Lost(records)
 	usable := hasData && a.disks.Usable(records)
 	allReplicas := !slices.ContainsFunc(candidates, func(f volumedata.Found) bool { return !f.IsReplica() })
+	if last := records.LastUsedOn(); last != "" {
+		wantsOldCopy := a.Node == a.v.node() && a.disks.MayUseOldCopy(records)
+		switch {
+		case wantsOldCopy && a.Replace:
+			return nil, nil
+		case wantsOldCopy:
+			return nil, fmt.Errorf("volume %s was last used on node %s; to use the older copy on node %s instead, pass --replace, "+
+				"which keeps both", a.Volume, last, a.Node)
+		case a.Node == "" && holds(candidates, last):
+			return slices.DeleteFunc(candidates, func(f volumedata.Found) bool { return f.Node != last }), nil
+		case len(candidates) == 0 && hasData:
+			return nil, fmt.Errorf("volume %s is Unavailable, because %s", a.Volume, explain(a.disks.Health(records)))
+		}
+	}
 	switch {
 	case usable && a.Node == "":
 		return nil, nil
@@ -402,18 +416,32 @@ func (a *adopter) finish(ctx context.Context) error {
 
 	users, err := a.podsOf(ctx, a.Namespace, a.Claim)
 	for _, pod := range users {
-		if podrules.HasEnded(&pod) || pod.DeletionTimestamp != nil || a.v.isOn(pod.Spec.NodeName) {
+		node := pod.Spec.NodeName
+		if podrules.HasEnded(&pod) || a.v.isOn(node) {
 			continue
 		}
-		if metav1.GetControllerOf(&pod) == nil {
-			a.notef("Pod %s is on node %s, which does not have the data. Delete it and create it again.", pod.Name, pod.Spec.NodeName)
-			continue
+		err = errors.Join(err, a.removePod(ctx, &pod))
+		if a.disks.Exists(node) && !a.disks.Ready(node) {
+			a.notef("Node %s is not Ready, so the deletion of pod %s cannot finish until that node is back. "+
+				"If the machine is gone or was renamed, run: kubectl delete node %[1]s", node, pod.Name)
 		}
-		a.notef("Deleting pod %s on node %s, so that its replacement runs where the data is.", pod.Name, pod.Spec.NodeName)
-		deleteErr := a.API.Delete(ctx, pods, pod.Namespace, pod.Name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &pod.UID}})
-		if !apierrors.IsNotFound(deleteErr) && !apierrors.IsConflict(deleteErr) {
-			err = errors.Join(err, deleteErr)
-		}
+	}
+	return err
+}
+
+// removePod deletes a pod on a node without the data, unless no controller would replace it.
+func (a *adopter) removePod(ctx context.Context, pod *corev1.Pod) error {
+	if pod.DeletionTimestamp != nil {
+		return nil
+	}
+	if metav1.GetControllerOf(pod) == nil {
+		a.notef("Pod %s is on node %s, which does not have the data. Delete it and create it again.", pod.Name, pod.Spec.NodeName)
+		return nil
+	}
+	a.notef("Deleting pod %s on node %s, so that its replacement runs where the data is.", pod.Name, pod.Spec.NodeName)
+	err := a.API.Delete(ctx, pods, pod.Namespace, pod.Name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &pod.UID}})
+	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
+		return nil
 	}
 	return err
 }

@@ -57,6 +57,19 @@ func TestTheChoiceOfData(t *testing.T) {
 			s.locked(func() { s.down = "a" })
 			s.wantRejected(s.adopt(Adoption{}), "not Ready")
 		},
+		"a pod on a node that was renamed": func(s *scene) {
+			s.use(s.data("local"), "a")
+			s.report("b", s.data("local"))
+			s.locked(func() { s.down = "a" })
+			source := corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}
+			pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: s.name, Name: "x-0"}, Spec: corev1.PodSpec{NodeName: "a",
+				Containers: []corev1.Container{{Name: "c", Image: "x"}}, Volumes: []corev1.Volume{{Name: "d", VolumeSource: source}}}}
+			testkit.Await(s.t, "the pod is created", func() bool { return s.real.Create(s.context(), pods, pod) == nil })
+			s.follow(s.row(copies.Unavailable).Command)
+			if !strings.Contains(s.notes.String(), "kubectl delete node a") {
+				s.t.Errorf("got the notes %q", &s.notes)
+			}
+		},
 		"data of another kind": func(s *scene) {
 			s.use(s.data("sized"), "a")
 			s.lose("a")
@@ -104,6 +117,19 @@ func TestTheChoiceOfData(t *testing.T) {
 				s.t.Error("the claim was created again")
 			}
 		}
+		tests["moved since the backup, with an old copy, "+class] = func(s *scene) {
+			s.misplace(class)
+			s.follow(s.row(copies.Unavailable).Command)
+			s.wantBound("b")
+			s.row(copies.Healthy)
+		}
+		tests["the old copy on purpose, "+class] = func(s *scene) {
+			s.misplace(class)
+			s.wantRejected(s.adopt(Adoption{Node: "a"}), "last used on node b")
+			testkit.Must(s.t, s.adopt(Adoption{Node: "a", Replace: true}))
+			s.wantBound("a")
+			s.row(copies.Healthy)
+		}
 		tests["a second copy, "+class] = func(s *scene) {
 			s.use(s.data(class), "a")
 			s.report("b", trashed(s.data(class)))
@@ -125,6 +151,21 @@ func TestTheChoiceOfData(t *testing.T) {
 		}
 	}
 	runScenes(t, tests)
+}
+
+// misplace creates a volume as a restore leaves it: it points to an old copy on node a, and was last used on node b.
+func (s *scene) misplace(class string) {
+	s.use(s.data(class), "a")
+	s.report("b", s.data(class))
+	testkit.Await(s.t, "the volume is marked", func() bool {
+		v := s.stored(s.name)
+		if v.record != nil {
+			metav1.SetMetaDataAnnotation(&v.record.ObjectMeta, volumedata.LastUsedOnAnnotation, "b")
+			return s.real.Update(s.context(), copies.Resource, v.record, "") == nil
+		}
+		v.pv.Annotations[volumedata.LastUsedOnAnnotation] = "b"
+		return s.real.Update(s.context(), volumes, v.pv, "") == nil
+	})
 }
 
 // limitClaims gives the scene's namespace a quota, and waits until it has counted the claims.

@@ -36,6 +36,7 @@ func (a *adopter) pointRecords(ctx context.Context) error {
 	var err error
 	switch {
 	case len(a.chosen) == 0:
+		err = a.acceptOldCopy(ctx)
 	case a.chosen[0].Image != nil:
 		err = a.pointRecord(ctx)
 	case a.v.pv != nil:
@@ -62,6 +63,20 @@ func (a *adopter) pointRecords(ctx context.Context) error {
 		return fmt.Errorf("volume %s was deleted in the meantime", a.Volume)
 	}
 	return a.checkReserved(a.v.pv)
+}
+
+// acceptOldCopy lets pods use the copy that a restore has pointed the volume to, although it was last used on another node.
+func (a *adopter) acceptOldCopy(ctx context.Context) error {
+	records := a.v.records()
+	if records.LastUsedOn() == "" {
+		return nil
+	}
+	// Do not repeat this write after a conflict, because the choice was made for the records as they were read.
+	delete(records.Locator().GetAnnotations(), volumedata.LastUsedOnAnnotation)
+	if a.v.record != nil {
+		return a.API.Update(ctx, copies.Resource, a.v.record, "")
+	}
+	return a.API.Update(ctx, volumes, a.v.pv, "")
 }
 
 // checkReserved fails unless the PersistentVolume is reserved for the claim.
@@ -103,6 +118,7 @@ func (a *adopter) pointDirectory(ctx context.Context) error {
 		if localvolume.MoveOf(pv).ID != id {
 			*pv = *localvolume.Adopted(pv, id, a.chosen[0].Node, dir)
 		}
+		delete(pv.Annotations, volumedata.LastUsedOnAnnotation)
 		return a.checkUnchanged(pv)
 	})
 }
@@ -116,6 +132,7 @@ func (a *adopter) pointRecord(ctx context.Context) error {
 	}
 	if a.v.record != nil {
 		record = a.v.record.DeepCopy()
+		delete(record.Annotations, volumedata.LastUsedOnAnnotation)
 	}
 	spec := &record.Spec
 	spec.Request = max(spec.Request, roundToMiB(max(a.imageBytes(), a.claimBytes())))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -72,6 +73,9 @@ func (m *Manager) use(ctx context.Context, use Use) (path string, err error) {
 			return "", errors.New("the volume is being moved to another node")
 		case use.Block != (record.Spec.FSType == ""):
 			return "", errors.New("its volumeMode does not match the disk image")
+		}
+		if err := volumedata.CheckNotMisplaced(record); err != nil {
+			return "", err
 		}
 		if err := v.checkServes(record); err != nil {
 			return "", err

@@ -128,15 +128,40 @@ func (d Disks) Actual(v Volume) copies.Spec {
 	return spec
 }
 
-// Lost reports whether every copy that a pod could use is missing, or was on a node that has been deleted. The volume must
-// exist.
+// Lost reports whether the records do not lead to the volume's data. Either they have no copy left, or a restore has pointed
+// them away from a node that still has the data. The volume must exist.
 func (d Disks) Lost(v Volume) bool {
+	_, isElsewhere := d.lastUsed(v)
+	return isElsewhere || d.lacksCopies(v)
+}
+
+// lacksCopies reports whether every copy that a pod could use is missing, or was on a node that has been deleted.
+func (d Disks) lacksCopies(v Volume) bool {
 	spec := d.Actual(v)
 	mayHaveData := func(c copies.Copy) bool {
 		inUse := c.State == copies.Current || spec.Mirror != nil && c.State != copies.Retired && c.Size > 0
 		return inUse && !c.Failed && d.Exists(c.Node)
 	}
 	return !slices.ContainsFunc(spec.Copies, mayHaveData)
+}
+
+// formerData returns the data outside the trash that has another name than the volume, but is labeled with its claim. The
+// claim has used that data at some time. The result is ordered by name and node.
+func (d Disks) formerData(v Volume) (all []Found) {
+	ref := v.Claim()
+	if ref == nil || ref.Name == "" || LabelOf(v.PV).Ephemeral {
+		return nil
+	}
+	for _, name := range d.Names() {
+		for _, f := range d.byName[name] {
+			sameClaim := f.Namespace == ref.Namespace && f.Claim == ref.Name
+			isSnapshot := f.Image != nil && f.Image.Snapshot
+			if sameClaim && name != v.Name && !isSnapshot && !f.InTrash() {
+				all = append(all, f)
+			}
+		}
+	}
+	return all
 }
 
 // Unused returns the data with the volume's name that its records do not use, ordered by node. It leaves out the copies that
@@ -149,6 +174,9 @@ func (d Disks) Unused(v Volume) []Found {
 	spec := v.Spec()
 	lost := d.Lost(v)
 	return slices.DeleteFunc(found, func(f Found) bool {
+		if f.Node == v.singleNode() && d.MayUseOldCopy(v) {
+			return true // the report is from before the restore
+		}
 		if v.Record == nil {
 			move := localvolume.MoveOf(v.PV)
 			arriving := move.Active && move.To == f.Node

@@ -18,6 +18,8 @@
 //	disks.go    the join of reports and records
 //	health.go   a volume's health, and the commands that repair it
 //
+// misplaced.go has the mark with which a restore keeps pods away from an outdated copy.
+//
 // Invariants:
 //
 //   - A report may block a deletion or the creation of an empty volume. It never binds a claim and never grants access.

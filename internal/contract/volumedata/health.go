@@ -32,6 +32,11 @@ type Verdict struct {
 
 // Health judges a volume by its records and by what the nodes report. The volume must exist.
 func (d Disks) Health(v Volume) Verdict {
+	if v.LastUsedOn() != "" {
+		if verdict, ok := d.misplaced(v); ok {
+			return verdict
+		}
+	}
 	spec := d.Actual(v)
 	verdict := Verdict{Verdict: spec.Health(d.Ready)}
 	if verdict.Health != copies.Unavailable {
@@ -44,10 +49,14 @@ func (d Disks) Health(v Volume) Verdict {
 		verdict.Reason += "; " + DescribeHolders(unused)
 		verdict.Command = AdoptCommand(v, unused)
 		verdict.Promote = ""
-		if d.Lost(v) {
+		switch {
+		case d.Lost(v):
 			verdict.Next = "point the volume to that data"
 			verdict.ResolvesItself = false
-		} else {
+		case spec.Mirror == nil && !d.Ready(v.singleNode()):
+			verdict.Next = "if node " + v.singleNode() + " is gone or was renamed, point the volume to that data; " +
+				"otherwise start that node, because its copy may be newer"
+		default:
 			verdict.Next += "; if that data is the one you need, point the volume to it instead"
 		}
 	case d.Lost(v) && d.awaitsReports():
@@ -57,11 +66,26 @@ func (d Disks) Health(v Volume) Verdict {
 	case d.Lost(v):
 		verdict.Reason += "; no node reports any data for it"
 		step, command := d.lastResort(v)
+		if former := d.formerData(v); len(former) > 0 {
+			verdict.Reason += ", but its PVC has also used volume " + former[0].Volume + ", which is on node " + former[0].Node
+			step, command = adoptFormer(former)
+		}
 		verdict.Next = "if a disk is not mounted or a node is off, bring it back; otherwise " + step
 		verdict.Command = command
 		verdict.ResolvesItself = false
 	}
 	return verdict
+}
+
+// adoptFormer says how to give a claim the data that it has used under another volume's name. The command is empty if the
+// operator has to choose among several volumes or copies.
+func adoptFormer(former []Found) (step, command string) {
+	first := former[0]
+	isPair := len(former) == 2 && former[1].Volume == first.Volume && first.IsReplica() && former[1].IsReplica()
+	if len(former) > 1 && !isPair {
+		return "choose among the PVC's Unclaimed data in holt volume list, and adopt it with --replace", ""
+	}
+	return "stop the PVC's pods, and adopt that volume", AdoptCommand(Volume{Name: first.Volume}, former) + " --replace"
 }
 
 // lastResort says what to do with a volume whose data is gone for good. The command may be empty.
@@ -119,7 +143,7 @@ func (d Disks) describeAbsence(volume string, spec *copies.Spec) string {
 // Usable reports whether a pod could use the volume as its records are. The volume must exist.
 func (d Disks) Usable(v Volume) bool {
 	spec := d.Actual(v)
-	return spec.Health(d.Ready).Health != copies.Unavailable
+	return v.LastUsedOn() == "" && spec.Health(d.Ready).Health != copies.Unavailable
 }
 
 // unverified replaces the verdict for a usable volume if one of its nodes cannot confirm that it has the data.

@@ -81,6 +81,7 @@ func Backup(stored map[fsm.Key][]byte, view *fsm.View, now time.Time) (Result, e
 	a.markExistingData()
 	a.stopVolumeDeletions()
 	a.markClaims()
+	a.markMisplaced()
 	a.compareWithPresent()
 	a.updateReports(now)
 

@@ -245,7 +245,7 @@ func TestEffects(t *testing.T) {
 		{"newer at a CSI driver", state{}, state{claim(), external()}, "Orphaned [] "},
 		{"released in the backup", state{retained(local("a"))}, onA, "Orphaned [a] " + adopt + " --node a"},
 		{"moved", onA, state{claim(), local("b")}, "Misplaced [b] " + adopt + " --node b"},
-		{"moved, with data left behind", onA, state{claim(), local("b"), reporting("a", directory)}, "Misplaced [b] " + adopt + " --node b --replace"},
+		{"moved, with data left behind", onA, state{claim(), local("b"), reporting("a", directory)}, "Misplaced [b] " + adopt + " --node b"},
 		{"saved during a move", state{claim(), sized(), midMove}, state{claim(), sized(), record("b")}, "Misplaced [b] " + adopt + " --node b"},
 		{"a replaced replica", state{claim(), sized(), record("a", "b")}, state{claim(), sized(), record("a", "c")}, "Misplaced [a c] " + adopt},
 		{"adopted by another claim", onA, state{otherClaim, with(local("a"), func(pv *corev1.PersistentVolume) {

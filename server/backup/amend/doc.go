@@ -11,6 +11,7 @@
 //	deletions.go   Retain stays, and no deletion of a volume is revived
 //	snapshots.go   the same for volume snapshots
 //	empty.go       no record leads to an empty volume in place of existing data
+//	misplaced.go   no record leads a pod to an outdated copy
 //	effects.go     where the restored records and the data disagree
 //	reports.go     the reports of the restored Nodes
 //

@@ -85,8 +85,7 @@ func (a *amendment) checkPlacement(name string) {
 	about := a.backup.describe(name)
 	switch {
 	case len(held) == 0 && a.allLack(expected):
-		about.Command = importCommand(restored)
-		a.note(snapshotapi.WithoutData, about, "")
+		a.noteWithoutData(restored, about)
 	case len(held) == 0:
 		a.note(snapshotapi.Unverified, about, "")
 	case len(inPlace) == 0, held[0].inUse && len(inPlace) < len(held):
@@ -96,6 +95,26 @@ func (a *amendment) checkPlacement(name string) {
 	case slices.ContainsFunc(inPlace, func(h holding) bool { return h.InTrash() }):
 		a.note(snapshotapi.FromTrash, about, "")
 	}
+}
+
+// noteWithoutData notes a volume whose data is gone. If its claim has received another volume since, that one has the data.
+func (a *amendment) noteWithoutData(restored volumedata.Volume, about snapshotapi.Effect) {
+	if restored.Spec().Snapshot {
+		about.Claim = ""
+		a.note(snapshotapi.WithoutData, about, "a volume snapshot")
+		return
+	}
+	about.Command = importCommand(restored)
+	note := ""
+	if now := a.present.claims[claimKey(about.Namespace, about.Claim)]; now != nil && about.Command != "" {
+		successor := now.Spec.VolumeName
+		held := a.present.holdings(successor)
+		if len(held) > 0 && a.backup.claimOf(a.backup.volumes[successor]) == nil {
+			about.Command = a.adoptCommand(successor, held)
+			note = "the PVC has used volume " + successor + " since"
+		}
+	}
+	a.note(snapshotapi.WithoutData, about, note)
 }
 
 // allLack reports whether the nodes would have reported the data if they had it.
@@ -133,7 +152,8 @@ func (a *amendment) adoptCommand(name string, held []holding) string {
 	usesOtherCopy := slices.ContainsFunc(inUse(a.backup.recorded(name)), func(h holding) bool {
 		return holds(a.present.holdings(name), h.Node) && !holds(chosen, h.Node)
 	})
-	if hasOtherVolume || usesOtherCopy {
+	isMarked := a.backup.volume(name).LastUsedOn() != "" // no pod can use the other copy then
+	if hasOtherVolume || usesOtherCopy && !isMarked {
 		command += " --replace"
 	}
 	return command

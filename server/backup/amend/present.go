@@ -99,6 +99,11 @@ func (p *present) holdings(name string) []holding {
 			all = append(all, holding{Found: found})
 		}
 	}
+	if last := p.volume(name).LastUsedOn(); last != "" { // an earlier restore has pointed the records to another node
+		for i := range all {
+			all[i].inUse = all[i].Node == last
+		}
+	}
 	return all
 }
 

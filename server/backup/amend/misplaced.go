@@ -1,0 +1,41 @@
+package amend
+
+import (
+	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+// markMisplaced keeps pods away from each volume that has left its node since the backup, because that node may still have an
+// outdated copy, even if it has not reported one. Replicas are compared by DRBD instead, and a volume snapshot never changes.
+func (a *amendment) markMisplaced() {
+	for _, name := range a.backup.builtInNames() {
+		restored := a.backup.volume(name)
+		spec := restored.Spec()
+		expected := inUse(a.backup.recorded(name))
+		last := a.present.lastUsedOn(name)
+		switch {
+		case spec.Mirror != nil, spec.Snapshot, len(expected) == 0, last == "":
+		case holds(expected, last):
+			delete(restored.Locator().GetAnnotations(), volumedata.LastUsedOnAnnotation)
+		default:
+			volumeutil.Annotate(restored.Locator(), volumedata.LastUsedOnAnnotation, last)
+		}
+	}
+}
+
+// lastUsedOn returns the node where pods have last used a volume with a single copy, or "" if that is unknown.
+func (p *present) lastUsedOn(name string) string {
+	now := p.volume(name)
+	if node := now.LastUsedOn(); node != "" {
+		return node
+	}
+	held := preferInUse(p.holdings(name))
+	if len(held) != 1 {
+		return ""
+	}
+	deletedThere := !now.Exists() && held[0].InTrash() && !held[0].Discarded
+	if held[0].inUse || deletedThere {
+		return held[0].Node
+	}
+	return ""
+}

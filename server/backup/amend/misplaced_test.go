@@ -1,0 +1,55 @@
+package amend_test
+
+import (
+	"slices"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+func TestNoPodGetsAnOutdatedCopy(t *testing.T) {
+	onA := state{claim(), local("a")}
+	marked := state{claim(), annotated(local("a"), volumedata.LastUsedOnAnnotation, "b"), reporting("b", directory)}
+	missingOnA := node("a", volumedata.Report{Missing: []string{volumeName}})
+	for _, test := range []struct {
+		name            string
+		backup, present state
+		want            string
+	}{
+		{"moved from a node that is down", onA, state{claim(), local("b"), downNode("a")}, "b"},
+		{"moved, with data left behind", onA, state{claim(), local("b"), reporting("a", directory)}, "b"},
+		{"a disk image", state{claim(), sized(), record("a")}, state{claim(), sized(), record("b")}, "b"},
+		{"moved and deleted", onA, state{reporting("b", trashed)}, "b"},
+		{"restored twice", onA, marked, "b"},
+		{"undone", state{claim(), local("b")}, marked, ""},
+		{"the old copy was chosen since", marked, onA, ""},
+		{"no cluster", marked, nil, "b"},
+		{"in place, but not mounted", onA, state{claim(), local("a"), missingOnA, reporting("b", directory)}, ""},
+		{"replicated", state{claim(), sized(), record("a", "b")}, state{claim(), sized(), record("a", "c")}, ""},
+	} {
+		view, _ := restore(t, test.backup, test.present)
+		if got := volumeutil.RecordsNamed(view, volumeName).LastUsedOn(); got != test.want {
+			t.Errorf("%s: last used on %q, want %q", test.name, got, test.want)
+		}
+	}
+	_, result := restore(t, onA, marked)
+	if kindsOf(result) != "Misplaced" {
+		t.Errorf("a second restore has the effects %+v", result.Plan.Effects)
+	}
+}
+
+func TestARefilledClaimIsLedToItsNewVolume(t *testing.T) {
+	refilled := with(claim(), func(c *corev1.PersistentVolumeClaim) { c.Spec.VolumeName = "newer" })
+	newer := with(local("b"), func(pv *corev1.PersistentVolume) { pv.Name = "newer" })
+	_, result := restore(t, state{claim(), local("a")}, state{refilled, newer})
+	advisesAdoption := func(e snapshotapi.Effect) bool {
+		return e.Kind == snapshotapi.WithoutData && e.Command == "holt volume adopt newer web-db -n shop --node b --replace"
+	}
+	if !slices.ContainsFunc(result.Plan.Effects, advisesAdoption) {
+		t.Errorf("got %+v", result.Plan.Effects)
+	}
+}
