@@ -5,6 +5,7 @@
 //
 //   - Credentials and impersonation headers are not passed on.
 //   - A relay ends with its request's context, also after the connection was hijacked.
+//   - Over HTTP/2, a response ends when the target has ended it, even if the client has not finished its upload.
 //   - Each direction holds one buffer of a fixed size.
 //
 // Any goroutine may call the functions.

@@ -10,7 +10,7 @@ import (
 // Front passes a request on to another API server, with its path unchanged. identify sets the headers that name the user.
 func Front(w http.ResponseWriter, r *http.Request, to Target, identify func(http.Header), fail Fail) {
 	proxy := httputil.ReverseProxy{
-		Transport: to.Transport, ErrorHandler: fail, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
+		Transport: endingUpload(r, to.Transport), ErrorHandler: fail, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 		// Rewrite runs after hop-by-hop headers are removed, so a client's Connection header cannot remove the identity.
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme = to.URL.Scheme

@@ -42,7 +42,7 @@ func Proxy(w http.ResponseWriter, r *http.Request, to Target, own http.Header, f
 		}
 		maps.Copy(out.Header, own)
 	}
-	h := proxy.NewUpgradeAwareHandler(to.URL, to.Transport, true, false, fail)
+	h := proxy.NewUpgradeAwareHandler(to.URL, endingUpload(r, to.Transport), true, false, fail)
 	h.ServeHTTP(&closingWriter{ResponseWriter: w, ctx: r.Context()}, out)
 }
 
