@@ -108,6 +108,8 @@ func (u volumeUser) interruptedImageMove(volume string) {
 func (u volumeUser) blockVolume() {
 	u.claim("disk", "sized", "Block")
 	u.refused("holt volume import disk data.tar --node agent-1", "volumeMode Block")
+	u.run("kubectl get pvc disk -o yaml >disk.yaml && ! grep volumes.holt.dev/incomplete disk.yaml")
+	u.refused("echo garbage | holt volume import disk - --node agent-1", "not a tar archive") // this creates the volume
 	u.run("kubectl annotate pvc disk volumes.holt.dev/incomplete-")
 	image, err := os.OpenFile(u.c.Local.DataDir("agent-1")+"/diskimages/"+u.volumeOf("disk")+"/image", os.O_WRONLY, 0)
 	testkit.Must(u.t, err)

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/volumearchive"
 )
 
 // Import describes one import.
@@ -38,6 +40,9 @@ func (c Cluster) Import(ctx context.Context, o Import) error {
 		return err
 	}
 	if err := c.checkUnused(ctx, o.Namespace, o.Claim); err != nil {
+		return err
+	}
+	if o.Archive, err = checkMode(claim, o.Archive); err != nil {
 		return err
 	}
 	if claim, err = c.replaceIfLost(ctx, claim, &o); err != nil {
@@ -62,6 +67,25 @@ func (c Cluster) Import(ctx context.Context, o Import) error {
 			err, o.Claim, o.Namespace, transfer.IncompleteAnnotation)
 	}
 	return err
+}
+
+func isBlockClaim(claim *corev1.PersistentVolumeClaim) bool {
+	return ptr.Deref(claim.Spec.VolumeMode, "") == corev1.PersistentVolumeBlock
+}
+
+// checkMode fails if the archive is for another volumeMode than the claim's, so that no volume is created or marked for it.
+// It reads the start of the archive, and returns a reader of the whole archive.
+func checkMode(claim *corev1.PersistentVolumeClaim, archive io.Reader) (io.Reader, error) {
+	var start bytes.Buffer
+	in, err := volumearchive.NewReader(io.TeeReader(archive, &start))
+	switch {
+	case err != nil: // the agent reports what is wrong with the archive
+	case isBlockClaim(claim) && !in.Block():
+		return nil, fmt.Errorf("the archive holds files, but PVC %s has volumeMode Block; import it into a PVC with volumeMode Filesystem", claim.Name)
+	case !isBlockClaim(claim) && in.Block():
+		return nil, fmt.Errorf("the archive holds a Block volume, but PVC %s has volumeMode Filesystem; import it into a PVC with volumeMode Block", claim.Name)
+	}
+	return io.MultiReader(&start, archive), nil
 }
 
 // fill uploads the archive into the volume of a bound claim. It keeps *marked up to date with whether the claim may carry
@@ -89,7 +113,7 @@ func (c Cluster) fill(ctx context.Context, o Import, marked *bool) error {
 		return explainAgentError(node, err)
 	}
 	wasMarked := *marked
-	if ptr.Deref(claim.Spec.VolumeMode, "") == corev1.PersistentVolumeBlock && !wasMarked {
+	if isBlockClaim(claim) && !wasMarked {
 		*marked = true
 		if err := c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: "true"}); err != nil {
 			return err
