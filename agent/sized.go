@@ -60,6 +60,7 @@ func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *size
 		return nil, err
 	}
 	s.records.Observe(s.Observe)
+	cluster.transfers.Headroom = headroom
 	cluster.transfers.Images = s.Manager
 	cluster.transfers.Inventory = cluster.inventory
 	cluster.inventory.Images = s.Manager

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"time"
@@ -23,20 +24,13 @@ import (
 // annotation that tells the scheduler which disk images the node can take.
 const offerInterval = 10 * time.Second
 
-// room returns how many bytes are available for more images, which may be negative. step is one percent of the disk. One
-// step stays free on top of the headroom, so that the next log line does not get a pod evicted.
+// room returns the datadir.Room for more images. Their directory need not exist yet.
 func (m *Manager) room() (room, step int64, err error) {
-	var disk unix.Statfs_t
-	err = unix.Statfs(m.cfg.Dir, &disk)
-	if err == unix.ENOENT {
-		err = unix.Statfs(filepath.Dir(m.cfg.Dir), &disk)
+	room, step, err = datadir.Room(m.cfg.Dir, m.cfg.Headroom)
+	if errors.Is(err, unix.ENOENT) {
+		return datadir.Room(filepath.Dir(m.cfg.Dir), m.cfg.Headroom)
 	}
-	if err != nil {
-		return 0, 0, fmt.Errorf("measure %s: %w", m.cfg.Dir, err)
-	}
-	capacity := int64(disk.Blocks) * int64(disk.Bsize)
-	step = capacity / 100
-	return int64(disk.Bavail)*int64(disk.Bsize) - m.cfg.Headroom(capacity) - step, step, nil
+	return room, step, err
 }
 
 // ensureRoom fails unless the disk has room for the part of an allocation that is not reserved yet. It takes the room from

@@ -68,7 +68,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 		return err
 	}
 	if v.kind == transfer.Directory {
-		return c.fill(ctx, s.makingRoom(ctx, r.Body))
+		return s.fillLocal(ctx, c, r.Body)
 	}
 	// The empty directory tells a restarted agent to look inside the volume.
 	if err := os.MkdirAll(s.stagingOf(v), 0o700); err != nil {
@@ -92,6 +92,9 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 	in, err := volumearchive.NewReader(archive)
 	if err != nil {
 		return transfer.Conflictf("%v", err)
+	}
+	if c.block && !in.Block() {
+		return transfer.Conflictf("the archive holds files, but the volume has volumeMode Block; import it into a PVC with volumeMode Filesystem")
 	}
 	if c.block {
 		f, err := os.OpenFile(c.path, os.O_RDWR, 0)

@@ -10,6 +10,7 @@
 //   - A volume's directory is removed only if the API shows the outcome of the very move that its work directory records,
 //     and the node that has the volume still exists. That record is removed before a pod or an import changes the data.
 //   - A move never overwrites a directory.
+//   - A move or an import fails rather than fill the disk up to its eviction threshold.
 //
 // A Service is safe for concurrent use, and starts no goroutines.
 package transfer

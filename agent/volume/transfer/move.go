@@ -136,9 +136,9 @@ func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) err
 	if err := s.beginMove(v, m); err != nil {
 		return err
 	}
-	neededBytes, _ := strconv.ParseInt(r.URL.Query().Get("bytes"), 10, 64) // without an estimate, a full disk fails the move later
+	neededBytes, _ := strconv.ParseInt(r.URL.Query().Get("bytes"), 10, 64) // without an estimate, fillLocal still guards the disk
 	if err := s.ensureRoom(ctx, neededBytes); err != nil {
 		return err
 	}
-	return target.fill(ctx, r.Body)
+	return s.fillLocal(ctx, target, r.Body)
 }

@@ -80,7 +80,8 @@ func newWorld(t *testing.T) *world {
 	testkit.Must(t, err)
 	agent := func(node string) *Service {
 		return &Service{API: api, Node: node, Dir: t.TempDir(), PodsDir: t.TempDir(), Inventory: w.trash, Log: slog.New(slog.DiscardHandler),
-			HasNode: func(_ context.Context, name string) (bool, error) { return name != w.removed, nil }}
+			Headroom: func(int64) int64 { return 0 },
+			HasNode:  func(_ context.Context, name string) (bool, error) { return name != w.removed, nil }}
 	}
 	w.a = agent("a")
 	w.b = agent("b")
@@ -373,5 +374,5 @@ func TestAnImportTakesRoomFromTheTrash(t *testing.T) {
 	testkit.Must(t, os.Mkdir(dir, 0o777))
 	testkit.Must(t, w.put(w.a, "import", "", &w.archive))
 	w.wantHolders("a")
-	w.wantTrash(2)
+	w.wantTrash(3)
 }

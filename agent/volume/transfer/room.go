@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -9,53 +10,91 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// ensureRoom fails unless a directory of this size fits on the disk. It takes the room from the trash if that is both
-// necessary and enough.
-func (s *Service) ensureRoom(ctx context.Context, needed int64) error {
-	var free int64
-	var err error
+const (
+	// maxExpansion is about the most that gzip can expand its input.
+	maxExpansion = 1024
+	// minRead is the smallest limit that a roomGuard puts on a read.
+	minRead = 512
+)
+
+var errNoRoom = errors.New("the disk has no room left")
+
+// takeRoom returns the bytes that local volumes may still take, which may be negative. If they are fewer than needed, it
+// first takes the rest from the trash, provided that the trash has enough.
+func (s *Service) takeRoom(ctx context.Context, needed int64) (room int64, err error) {
 	enough := func() bool {
-		var available uint64
-		available, _, err = datadir.Space(s.Dir)
-		free = int64(available)
-		return err != nil || free >= needed
+		room, _, err = datadir.Room(s.Dir, s.Headroom)
+		return err != nil || room >= needed
 	}
-	if !enough() && free+s.Inventory.Bytes(s.Dir) >= needed {
+	if !enough() && room+s.Inventory.Bytes(s.Dir) >= needed {
 		s.Inventory.MakeRoom(ctx, s.Dir, enough)
 	}
+	return room, err
+}
+
+// ensureRoom fails unless a directory of this size fits on the disk.
+func (s *Service) ensureRoom(ctx context.Context, needed int64) error {
+	room, err := s.takeRoom(ctx, needed)
 	if err != nil {
-		return fmt.Errorf("measure the free space in %s: %w", s.Dir, err)
+		return err
 	}
-	if free < needed {
-		return transfer.Conflictf("the volume needs %d MiB, but node %s has only %d MiB free", needed>>20, s.Node, free>>20)
+	if room < needed {
+		const mib = 1 << 20
+		return s.noRoomError(fmt.Sprintf("the volume needs %d MiB", (needed+mib-1)/mib), room)
 	}
 	return nil
 }
 
-// roomMaker reads an archive whose extracted size is unknown, and erases trash whenever the disk is about to fill up.
-type roomMaker struct {
-	archive  io.Reader
-	enough   func() bool
-	makeRoom func()
-	// exhausted is set once the trash has no more room to give, so that not every read asks a server.
-	exhausted bool
+// noRoomError completes problem with the room that the node has, and with the next steps.
+func (s *Service) noRoomError(problem string, room int64) error {
+	advice := fmt.Sprintf("free up space on the disk of %s, or use another node", s.Dir)
+	trash := s.Inventory.Bytes(s.Dir)
+	if trash > 0 {
+		advice += fmt.Sprintf(". The trash holds %d MiB; to erase it, run: holt volume trash empty --node %s", trash>>20, s.Node)
+	}
+	return transfer.Conflictf("%s, but node %s has room for only %d MiB before it gets too close to its eviction threshold; %s",
+		problem, s.Node, max(room, 0)>>20, advice)
 }
 
-// makingRoom wraps the archive of an import into a local volume.
-func (s *Service) makingRoom(ctx context.Context, archive io.Reader) io.Reader {
-	// The margin covers what is written between two reads. A disk that cannot be measured counts as having room.
-	const margin = 16 << 20
-	enough := func() bool {
-		free, size, err := datadir.Space(s.Dir)
-		return err != nil || free >= max(size/100, min(margin, size/4))
+// fillLocal fills a local volume, and gives up before the data takes the disk's headroom.
+func (s *Service) fillLocal(ctx context.Context, c content, archive io.Reader) error {
+	guard := &roomGuard{archive: archive, room: func() (int64, error) { return s.takeRoom(ctx, 0) }}
+	err := c.fill(ctx, guard)
+	if err == nil || guard.err == nil {
+		return err
 	}
-	return &roomMaker{archive: archive, enough: enough, makeRoom: func() { s.Inventory.MakeRoom(ctx, s.Dir, enough) }}
+	// fill has blamed the archive for the failed read, and has removed what it had extracted.
+	if !errors.Is(guard.err, errNoRoom) {
+		return guard.err
+	}
+	room, _, err := datadir.Room(s.Dir, s.Headroom)
+	if err != nil {
+		return err
+	}
+	return s.noRoomError("the new data must fit beside any old data", room)
 }
 
-func (r *roomMaker) Read(p []byte) (int, error) {
-	if !r.exhausted && !r.enough() {
-		r.makeRoom()
-		r.exhausted = !r.enough()
+// roomGuard reads an archive for as long as the disk has room.
+type roomGuard struct {
+	archive io.Reader
+	room    func() (int64, error)
+	// err is why the guard has stopped reading.
+	err error
+}
+
+func (g *roomGuard) Read(p []byte) (int, error) {
+	if g.err != nil {
+		return 0, g.err
 	}
-	return r.archive.Read(p)
+	room, err := g.room()
+	if err == nil && room < 0 {
+		err = errNoRoom
+	}
+	if err != nil {
+		g.err = err
+		return 0, err
+	}
+	// Read so little that even a compressed archive cannot go far beyond the room before the next check.
+	limit := max(room/maxExpansion, minRead)
+	return g.archive.Read(p[:min(int64(len(p)), limit)])
 }

@@ -62,6 +62,8 @@ type Service struct {
 	PodsDir   string
 	Images    Images
 	Inventory Inventory
+	// Headroom returns how many bytes must stay free on a disk of this capacity to avoid evicting pods.
+	Headroom func(capacity int64) int64
 	// HasNode reports whether the cluster has a Node with this name.
 	HasNode func(ctx context.Context, name string) (bool, error)
 	Log     *slog.Logger
