@@ -17,6 +17,7 @@
 //	routes.go   what an administrator can ask a node to do with unused data
 //	disks.go    the join of reports and records
 //	health.go   a volume's health, and the commands that repair it
+//	unused.go   the verdict on unused data, and the command that adopts it
 //
 // misplaced.go has the mark with which a restore keeps pods away from an outdated copy.
 //

@@ -1,0 +1,89 @@
+package volumedata
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+)
+
+// Judge explains one entry of Unused.
+func (d Disks) Judge(v Volume, f Found) Verdict {
+	verdict := Verdict{Verdict: copies.Verdict{Health: Unclaimed}}
+	owner := "an unknown PVC"
+	switch {
+	case f.Image != nil && f.Image.Snapshot:
+		owner = "a volume snapshot"
+	case f.Claim != "":
+		owner = "PVC " + f.Namespace + "/" + f.Claim
+	}
+	discard := fmt.Sprintf("holt volume discard %s --node %s", f.Volume, f.Node)
+	candidates := []Found{f}
+	if f.IsReplica() { // replicas are adopted together, so that DRBD can tell which one is newer
+		candidates = slices.DeleteFunc(d.Unused(v), func(other Found) bool { return !other.IsReplica() })
+	}
+	verdict.Command = AdoptCommand(v, candidates)
+
+	beingDeleted := v.Record != nil && v.Record.DeletionTimestamp != nil || v.PV != nil && v.PV.DeletionTimestamp != nil && v.Claim() == nil
+	if v.Exists() && !beingDeleted && d.Usable(v) {
+		verdict.Command = adoptInto(v, f) + " --node " + f.Node + " --replace"
+	}
+	switch {
+	case f.InTrash() && (!v.Exists() || beingDeleted || !d.Lost(v)):
+		verdict.Health = Trashed
+		verdict.Reason = fmt.Sprintf("deleted data of %s, kept until %s", owner, f.Expires.UTC().Format("2006-01-02 15:04 UTC"))
+		verdict.Next = "bring it back if you still need it"
+	case !v.Exists():
+		verdict.Reason = "data of " + owner + " that no volume refers to"
+		verdict.Next = "attach it to a PVC, or remove it with " + discard
+	case d.Lost(v):
+		verdict.Reason = "data of " + owner + ", whose volume points to another node"
+		verdict.Next = "point the volume to this data"
+	default:
+		verdict.Reason = "another copy of the data of " + owner + ", which may be older or newer than the one in use"
+		verdict.Next = "use this copy instead, or remove it with " + discard
+	}
+	if f.Incomplete {
+		verdict.Reason += "; an import into it has not finished"
+	}
+	return verdict
+}
+
+// AdoptCommand returns the command that attaches the candidates, which must not be empty, to the volume's claim. If the
+// volume has no claim, it uses the one in their label. The command leaves the choice among several candidates to the operator.
+func AdoptCommand(v Volume, candidates []Found) string {
+	command := adoptInto(v, candidates[0])
+	if len(candidates) == 1 && !candidates[0].IsReplica() {
+		command += " --node " + candidates[0].Node
+	}
+	return command
+}
+
+// ReplaceIfTaken adds --replace to a command that adopts the volume, if the claim in that command has another volume. The
+// command may be empty, and claim is nil if it does not exist.
+func ReplaceIfTaken(command, volume string, claim *corev1.PersistentVolumeClaim) string {
+	const flag = " --replace"
+	taken := claim != nil && claim.Spec.VolumeName != "" && claim.Spec.VolumeName != volume
+	if !taken || command == "" {
+		return command
+	}
+	return strings.TrimSuffix(command, flag) + flag
+}
+
+// adoptInto returns the command up to the flags that choose the data.
+func adoptInto(v Volume, f Found) string {
+	if v.snapshot() {
+		return "holt volume adopt " + v.Name
+	}
+	namespace := cmp.Or(f.Namespace, "NAMESPACE")
+	claim := cmp.Or(f.Claim, "CLAIM")
+	if ref := v.Claim(); ref != nil && ValidName(ref.Namespace) && ValidName(ref.Name) {
+		namespace = ref.Namespace
+		claim = ref.Name
+	}
+	return fmt.Sprintf("holt volume adopt %s %s -n %s", v.Name, claim, namespace)
+}
