@@ -38,6 +38,15 @@ type Row struct {
 	FormerClaim     string `json:"formerClaim,omitempty"`
 	// Expires is the earliest time at which data leaves the trash, unless its node runs short of space.
 	Expires time.Time `json:"expires,omitzero"`
+	// Deleted is when the data went to the trash. Discarded is set if it had lost its claim before that.
+	Deleted   time.Time `json:"deleted,omitzero"`
+	Discarded bool      `json:"discarded,omitempty"`
+	// UnusedSince is when the data lost its claim, or when its node noticed that.
+	UnusedSince time.Time `json:"unusedSince,omitzero"`
+	// Candidates counts the pieces of unused data with the same former claim, if there are several. Recency compares this one
+	// with the others.
+	Candidates int                `json:"candidates,omitempty"`
+	Recency    volumedata.Recency `json:"recency,omitempty"`
 }
 
 // List returns the volumes of the classes local, sized and replicated, and the data on the nodes that no volume uses. An empty
@@ -58,7 +67,7 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 	}
 	claims := c.claimsByName(ctx)
 
-	rows := unusedRows(disks, all, claims)
+	rows, ranking := unusedRows(disks, all, claims)
 	mountedOn := map[string]bool{}
 	for _, v := range all {
 		if v.snapshot() {
@@ -66,6 +75,9 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 			continue
 		}
 		row := v.row(disks, claims)
+		if v.records().Retained() {
+			row.showRetained(v.records().AsFound(), ranking)
+		}
 		row.showImport(claims[row.key()])
 		row.Pods = users[row.key()]
 		if row.Pods != nil && disks.Ready(v.node()) && row.isOn(node) {
@@ -83,11 +95,22 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 	for i := range rows {
 		rows[i].UsedBytes = used[rows[i].key()]
 	}
-	slices.SortStableFunc(rows, func(a, b Row) int {
-		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Claim, b.Claim))
-	})
+	slices.SortStableFunc(rows, compareRows)
 	c.noteIncompleteReports(disks)
 	return rows, nil
+}
+
+// compareRows orders rows by their claim. The unused data of one claim stays together, and what was in use last comes first.
+func compareRows(a, b Row) int {
+	order := []volumedata.Recency{volumedata.UsedLast, volumedata.Undecided, volumedata.Older}
+	return cmp.Or(
+		cmp.Compare(a.Namespace, b.Namespace),
+		cmp.Compare(a.Claim, b.Claim),
+		cmp.Compare(a.FormerNamespace, b.FormerNamespace),
+		cmp.Compare(a.FormerClaim, b.FormerClaim),
+		cmp.Compare(slices.Index(order, a.Recency), slices.Index(order, b.Recency)),
+		b.UnusedSince.Compare(a.UnusedSince),
+	)
 }
 
 // noteIfLost reports a volume snapshot whose data is missing, because a snapshot has no row. An empty node means any node.
@@ -159,6 +182,24 @@ func (r *Row) setVerdict(verdict volumedata.Verdict) {
 	r.Note = verdict.Reason
 	r.Next = verdict.Next
 	r.Command = verdict.Command
+}
+
+// showRank says how the row's data compares with the other unused data of its former claim.
+func (r *Row) showRank(f volumedata.Found, ranking volumedata.Ranking) {
+	rank := ranking.Of(f)
+	r.UnusedSince, _ = f.UnusedSince()
+	r.Candidates = rank.Candidates
+	r.Recency = rank.Recency
+	r.Note, r.Next = rank.Explain(r.Note, r.Next)
+}
+
+// showRetained completes the row of a retained volume that has no claim.
+func (r *Row) showRetained(f volumedata.Found, ranking volumedata.Ranking) {
+	history := f.History()
+	if history != "" {
+		r.Note += "; " + history
+	}
+	r.showRank(f, ranking)
 }
 
 // replaceIfTaken completes the row's holt volume adopt if the claim in that command has another volume.
@@ -238,19 +279,25 @@ func (v stored) row(disks survey, claims claimIndex) Row {
 	return row
 }
 
-// unusedRows returns a row for each directory and disk image that the records do not use.
-func unusedRows(disks survey, all []stored, claims claimIndex) []Row {
+// unusedRows returns a row for each directory and disk image that the records do not use. The ranking also covers the
+// retained volumes.
+func unusedRows(disks survey, all []stored, claims claimIndex) ([]Row, volumedata.Ranking) {
 	byName := map[string]stored{}
+	var retained []volumedata.Volume
 	for _, v := range all {
 		byName[v.name] = v
+		if v.records().Retained() && !disks.Lost(v.records()) {
+			retained = append(retained, v.records())
+		}
 	}
+	var unused []volumedata.Found
 	rows := []Row{}
 	for _, name := range disks.Names() {
 		v := byName[name]
 		v.name = name
 		for _, f := range disks.Unused(v.records()) {
 			row := Row{Volume: name, Class: f.Class, Nodes: []string{f.Node}, Bytes: f.Bytes,
-				FormerNamespace: f.Namespace, FormerClaim: f.Claim, Expires: f.Expires}
+				FormerNamespace: f.Namespace, FormerClaim: f.Claim, Expires: f.Expires, Deleted: f.Deleted, Discarded: f.WasDiscarded()}
 			if f.Image != nil {
 				row.Bytes = f.Image.Size
 			}
@@ -259,7 +306,13 @@ func unusedRows(disks survey, all []stored, claims claimIndex) []Row {
 				row.replaceIfTaken(claims[row.formerKey()])
 			}
 			rows = append(rows, row)
+			unused = append(unused, f)
 		}
 	}
-	return rows
+	ranking := volumedata.NewRanking(unused, retained)
+	for i, f := range unused {
+		rows[i].showRank(f, ranking)
+	}
+	slices.SortStableFunc(rows, compareRows)
+	return rows, ranking
 }

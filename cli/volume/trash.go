@@ -42,7 +42,7 @@ func (c Cluster) Trash(ctx context.Context) (Trash, error) {
 	if err != nil {
 		return Trash{}, err
 	}
-	rows := unusedRows(disks, all, c.claimsByName(ctx))
+	rows, _ := unusedRows(disks, all, c.claimsByName(ctx))
 	c.noteIncompleteReports(disks)
 	trash := Trash{On: keep > 0, Volumes: slices.DeleteFunc(rows, func(r Row) bool { return r.Expires.IsZero() })}
 	if trash.On {
@@ -234,6 +234,9 @@ func (c Cluster) Discard(ctx context.Context, name, node string, confirm Confirm
 		if v.pv != nil && volumedata.LabelOf(v.pv).Ephemeral {
 			action = "An ephemeral volume skips the trash, so this erases"
 		}
+		if disks.filesAreGone(v) {
+			action = "No node reports any files of this volume, so nothing goes to the trash. This removes the records of"
+		}
 		return c.discardRecords(ctx, v, node, func() error { return confirm(action + ":\n  volume " + name + " on " + describeNodes(v.nodes())) })
 	}
 	plan := action + ":"
@@ -253,6 +256,12 @@ func (c Cluster) Discard(ctx context.Context, name, node string, confirm Confirm
 		c.notef("Discarded %s.", describeData(f))
 	}
 	return nil
+}
+
+// filesAreGone reports whether each node of the volume lacks its files, or has left the cluster.
+func (s survey) filesAreGone(v stored) bool {
+	mayHaveFiles := func(node string) bool { return s.Exists(node) && !s.Missing(node, v.name) }
+	return v.records().Exists() && !slices.ContainsFunc(v.nodes(), mayHaveFiles)
 }
 
 // discardRecords deletes a retained volume whose claim is gone.
@@ -288,6 +297,7 @@ func (c Cluster) discardRecords(ctx context.Context, v stored, node string, conf
 		v.pv.Spec.ClaimRef.UID = cmp.Or(v.pv.Spec.ClaimRef.UID, "discarded")
 		v.pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimDelete
 		delete(v.pv.Annotations, adoptingAnnotation)
+		metav1.SetMetaDataAnnotation(&v.pv.ObjectMeta, volumedata.DiscardedAnnotation, "true")
 		err = c.API.Update(ctx, volumes, v.pv, "")
 	}
 	if err != nil {

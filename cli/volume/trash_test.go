@@ -72,6 +72,12 @@ func TestDiscard(t *testing.T) {
 			testkit.Must(s.t, s.Discard(s.context(), s.name, "", agree))
 			s.awaitDeletion()
 		},
+		"a retained volume without files": func(s *scene) {
+			s.use(s.data("local"), "a")
+			s.release()
+			s.lose("a")
+			s.wantRejected(s.Discard(s.context(), s.name, "", decline), "nothing goes to the trash")
+		},
 		"an interrupted adoption": func(s *scene) {
 			s.interruptAdoption()
 			testkit.Must(s.t, s.Discard(s.context(), s.name, "", agree))
@@ -152,6 +158,25 @@ func TestTheRowsOfTheList(t *testing.T) {
 			s.follow(s.row(copies.Healthy).Command)
 			s.wantBound("a")
 			s.wantPolicy(s.name, corev1.PersistentVolumeReclaimDelete)
+		},
+		"several candidates": func(s *scene) {
+			s.use(s.data("local"), "a")
+			s.release()
+			stale := trashed(s.data("local"))
+			stale.Volume = "a-" + s.name
+			stale.Unclaimed = time.Now().Add(-time.Hour)
+			s.report("b", stale)
+			rows, err := s.List(s.context(), "")
+			testkit.Must(s.t, err)
+			rows = slices.DeleteFunc(rows, func(r Row) bool { return r.FormerNamespace != s.name })
+			if len(rows) != 2 || rows[0].Volume != s.name || rows[0].Recency != volumedata.UsedLast || !rows[1].Discarded {
+				s.t.Fatalf("got %+v", rows)
+			}
+			trash, err := s.Trash(s.context())
+			testkit.Must(s.t, err)
+			if step := NextSteps(trash.Volumes)[0]; !strings.Contains(step, "OLDER, because its PVC used "+s.name) {
+				s.t.Error(step)
+			}
 		},
 		"a retained volume whose claim has other data": func(s *scene) {
 			s.use(s.data("local"), "a")

@@ -63,6 +63,7 @@ type Examiner struct {
 	mounted   map[string]map[nodestats.ClaimRef]nodestats.FS // by node
 	disks     *volumedata.Disks
 	unused    *[]volumeutil.UnusedData
+	ranking   volumedata.Ranking // set along with unused
 	sites     *ingress.Examiner
 	siteNodes []*corev1.Node
 	probes    int

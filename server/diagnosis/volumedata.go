@@ -35,12 +35,35 @@ func (x *Examiner) Disks() volumedata.Disks {
 func (x *Examiner) UnusedData() []volumeutil.UnusedData {
 	if x.unused == nil {
 		all := slices.Collect(volumeutil.Unused(x.View, x.Disks()))
+		ranking := x.rank(all)
 		for i, data := range all {
+			rank := ranking.Of(data.Found)
+			all[i].Verdict.Reason, all[i].Verdict.Next = rank.Explain(data.Verdict.Reason, data.Verdict.Next)
 			all[i].Verdict.Command = x.replaceIfTaken(data.Verdict.Command, data.Found)
 		}
 		x.unused = &all
+		x.ranking = ranking
 	}
 	return *x.unused
+}
+
+// rank compares the unused data and the retained volumes of each claim.
+func (x *Examiner) rank(unused []volumeutil.UnusedData) volumedata.Ranking {
+	if len(unused) == 0 {
+		return volumedata.Ranking{}
+	}
+	var found []volumedata.Found
+	for _, data := range unused {
+		found = append(found, data.Found)
+	}
+	var retained []volumedata.Volume
+	for pv := range volumeutil.All(x.View) {
+		volume := volumeutil.RecordsOf(x.View, pv)
+		if volume.Retained() && !x.Disks().Lost(volume) {
+			retained = append(retained, volume)
+		}
+	}
+	return volumedata.NewRanking(found, retained)
 }
 
 // replaceIfTaken completes the command that adopts the data. If the volume has no claim, that command uses the one in the
@@ -176,7 +199,13 @@ func (v visit) diskReport(n *corev1.Node) {
 func (v visit) unusedOn(node string) {
 	var unclaimed, trashed []string
 	var verdict volumedata.Verdict
+	var recency volumedata.Recency
+	var contested []volumeutil.UnusedData
 	for _, data := range v.UnusedData() {
+		rank := v.ranking.Of(data.Found)
+		if data.Node == node && rank.Candidates > 0 {
+			contested = append(contested, data)
+		}
 		switch {
 		case data.Node != node:
 		case data.Verdict.Health == volumedata.Trashed:
@@ -184,10 +213,14 @@ func (v visit) unusedOn(node string) {
 		default:
 			unclaimed = append(unclaimed, data.Volume)
 			verdict = data.Verdict
+			recency = rank.Recency
 		}
 	}
 	if len(trashed) > 0 {
 		v.note("its trash holds %s", describeVolumes(trashed))
+	}
+	for _, data := range contested[:min(len(contested), maxListedVolumes)] {
+		v.note("volume %s is %s", data.Volume, data.Verdict.Reason)
 	}
 	if len(unclaimed) == 0 {
 		return
@@ -201,6 +234,10 @@ func (v visit) unusedOn(node string) {
 	volume := volumeutil.RecordsNamed(v.View, unclaimed[0])
 	if v.Survey && volume.Exists() && !v.Disks().Lost(volume) {
 		verdict.Command = ""
+	}
+	if recency == volumedata.Older || recency == volumedata.Undecided {
+		verdict.Next = "compare the candidates before you adopt one"
+		verdict.Command = listVolumes
 	}
 	v.warn(whyapi.Joined(cause, verdict.Reason), verdict.Next, verdict.Command)
 }

@@ -204,3 +204,15 @@ func TestAHeldClaimShowsItsCommand(t *testing.T) {
 		wantFirst(t, c, diagnosis.Examiner{}, podKey, pattern)
 	}
 }
+
+func TestOlderDataIsNotOfferedForAdoption(t *testing.T) {
+	stale := dataOf("stale")
+	stale.Data[0].Unclaimed = time.Now().Add(-time.Hour)
+	deleted := dataOf("real")
+	deleted.Data[0].Deleted = time.Now()
+	c := reporting(t, stale, deleted)
+	wantFirst(t, c, diagnosis.Examiner{Survey: true}, nodeKey("a"), `OLDER.*unclaimed since.* \$ holt volume list$`)
+	if text := wantFirst(t, c, diagnosis.Examiner{}, nodeKey("b"), ""); !strings.Contains(text, "volume real is used last of 2") {
+		t.Error(text)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -87,6 +88,9 @@ func (i *Inventory) discard(ctx context.Context, k key) error {
 	t, err := i.readTag(k)
 	if err != nil {
 		return err
+	}
+	if t.Unclaimed.IsZero() {
+		t.Unclaimed = reportedTime(time.Now())
 	}
 	t.Mark = mark{Discarded: where == elsewhere}
 	return i.putOrErase(ctx, k, t)

@@ -62,7 +62,7 @@ func (i *Inventory) deleteDir(ctx context.Context, pv *corev1.PersistentVolume) 
 		return err
 	}
 	k := key{transfer.Directory, pv.Name}
-	t := tag{Label: volumedata.LabelOf(pv)}
+	t := tag{Label: volumedata.LabelOf(pv), RecordDeleted: deletionTime(pv.ObjectMeta)}
 	if t.Ephemeral || isGone(path) {
 		return i.erase(ctx, k)
 	}

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/agent/volume/sized"
@@ -180,11 +179,11 @@ func (i *Inventory) describe(k key, found disk) (volumedata.Data, error) {
 	if tagErr == nil {
 		i.track(k, t) // a request may come before the first Update
 	}
-	data := volumedata.Data{Volume: k.name, Kind: k.kind, Label: t.Label}
+	data := volumedata.Data{Volume: k.name, Kind: k.kind, Label: t.Label, RecordDeleted: t.RecordDeleted, Unclaimed: t.Unclaimed}
 	if item := i.trashed[k]; item != nil {
-		data.Deleted = item.Deleted.UTC().Truncate(time.Second)
+		data.Deleted = reportedTime(item.Deleted)
 		data.Discarded = item.Discarded
-		data.Expires = item.deadline.UTC().Truncate(time.Second)
+		data.Expires = reportedTime(item.deadline)
 	}
 	i.mu.Unlock()
 	if !k.isImage() {

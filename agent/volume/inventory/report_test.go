@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -53,7 +54,13 @@ func TestDataWithoutARecordIsReportedWithItsLabel(t *testing.T) {
 		{Volume: "image", Kind: transfer.Image, Label: volumedata.Label{Namespace: "shop", Claim: "image", Class: copies.SizedClass},
 			Image: &volumedata.Image{ID: 1, Size: imageSize, Capacity: imageSize, FSType: "xfs", Replica: true}},
 	}
-	if got := n.update().Data; !reflect.DeepEqual(got, want) {
+	got := n.update().Data
+	for i := range min(len(got), len(want)) {
+		if time.Since(got[i].Unclaimed) < time.Minute {
+			want[i].Unclaimed = got[i].Unclaimed
+		}
+	}
+	if !reflect.DeepEqual(got, want) || got[0].Unclaimed.IsZero() {
 		t.Errorf("the report is %s", n.report)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumedata"
@@ -31,6 +33,9 @@ type tag struct {
 	Snapshot bool   `json:"snapshot,omitempty"`
 	FSType   string `json:"fsType,omitempty"`
 	Capacity int64  `json:"capacity,omitempty"`
+	// RecordDeleted and Unclaimed are as in volumedata.Data. They are cleared when a record uses the data again.
+	RecordDeleted time.Time `json:"recordDeleted,omitzero"`
+	Unclaimed     time.Time `json:"unclaimed,omitzero"`
 	// Mark is zero unless the data is in the trash.
 	Mark mark `json:"trash,omitzero"`
 }
@@ -170,10 +175,14 @@ func (i *Inventory) unmark(k key, t tag) error {
 
 // updateTags labels the data that a record uses, which also takes it out of the trash. It forgets data that is gone.
 func (i *Inventory) updateTags(found disk) {
-	desired := i.desiredTags(i.Cached())
+	records := i.Cached()
+	desired := i.desiredTags(records)
 	var errs []error
 	for _, k := range found.keys() {
 		errs = append(errs, i.updateTag(k, desired))
+	}
+	for _, data := range i.compare(found, records).Data {
+		errs = append(errs, i.noteUnclaimed(key{data.Kind, data.Volume}))
 	}
 	errs = append(errs, i.removeOrphanedTags())
 	if err := errors.Join(errs...); err != nil {
@@ -205,6 +214,30 @@ func (i *Inventory) updateTag(k key, desired map[key]tag) error {
 		return i.unmark(k, want)
 	}
 	return i.storeTag(k, want, datadir.Put) // if a power cut damages the label, the next agent writes it again
+}
+
+// noteUnclaimed stores when the data of a claim was first seen without a record. Data without a label gets no tag, because
+// holt reset takes a tag as proof that a directory is Holt's.
+func (i *Inventory) noteUnclaimed(k key) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	t, err := i.readTag(k)
+	if err != nil || t.Claim == "" || t.inTrash() || !t.Unclaimed.IsZero() {
+		return err
+	}
+	t.Unclaimed = reportedTime(time.Now())
+	return i.writeTag(k, t)
+}
+
+// reportedTime returns a time with the precision that reports have.
+func reportedTime(t time.Time) time.Time { return t.UTC().Truncate(time.Second) }
+
+// deletionTime returns the zero time for a record that is not being deleted.
+func deletionTime(record metav1.ObjectMeta) time.Time {
+	if record.DeletionTimestamp == nil {
+		return time.Time{}
+	}
+	return reportedTime(record.DeletionTimestamp.Time)
 }
 
 // desiredTags returns the tags of the data that is in use and not being deleted.

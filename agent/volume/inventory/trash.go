@@ -26,8 +26,8 @@ import (
 const (
 	// erasedReason is the reason of the Event about data that has left the trash.
 	erasedReason = "VolumeTrashErased"
-	// saveInterval is how often a mark's remaining time is saved. A restart of the agent adds at most this much to it.
-	saveInterval = 10 * time.Minute
+	// maxSaveInterval is the longest time between two saves of a mark's remaining time.
+	maxSaveInterval = 10 * time.Minute
 )
 
 // errNeeded means that data in the trash was not erased, because a record has its name.
@@ -42,6 +42,8 @@ type trashItem struct {
 	label volumedata.Label
 	// deadline has a monotonic clock reading, so setting the clock does not move it.
 	deadline time.Time
+	// tracked is when this agent began to count the time.
+	tracked time.Time
 }
 
 // track keeps trashed in line with a tag that was just read or written. The caller holds mu.
@@ -56,7 +58,8 @@ func (i *Inventory) track(k key, t tag) {
 		if i.trashed == nil {
 			i.trashed = map[key]*trashItem{}
 		}
-		i.trashed[k] = &trashItem{key: k, mark: t.Mark, label: t.Label, deadline: time.Now().Add(t.Mark.Remaining)}
+		now := time.Now()
+		i.trashed[k] = &trashItem{key: k, mark: t.Mark, label: t.Label, deadline: now.Add(t.Mark.Remaining), tracked: now}
 	}
 }
 
@@ -78,6 +81,7 @@ func (i *Inventory) Put(ctx context.Context, record *copies.VolumeCopies) (kept 
 	if t.Snapshot || t.Ephemeral {
 		return false, nil
 	}
+	t.RecordDeleted = deletionTime(record.ObjectMeta)
 	return i.put(ctx, key{transfer.Image, record.Name}, t)
 }
 
@@ -224,13 +228,19 @@ func (i *Inventory) hasRoom(dir string) bool {
 	return err != nil || int64(free) >= max(i.Headroom(int64(size))/2, onePercent)
 }
 
+// saveInterval is short at first, so that the data also expires if the agent keeps restarting or crashing. It then grows to
+// spare the disk.
+func (item *trashItem) saveInterval() time.Duration {
+	return min(max(time.Since(item.tracked)/10, Interval/2), maxSaveInterval)
+}
+
 // saveRemaining updates the time that a mark has left, if it is saveInterval out of date. If that fails, the data only stays
 // longer after a restart.
 func (i *Inventory) saveRemaining(k key) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	item := i.trashed[k]
-	if item == nil || item.Remaining-time.Until(item.deadline) < saveInterval {
+	if item == nil || item.Remaining-time.Until(item.deadline) < item.saveInterval() {
 		return
 	}
 	t, err := i.readTag(k)

@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -226,4 +227,51 @@ func TestDataLeavesTheTrashOnAFullDisk(t *testing.T) {
 	clear(n.volumes)
 	n.restart()
 	n.wantReport("unclaimed adopted", "unclaimed restored")
+}
+
+func TestFrequentRestartsDoNotKeepTheTrashForever(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.setting = volumedata.TrashSetting(5 * time.Minute)
+		n.trash("v", 1)
+		for range 6 {
+			n.restart()
+			n.update()
+			time.Sleep(time.Minute)
+			n.update()
+		}
+		n.wantDirs()
+	})
+}
+
+func TestTheNodeRemembersHowDataLostItsClaim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		backup := n.addVolume("old", 1)
+		n.update()
+		clear(n.volumes)
+		n.update()
+		time.Sleep(time.Minute)
+		n.trash("real", 1)
+		time.Sleep(time.Minute)
+		testkit.Must(t, n.ask(transfer.Directory, "old", volumedata.Discard))
+		n.restart()
+		want := map[string]string{
+			"old":  "unclaimed since 2000-01-01 00:00:00 UTC or earlier, and discarded at 2000-01-01 00:02:00 UTC",
+			"real": "deleted at 2000-01-01 00:01:00 UTC while it was the PVC's volume",
+		}
+		n.wantReport("trashed old", "trashed real")
+		for _, data := range n.update().Data {
+			if data.History() != want[data.Volume] {
+				t.Errorf("%s: %s", data.Volume, data.History())
+			}
+		}
+
+		n.volumes["old"] = backup
+		n.update()
+		clear(n.volumes)
+		if data := n.update().Data[0]; !data.Unclaimed.Equal(time.Now()) {
+			t.Errorf("after another use, the data is %s", data.History())
+		}
+	})
 }

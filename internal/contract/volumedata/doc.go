@@ -18,6 +18,7 @@
 //	disks.go    the join of reports and records
 //	health.go   a volume's health, and the commands that repair it
 //	unused.go   the verdict on unused data, and the command that adopts it
+//	recency.go  which unused data of one claim was in use last
 //
 // misplaced.go has the mark with which a restore keeps pods away from an outdated copy.
 //

@@ -2,6 +2,7 @@ package volumedata
 
 import (
 	"encoding/json"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -15,6 +16,8 @@ const (
 	LabelAnnotation = "volumes.holt.dev/label"
 	// EphemeralAnnotation of a PersistentVolume says that it was provisioned for a generic ephemeral volume of a pod.
 	EphemeralAnnotation = "volumes.holt.dev/ephemeral"
+	// DiscardedAnnotation of a PersistentVolume says that it was retained until holt volume discard changed its policy.
+	DiscardedAnnotation = "volumes.holt.dev/discarded"
 )
 
 // Label says what a volume was used for. The agent stores it next to the data, so that people can recognize the data once
@@ -31,6 +34,8 @@ type Label struct {
 	Ephemeral bool `json:"ephemeral,omitempty"`
 	// Incomplete is set while an import has not finished. The leader copies that mark from the claim to the PersistentVolume.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// Released is when a retained volume lost its claim. It is in UTC, so labels can be compared with ==.
+	Released time.Time `json:"released,omitzero"`
 }
 
 // LabelOf returns the label for the data of a PersistentVolume.
@@ -45,6 +50,11 @@ func LabelOf(pv *corev1.PersistentVolume) Label {
 	if ref := pv.Spec.ClaimRef; ref != nil {
 		label.Namespace = ref.Namespace
 		label.Claim = ref.Name
+	}
+	retained := label.Retain || pv.Annotations[DiscardedAnnotation] != ""
+	since := pv.Status.LastPhaseTransitionTime
+	if retained && pv.Status.Phase == corev1.VolumeReleased && since != nil {
+		label.Released = since.UTC().Truncate(time.Second)
 	}
 	if !label.valid() { // the API does not check the names in a claimRef
 		label.Namespace = ""

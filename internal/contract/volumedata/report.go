@@ -55,6 +55,10 @@ type Data struct {
 	Expires time.Time `json:"expires,omitzero"`
 	// Discarded is set if an administrator has put this copy into the trash although its volume has data elsewhere.
 	Discarded bool `json:"discarded,omitempty"`
+	// RecordDeleted is when the deletion of the data's record began. It is well before Deleted if the node was down.
+	RecordDeleted time.Time `json:"recordDeleted,omitzero"`
+	// Unclaimed is when the node noticed that no record uses the data, which may be long after its last use.
+	Unclaimed time.Time `json:"unclaimed,omitzero"`
 }
 
 // Image has the facts that a new record needs in order to use a disk image.
@@ -72,6 +76,11 @@ type Image struct {
 
 // InTrash reports whether the data will be erased when its time is up.
 func (d Data) InTrash() bool { return !d.Deleted.IsZero() }
+
+// WasDiscarded reports whether the data is in the trash, and had lost its claim before it went there.
+func (d Data) WasDiscarded() bool {
+	return d.InTrash() && (d.Discarded || !d.Unclaimed.IsZero() || !d.Released.IsZero())
+}
 
 // IsReplica reports whether the data is a copy of a replicated volume.
 func (d Data) IsReplica() bool { return d.Image != nil && d.Image.Replica }

@@ -43,14 +43,30 @@ func (d Disks) Judge(v Volume, f Found) Verdict {
 	case d.Lost(v):
 		verdict.Reason = "data of " + owner + ", whose volume points to another node"
 		verdict.Next = "point the volume to this data"
+	case !d.confirmed(v):
+		verdict.Reason = "data of " + owner + ", which may be its only copy, because the volume's own node has not confirmed that it has one"
+		verdict.Next = "point the volume to this data, unless the volume's own node still has the data that you need"
 	default:
 		verdict.Reason = "another copy of the data of " + owner + ", which may be older or newer than the one in use"
 		verdict.Next = "use this copy instead, or remove it with " + discard
+	}
+	history := f.History()
+	if history != "" {
+		verdict.Reason += "; " + history
 	}
 	if f.Incomplete {
 		verdict.Reason += "; an import into it has not finished"
 	}
 	return verdict
+}
+
+// confirmed reports whether a Ready node has checked its disk and found a Current copy of the volume, which must exist.
+func (d Disks) confirmed(v Volume) bool {
+	return slices.ContainsFunc(d.Actual(v).Copies, func(c copies.Copy) bool {
+		report, reported := d.Report(c.Node)
+		checked := reported && report.Restored.IsZero() && report.Problem == ""
+		return c.State == copies.Current && !c.Failed && d.Ready(c.Node) && checked
+	})
 }
 
 // AdoptCommand returns the command that attaches the candidates, which must not be empty, to the volume's claim. If the

@@ -23,6 +23,9 @@ func TestUnclaimedDataIsOneWarningForEachNode(t *testing.T) {
 	for i := range 200 {
 		many.Data = append(many.Data, directory(fmt.Sprintf("v%03d", i)))
 	}
+	for i := range many.Data {
+		many.Data[i].Claim = "other" // so that pvc-1 is the only candidate for its claim
+	}
 	one := volumedata.Report{Data: []volumedata.Data{directory("pvc-1")}}
 	wantProblems(t, input(cluster(t, reportingNode("a", one), reportingNode("b", many))),
 		"warning node/a: has unclaimed data of volume pvc-1: data of PVC shop/db that no volume refers to $ holt volume adopt pvc-1 db -n shop --node a",
