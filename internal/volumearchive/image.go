@@ -27,8 +27,11 @@ func WriteImage(w io.Writer, image *os.File) error {
 	return out.close()
 }
 
+// ErrTooLarge means that ExtractImage has written nothing, because the image does not fit. Its text is the next step.
+var ErrTooLarge = errors.New("raise the claim's request")
+
 // ExtractImage overwrites a block device or a disk image, syncs it, and verifies it by reading it back. Any space beyond
-// the end of the archived image is zeroed. After an error, the content is undefined.
+// the end of the archived image is zeroed. After an error other than ErrTooLarge, the content is undefined.
 func (r *Reader) ExtractImage(ctx context.Context, image *os.File) error {
 	if !r.Block() {
 		return errors.New("the archive holds files, but the volume has volumeMode Block")
@@ -50,16 +53,19 @@ func (r *Reader) ExtractImage(ctx context.Context, image *os.File) error {
 	entries := 0
 	err = r.each(func(h *tar.Header, content io.Reader) error {
 		entries++
+		if entries > 1 {
+			return damaged(errors.New("it has more than one image"))
+		}
 		if h.Size > room {
-			return fmt.Errorf("it has %d bytes, but the volume has only %d; raise the claim's request", h.Size, room)
+			return fmt.Errorf("it has %d bytes, but the volume has only %d; %w", h.Size, room, ErrTooLarge)
 		}
 		return sent.content(ctx, io.MultiReader(content, zeros{}), room, store)
 	})
 	if err != nil {
 		return err
 	}
-	if entries != 1 {
-		return damaged(fmt.Errorf("it has %d images", entries))
+	if entries == 0 {
+		return damaged(errors.New("it has no image"))
 	}
 	if err := image.Sync(); err != nil {
 		return err

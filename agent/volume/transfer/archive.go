@@ -102,6 +102,9 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 			return err
 		}
 		extractErr := in.ExtractImage(ctx, f)
+		if errors.Is(extractErr, volumearchive.ErrTooLarge) {
+			extractErr = transfer.Conflictf("%v", extractErr)
+		}
 		return errors.Join(extractErr, f.Close())
 	}
 	next := filepath.Join(c.staging, "content")
