@@ -114,7 +114,7 @@ func (v visit) localVolume(pv *corev1.PersistentVolume) {
 	v.otherCopies(volume, verdict)
 
 	// Surveys and the diagnoses of pods and workloads report a node that is not Ready by themselves.
-	onlyNodeIsDown := verdict.Health == copies.Unavailable && !v.Disks().Lost(volume)
+	onlyNodeIsDown := verdict.Health == copies.Unavailable && !v.Disks().Lost(volume) && volume.LastUsedOn() == ""
 	reportsNode := v.Survey || v.Live || len(v.chain) > 0
 	if verdict.Health == copies.Healthy || onlyNodeIsDown && reportsNode {
 		return
