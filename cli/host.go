@@ -28,6 +28,10 @@ func newHost() *cobra.Command {
 			}
 			return cluster.Kill(ctx, host)
 		})
+	kill.Long = `Simulate a power failure: kill all of a host's processes at once, but keep its disks.
+
+As after a real power failure, a file system that you have mounted on the host's data directory is unmounted.
+Mount it again before you start the host.`
 	kill.Flags().BoolVar(&process, "process", false, "only kill the holt process, as kill -9 does; pods keep running")
 	cmd.AddCommand(
 		newHostList("list", "holt host list"),
