@@ -48,7 +48,7 @@ func (d Disks) Judge(v Volume, f Found) Verdict {
 		verdict.Next = "point the volume to this data, unless the volume's own node still has the data that you need"
 	default:
 		verdict.Reason = "another copy of the data of " + owner + ", which may be older or newer than the one in use"
-		verdict.Next = "use this copy instead, or remove it with " + discard
+		verdict.Next = "use this copy instead, or compare the two and, if you are sure that this one is outdated, remove it with " + discard
 	}
 	history := f.History()
 	if history != "" {

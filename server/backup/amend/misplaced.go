@@ -25,17 +25,13 @@ func (a *amendment) markMisplaced() {
 
 // lastUsedOn returns the node where pods have last used a volume with a single copy, or "" if that is unknown.
 func (p *present) lastUsedOn(name string) string {
-	now := p.volume(name)
-	if node := now.LastUsedOn(); node != "" {
-		return node
+	marked := p.volume(name).LastUsedOn()
+	if marked != "" {
+		return marked
 	}
-	held := preferInUse(p.holdings(name))
-	if len(held) != 1 {
+	used := inUse(p.holdings(name))
+	if len(used) != 1 {
 		return ""
 	}
-	deletedThere := !now.Exists() && held[0].InTrash() && !held[0].Discarded
-	if held[0].inUse || deletedThere {
-		return held[0].Node
-	}
-	return ""
+	return used[0].Node
 }

@@ -14,6 +14,7 @@ import (
 func TestNoPodGetsAnOutdatedCopy(t *testing.T) {
 	onA := state{claim(), local("a")}
 	marked := state{claim(), annotated(local("a"), volumedata.LastUsedOnAnnotation, "b"), reporting("b", directory)}
+	deletedOnB := state{reporting("a", directory), reporting("b", trashed)}
 	missingOnA := node("a", volumedata.Report{Missing: []string{volumeName}})
 	for _, test := range []struct {
 		name            string
@@ -24,6 +25,8 @@ func TestNoPodGetsAnOutdatedCopy(t *testing.T) {
 		{"moved, with data left behind", onA, state{claim(), local("b"), reporting("a", directory)}, "b"},
 		{"a disk image", state{claim(), sized(), record("a")}, state{claim(), sized(), record("b")}, "b"},
 		{"moved and deleted", onA, state{reporting("b", trashed)}, "b"},
+		{"moved and deleted, with data left behind", onA, deletedOnB, "b"},
+		{"deleted there, with data left behind", state{claim(), local("b")}, deletedOnB, ""},
 		{"restored twice", onA, marked, "b"},
 		{"undone", state{claim(), local("b")}, marked, ""},
 		{"the old copy was chosen since", marked, onA, ""},
@@ -36,9 +39,11 @@ func TestNoPodGetsAnOutdatedCopy(t *testing.T) {
 			t.Errorf("%s: last used on %q, want %q", test.name, got, test.want)
 		}
 	}
-	_, result := restore(t, onA, marked)
-	if kindsOf(result) != "Misplaced" {
-		t.Errorf("a second restore has the effects %+v", result.Plan.Effects)
+	for name, present := range map[string]state{"a second restore": marked, "a restore after a deletion": deletedOnB} {
+		_, result := restore(t, onA, present)
+		if kindsOf(result) != "Misplaced" {
+			t.Errorf("%s has the effects %+v", name, result.Plan.Effects)
+		}
 	}
 }
 

@@ -147,7 +147,7 @@ func terminating(obj metav1.Object) bool { return obj.GetDeletionTimestamp() != 
 // holding is one node's data for a volume.
 type holding struct {
 	volumedata.Found
-	// inUse is set if a record says that pods use this copy.
+	// inUse is set if a record says that pods use this copy, or if they used it last.
 	inUse bool
 }
 

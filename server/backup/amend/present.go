@@ -3,6 +3,7 @@ package amend
 import (
 	"maps"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -99,12 +100,30 @@ func (p *present) holdings(name string) []holding {
 			all = append(all, holding{Found: found})
 		}
 	}
-	if last := p.volume(name).LastUsedOn(); last != "" { // an earlier restore has pointed the records to another node
+	last := p.volume(name).LastUsedOn() // an earlier restore has pointed the records to another node
+	if !p.volume(name).Exists() {
+		last = deletedLastOn(all)
+	}
+	if last != "" {
 		for i := range all {
 			all[i].inUse = all[i].Node == last
 		}
 	}
 	return all
+}
+
+// deletedLastOn returns the node whose copy was the volume's when the volume was last deleted, or "" if the trash has no such
+// copy. Replicas do not count, because they are used together.
+func deletedLastOn(all []holding) (node string) {
+	var latest time.Time
+	for _, h := range all {
+		since, _ := h.UnusedSince()
+		if h.InTrash() && !h.Discarded && h.Unclaimed.IsZero() && !h.IsReplica() && since.After(latest) {
+			node = h.Node
+			latest = since
+		}
+	}
+	return node
 }
 
 func holds(all []holding, node string) bool {
