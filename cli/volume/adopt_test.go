@@ -119,6 +119,7 @@ func TestTheChoiceOfData(t *testing.T) {
 		}
 		tests["moved since the backup, with an old copy, "+class] = func(s *scene) {
 			s.misplace(class)
+			s.wantRejected(s.reportLeftovers(s.context(), "b"), "node b still has the data of")
 			s.follow(s.row(copies.Unavailable).Command)
 			s.wantBound("b")
 			s.row(copies.Healthy)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -65,7 +66,36 @@ func (c Cluster) MoveAll(ctx context.Context, from, to string) error {
 	if failed > 0 {
 		return fmt.Errorf("%d of the volumes are still on node %s; fix the problems above and run the command again", failed, from)
 	}
-	c.notef("Node %s has no volume left.", from)
+	return c.reportLeftovers(ctx, from)
+}
+
+// reportLeftovers says what a node still has after its volumes have moved. It fails if a claim needs some of that data, because
+// the next step is often to erase the machine.
+func (c Cluster) reportLeftovers(ctx context.Context, node string) error {
+	disks, err := c.survey(ctx)
+	if apierrors.IsForbidden(err) { // a move does not need the permission to list nodes
+		c.notef("Node %s has no volume left. Ask a cluster administrator whether it has unclaimed data.", node)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	all, err := c.storedOn(ctx, "")
+	if err != nil {
+		return err
+	}
+	onNode := func(f volumedata.Found) bool { return f.Node == node }
+	for _, v := range all {
+		if disks.Lost(v.records()) && slices.ContainsFunc(disks.Unused(v.records()), onNode) {
+			return fmt.Errorf("node %s still has the data of the %s, which points to another node; run holt volume list --node %[1]s, "+
+				"adopt the data that it shows, and run this command again", node, v)
+		}
+	}
+	c.notef("Node %s has no volume left.", node)
+	rows, _ := unusedRows(disks, all, claimIndex{})
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.isOn(node) }) {
+		c.notef("It still has unclaimed or trashed data, which is lost if you erase the machine. See: holt volume list --node %s", node)
+	}
 	return nil
 }
 
