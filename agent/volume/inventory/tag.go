@@ -56,6 +56,7 @@ func (t tag) inTrash() bool { return !t.Mark.Deleted.IsZero() }
 func tagOfRecord(record *copies.VolumeCopies) tag {
 	spec := &record.Spec
 	label := volumedata.LabelOfRecord(record)
+	label.Outdated = record.Annotations[volumedata.LastUsedOnAnnotation] != ""
 	return tag{Label: label, Block: spec.FSType == "", Snapshot: spec.Snapshot, FSType: spec.FSType, Capacity: spec.Capacity}
 }
 

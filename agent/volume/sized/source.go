@@ -8,6 +8,7 @@ import (
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
@@ -41,6 +42,9 @@ func (v *volume) contentOfSource(ctx context.Context, record *copies.VolumeCopie
 		c.scratch = v.file(scratchFile)
 	}
 
+	if err := volumedata.CheckNotMisplaced(c.from); err != nil {
+		return content{}, cannotCopy(err)
+	}
 	size, err := c.source.imageSize(c.from)
 	if err != nil {
 		return content{}, cannotCopy(err)

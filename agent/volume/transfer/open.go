@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/volumearchive"
 )
 
@@ -44,6 +45,9 @@ func (s *Service) open(ctx context.Context, v subject, write bool) (content, err
 	if err != nil {
 		return content{}, err
 	}
+	if err := volumedata.CheckNotMisplaced(record); err != nil {
+		return content{}, transfer.Conflictf("%v", err)
+	}
 	if record.Spec.Arriving() != nil {
 		return content{}, transfer.Conflictf("the volume is being moved; try again after the move")
 	}
@@ -74,6 +78,9 @@ func (s *Service) ownLocalVolume(ctx context.Context, name string) (*corev1.Pers
 		return nil, transfer.Conflictf("volume %s is being deleted", name)
 	case localvolume.MoveOf(pv).Active:
 		return nil, transfer.Conflictf("the volume is being moved; try again after the move")
+	}
+	if err := volumedata.CheckNotMisplaced(pv); err != nil {
+		return nil, transfer.Conflictf("%v", err)
 	}
 
 	update := func(ctx context.Context, next *corev1.PersistentVolume) error {

@@ -34,6 +34,8 @@ type Label struct {
 	Ephemeral bool `json:"ephemeral,omitempty"`
 	// Incomplete is set while an import has not finished. The leader copies that mark from the claim to the PersistentVolume.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// Outdated is set on the copy that a volume with a LastUsedOnAnnotation points to. No pod has used it since the restore.
+	Outdated bool `json:"outdated,omitempty"`
 	// Released is when a retained volume lost its claim. It is in UTC, so labels can be compared with ==.
 	Released time.Time `json:"released,omitzero"`
 }
@@ -46,6 +48,7 @@ func LabelOf(pv *corev1.PersistentVolume) Label {
 		Retain:     pv.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete,
 		Ephemeral:  pv.Annotations[EphemeralAnnotation] != "",
 		Incomplete: pv.Annotations[transfer.IncompleteAnnotation] != "",
+		Outdated:   pv.Annotations[LastUsedOnAnnotation] != "",
 	}
 	if ref := pv.Spec.ClaimRef; ref != nil {
 		label.Namespace = ref.Namespace

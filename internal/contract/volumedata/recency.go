@@ -23,6 +23,8 @@ const (
 // have lost it earlier, for example while its node was down.
 func (d Data) UnusedSince() (since time.Time, exact bool) {
 	switch {
+	case d.Outdated: // pods stopped using it at some time before the restore that made it the claim's volume again
+		return time.Time{}, false
 	case !d.Released.IsZero():
 		return d.Released, true
 	case !d.RecordDeleted.IsZero():
@@ -38,6 +40,8 @@ func (d Data) History() string {
 	var events []string
 	since, exact := d.UnusedSince()
 	switch {
+	case d.Outdated:
+		events = append(events, "an OUTDATED copy, because the volume was last used on another node")
 	case !d.Released.IsZero():
 		events = append(events, "lost its PVC at "+formatTime(since))
 	case exact:
@@ -172,10 +176,14 @@ func (v Volume) Retained() bool {
 
 // AsFound describes a volume, which must exist, as data without a node.
 func (v Volume) AsFound() Found {
+	var label Label
 	if v.PV != nil {
-		return Found{Data: Data{Volume: v.Name, Label: LabelOf(v.PV)}}
+		label = LabelOf(v.PV)
+	} else {
+		label = LabelOfRecord(v.Record)
 	}
-	return Found{Data: Data{Volume: v.Name, Label: LabelOfRecord(v.Record)}}
+	label.Outdated = v.LastUsedOn() != ""
+	return Found{Data: Data{Volume: v.Name, Label: label}}
 }
 
 // Explain adds the rank to the reason and the next step of some data.

@@ -27,6 +27,8 @@ func TestWhichDataWasUsedLast(t *testing.T) {
 		"discarded later":    {[]Data{{Unclaimed: minute(1), Deleted: minute(9)}, deleted(2)}, []Recency{Older, UsedLast}},
 		"retained and discarded later": {[]Data{{Label: Label{Released: minute(1)}, Deleted: minute(9), RecordDeleted: minute(9)}, deleted(2)},
 			[]Recency{Older, UsedLast}},
+		"an outdated copy was deleted": {[]Data{unclaimed(1), {Label: Label{Outdated: true}, Deleted: minute(2), RecordDeleted: minute(2)}},
+			[]Recency{Undecided, Undecided}},
 		"noticed later":  {[]Data{unclaimed(3), deleted(2), deleted(1)}, []Recency{Undecided, Undecided, Older}},
 		"both unclaimed": {[]Data{unclaimed(1), unclaimed(2)}, []Recency{Undecided, Undecided}},
 		"no time":        {[]Data{{}, deleted(2)}, []Recency{Undecided, Undecided}},

@@ -15,6 +15,8 @@ func TestNoPodGetsAnOutdatedCopy(t *testing.T) {
 	onA := state{claim(), local("a")}
 	marked := state{claim(), annotated(local("a"), volumedata.LastUsedOnAnnotation, "b"), reporting("b", directory)}
 	deletedOnB := state{reporting("a", directory), reporting("b", trashed)}
+	outdated := trashed
+	outdated.Outdated = true
 	missingOnA := node("a", volumedata.Report{Missing: []string{volumeName}})
 	for _, test := range []struct {
 		name            string
@@ -27,6 +29,7 @@ func TestNoPodGetsAnOutdatedCopy(t *testing.T) {
 		{"moved and deleted", onA, state{reporting("b", trashed)}, "b"},
 		{"moved and deleted, with data left behind", onA, deletedOnB, "b"},
 		{"deleted there, with data left behind", state{claim(), local("b")}, deletedOnB, ""},
+		{"deleted while it pointed to the old copy", onA, state{reporting("a", outdated), reporting("b", directory)}, "b"},
 		{"restored twice", onA, marked, "b"},
 		{"undone", state{claim(), local("b")}, marked, ""},
 		{"the old copy was chosen since", marked, onA, ""},

@@ -112,9 +112,13 @@ func (p *present) holdings(name string) []holding {
 	return all
 }
 
-// deletedLastOn returns the node whose copy was the volume's when the volume was last deleted, or "" if the trash has no such
-// copy. Replicas do not count, because they are used together.
+// deletedLastOn returns the node whose copy pods used last before the volume was deleted, or "" if the reports do not say.
+// Replicas do not count, because they are used together.
 func deletedLastOn(all []holding) (node string) {
+	upToDate := slices.DeleteFunc(slices.Clone(all), func(h holding) bool { return h.Outdated })
+	if len(upToDate) == 1 && len(all) > 1 {
+		return upToDate[0].Node
+	}
 	var latest time.Time
 	for _, h := range all {
 		since, _ := h.UnusedSince()

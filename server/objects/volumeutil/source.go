@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 )
 
 // Source is the disk image from which a new volume or volume snapshot is copied.
@@ -89,6 +90,8 @@ func AsSource(v fsm.View, record *copies.VolumeCopies) (*Source, error) {
 		return nil, fmt.Errorf("the source %s is being deleted", record.Name)
 	case record.Spec.Capacity == 0:
 		return nil, fmt.Errorf("the source %s is still being created", record.Name)
+	case Has(record, volumedata.LastUsedOnAnnotation):
+		return nil, fmt.Errorf("a restore has pointed the source volume %s to an outdated copy; see holt volume list", record.Name)
 	}
 	mayPause := false
 	if pv := Volume(v, record.Name); pv != nil {
