@@ -72,7 +72,9 @@ func TestALabelFollowsItsVolumeAndOutlivesIt(t *testing.T) {
 
 	f.Remove(ct.Get[*claim](f.Cluster, "c"))
 	f.settle()
-	f.Delete(ct.Get[*volume](f.Cluster, id))
+	released := ct.Get[*volume](f.Cluster, id)
+	want.Released = released.Status.LastPhaseTransitionTime.UTC()
+	f.Delete(released)
 	f.settle()
 	f.wantLabel(id, want)
 }
