@@ -33,7 +33,8 @@ var effectTexts = map[snapshotapi.Kind]struct{ heading, next string }{
 	snapshotapi.Misplaced: {"Misplaced, because they have moved since the backup",
 		"Their data stays. Their pods cannot start until you point each volume to it."},
 	snapshotapi.WithoutData: {"Back without their data",
-		"Fill each PVC from an archive, or delete it."},
+		"After the restore, check holt volume list, because a node may not have reported the data yet.\n" +
+			"If the data is really gone, fill each PVC from an archive, or delete it."},
 	snapshotapi.Unverified: {"Back, but no node can confirm that their data exists",
 		"Check a built-in volume with holt volume list once its node is Ready, and any other in its storage system."},
 	snapshotapi.Reassigned: {"Given back to the PVC that they have in the backup",

@@ -109,7 +109,7 @@ func TestEveryKindOfEffectIsExplained(t *testing.T) {
 
 func TestOnlyAPVCWithoutOtherDataIsFilledFromAnArchive(t *testing.T) {
 	for want, effect := range map[string]snapshotapi.Effect{
-		"Fill each PVC":             {Claim: "db", Command: "holt volume import db FILE -n shop"},
+		"check holt volume list":    {Claim: "db", Command: "holt volume import db FILE -n shop"},
 		"adopt that volume":         {Claim: "db", Command: "holt volume adopt v db -n shop --node a --replace"},
 		"Delete its VolumeSnapshot": {Volume: "snapshot-daily"},
 	} {
