@@ -51,7 +51,7 @@ func (d Disks) Health(v Volume) Verdict {
 		verdict.Promote = ""
 		switch {
 		case d.Lost(v):
-			verdict.Next = "point the volume to that data"
+			verdict.Next = d.warnOfFormerData(v) + "point the volume to that data"
 			verdict.ResolvesItself = false
 		case spec.Mirror == nil && !d.Ready(v.singleNode()):
 			verdict.Next = "if node " + v.singleNode() + " is gone or was renamed, point the volume to that data; " +
@@ -75,6 +75,16 @@ func (d Disks) Health(v Volume) Verdict {
 		verdict.ResolvesItself = false
 	}
 	return verdict
+}
+
+// warnOfFormerData returns the beginning of a next step if the volume's claim has other data too, and otherwise "".
+func (d Disks) warnOfFormerData(v Volume) string {
+	former := d.formerData(v)
+	if len(former) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the PVC has also used volume %s on node %s, which may be newer, so compare them in holt volume list; "+
+		"if you need the data of this volume, ", former[0].Volume, former[0].Node)
 }
 
 // adoptFormer says how to give a claim the data that it has used under another volume's name. The command is empty if the

@@ -62,3 +62,17 @@ func TestANodeThatIsDownMayHaveBeenRenamed(t *testing.T) {
 		t.Errorf("got %q", next)
 	}
 }
+
+func TestTheAdviceForALostVolumeMentionsOtherDataOfItsClaim(t *testing.T) {
+	onB := Report{Data: []Data{directory("v")}}
+	for _, refilled := range []bool{false, true} {
+		onA := Report{Missing: []string{"v"}}
+		if refilled {
+			onA.Data = []Data{directory("refill")}
+		}
+		got := disksOf(onA, onB).Health(localOn("a"))
+		if strings.Contains(got.Next, "volume refill on node a, which may be newer") != refilled {
+			t.Errorf("refilled is %t, and the next step is %q", refilled, got.Next)
+		}
+	}
+}
