@@ -242,53 +242,58 @@ func (s *Schema) fromBackup(k Key, raw []byte) ([]byte, error) {
 // is not in any log entry, so only the last remaining server of a cluster may make it, just before it writes a snapshot.
 // If it fails, the store is unchanged.
 func (s *Store) TreatAsBackup() error {
-	current := s.state.Load()
-	t := current.txn(s.schema, s.cache, current.index)
-	for old := range current.objects.WithPrefix(nil) {
+	return s.rewriteAll(0, func(t *txn, old *Object) error {
 		raw, err := s.schema.fromBackup(old.Key, old.Raw)
-		if err != nil {
+		if err != nil || bytes.Equal(raw, old.Raw) {
 			return err
 		}
-		if bytes.Equal(raw, old.Raw) {
-			continue
-		}
-		t.revision++
-		o, err := t.object(old.Key, raw, t.revision)
-		if err != nil {
-			return err
-		}
-		t.put(old, o)
-	}
-	next, _ := t.commit() // the second result is the dropped outcomes, not an error
-	s.reset(next)
-	return nil
+		return t.rewrite(old, raw)
+	})
 }
 
 // Renumber gives every object a new revision above floor, so that no client takes a state with lost entries for the one that it
 // has cached. changes has new stored forms for some objects, and nil for those that are removed. As with TreatAsBackup, only
 // the last remaining server may call it, just before it writes a snapshot. If it fails, the store is unchanged.
 func (s *Store) Renumber(floor uint64, changes map[Key][]byte) error {
+	floor = max(floor, s.state.Load().revision+RevisionJump)
+	return s.rewriteAll(floor, func(t *txn, old *Object) error {
+		raw, changed := changes[old.Key]
+		switch {
+		case !changed:
+			return t.rewrite(old, old.Raw)
+		case raw != nil:
+			return t.rewrite(old, raw)
+		}
+		t.revision++
+		t.remove(old)
+		return nil
+	})
+}
+
+// rewriteAll calls visit for every object, in one transaction whose new revisions are above floor. The result replaces the
+// store's state, unless visit fails.
+func (s *Store) rewriteAll(floor uint64, visit func(t *txn, old *Object) error) error {
 	current := s.state.Load()
 	t := current.txn(s.schema, s.cache, current.index)
-	t.revision = max(floor, current.revision+RevisionJump)
+	t.revision = max(t.revision, floor)
 	for old := range current.objects.WithPrefix(nil) {
-		t.revision++
-		raw, changed := changes[old.Key]
-		if changed && raw == nil {
-			t.remove(old)
-			continue
-		}
-		if !changed {
-			raw = old.Raw
-		}
-		o, err := t.object(old.Key, raw, t.revision)
-		if err != nil {
+		if err := visit(t, old); err != nil {
 			return err
 		}
-		t.put(old, o)
 	}
 	next, _ := t.commit() // the second result is the dropped outcomes, not an error
 	s.reset(next)
+	return nil
+}
+
+// rewrite replaces an object with the stored form raw, at the next revision.
+func (t *txn) rewrite(old *Object, raw []byte) error {
+	t.revision++
+	o, err := t.object(old.Key, raw, t.revision)
+	if err != nil {
+		return err
+	}
+	t.put(old, o)
 	return nil
 }
 
