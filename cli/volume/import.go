@@ -78,12 +78,10 @@ func isBlockClaim(claim *corev1.PersistentVolumeClaim) bool {
 func checkMode(claim *corev1.PersistentVolumeClaim, archive io.Reader) (io.Reader, error) {
 	var start bytes.Buffer
 	in, err := volumearchive.NewReader(io.TeeReader(archive, &start))
-	switch {
-	case err != nil: // the agent reports what is wrong with the archive
-	case isBlockClaim(claim) && !in.Block():
-		return nil, fmt.Errorf("the archive holds files, but PVC %s has volumeMode Block; import it into a PVC with volumeMode Filesystem", claim.Name)
-	case !isBlockClaim(claim) && in.Block():
-		return nil, fmt.Errorf("the archive holds a Block volume, but PVC %s has volumeMode Filesystem; import it into a PVC with volumeMode Block", claim.Name)
+	if err == nil { // the agent reports what is wrong with an unreadable archive
+		if err := in.CheckMode(isBlockClaim(claim)); err != nil {
+			return nil, fmt.Errorf("PVC %s: %w", claim.Name, err)
+		}
 	}
 	return io.MultiReader(&start, archive), nil
 }

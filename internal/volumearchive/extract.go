@@ -24,8 +24,8 @@ const (
 // ExtractDir extracts the archive into an empty directory that nothing else is using, and syncs it. If Holt wrote the
 // archive, it then reads the files back and verifies them. After an error, the caller must remove the directory.
 func (r *Reader) ExtractDir(ctx context.Context, dir string) error {
-	if r.Block() {
-		return errors.New("the archive holds a Block volume, but the volume has volumeMode Filesystem")
+	if err := r.CheckMode(false); err != nil {
+		return err
 	}
 	root, err := os.Open(dir)
 	if err != nil {

@@ -31,10 +31,10 @@ func WriteImage(w io.Writer, image *os.File) error {
 var ErrTooLarge = errors.New("raise the claim's request")
 
 // ExtractImage overwrites a block device or a disk image, syncs it, and verifies it by reading it back. Any space beyond
-// the end of the archived image is zeroed. After an error other than ErrTooLarge, the content is undefined.
+// the end of the archived image is zeroed. After an error other than ErrTooLarge or ErrWrongMode, the content is undefined.
 func (r *Reader) ExtractImage(ctx context.Context, image *os.File) error {
-	if !r.Block() {
-		return errors.New("the archive holds files, but the volume has volumeMode Block")
+	if err := r.CheckMode(true); err != nil {
+		return err
 	}
 	room, err := image.Seek(0, io.SeekEnd)
 	if err != nil {

@@ -16,6 +16,9 @@ import (
 // ErrDamaged is wrapped by every error that means that the archive is truncated or corrupt.
 var ErrDamaged = errors.New("the archive is truncated or damaged")
 
+// ErrWrongMode is wrapped by the error of CheckMode. Its text begins the next step.
+var ErrWrongMode = errors.New("import it into a PVC with volumeMode")
+
 // Reader reads one archive.
 type Reader struct {
 	format string // empty for a plain tar file
@@ -79,6 +82,17 @@ func uncompressed(in *bufio.Reader) (io.Reader, error) {
 
 // Block reports whether the archive holds a volume with volumeMode Block.
 func (r *Reader) Block() bool { return r.format == imageFormat }
+
+// CheckMode fails unless the archive suits a volume, whose volumeMode is Block if block is true, and Filesystem otherwise.
+func (r *Reader) CheckMode(block bool) error {
+	switch {
+	case block && !r.Block():
+		return fmt.Errorf("the archive holds files, but the volume has volumeMode Block; %w Filesystem", ErrWrongMode)
+	case !block && r.Block():
+		return fmt.Errorf("the archive holds a Block volume, but the volume has volumeMode Filesystem; %w Block", ErrWrongMode)
+	}
+	return nil
+}
 
 // Hashed reports whether the archive is Holt's. A plain tar file has no hash.
 func (r *Reader) Hashed() bool { return r.format != "" }

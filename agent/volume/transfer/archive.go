@@ -93,16 +93,13 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 	if err != nil {
 		return transfer.Conflictf("%v", err)
 	}
-	if c.block && !in.Block() {
-		return transfer.Conflictf("the archive holds files, but the volume has volumeMode Block; import it into a PVC with volumeMode Filesystem")
-	}
 	if c.block {
 		f, err := os.OpenFile(c.path, os.O_RDWR, 0)
 		if err != nil {
 			return err
 		}
 		extractErr := in.ExtractImage(ctx, f)
-		if errors.Is(extractErr, volumearchive.ErrTooLarge) {
+		if errors.Is(extractErr, volumearchive.ErrTooLarge) || errors.Is(extractErr, volumearchive.ErrWrongMode) {
 			extractErr = transfer.Conflictf("%v", extractErr)
 		}
 		return errors.Join(extractErr, f.Close())
