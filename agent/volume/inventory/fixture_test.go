@@ -55,6 +55,8 @@ type node struct {
 	// The errors of all reads of records, of the reads of the setting, and of the updates of volumes.
 	readErr, settingErr, updateErr error
 	report                         string
+	// beforeReport, unless it is nil, can delay or reject a report.
+	beforeReport func() error
 
 	mu            sync.Mutex
 	reads, writes int      // guarded by mu
@@ -184,6 +186,11 @@ func (n *node) UpdateVolume(_ context.Context, pv *corev1.PersistentVolume) erro
 }
 
 func (n *node) Report(_ context.Context, text string) error {
+	if n.beforeReport != nil {
+		if err := n.beforeReport(); err != nil {
+			return err
+		}
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.writes++

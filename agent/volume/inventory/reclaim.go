@@ -15,7 +15,8 @@ import (
 )
 
 // Reclaim finishes the deletion of the local volumes that are no longer in use. If the reclaim policy is Delete, it puts the
-// directory in the trash or erases it. Then it removes the finalizer. It is safe to repeat, even after a crash at any point.
+// directory in the trash or erases it. Then it reports any data that stays, and removes the finalizer. It is safe to repeat,
+// even after a crash at any point.
 func (i *Inventory) Reclaim(ctx context.Context) error {
 	var errs []error
 	for _, pv := range i.Cached().Volumes {
@@ -38,6 +39,10 @@ func (i *Inventory) awaitsReclaim(pv *corev1.PersistentVolume) bool {
 	return localvolume.NodeOf(pv) == i.Node && pv.DeletionTimestamp != nil && slices.Equal(pv.Finalizers, []string{localvolume.Finalizer})
 }
 
+func isRetained(pv *corev1.PersistentVolume) bool {
+	return pv.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete
+}
+
 func (i *Inventory) reclaim(ctx context.Context, name string) error {
 	// The cache may be behind a restore, or behind a change of the policy to Retain.
 	pv, err := i.Reader.Volume(ctx, name)
@@ -47,10 +52,13 @@ func (i *Inventory) reclaim(ctx context.Context, name string) error {
 	if err != nil || !i.awaitsReclaim(pv) {
 		return err
 	}
-	if pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete {
+	if !isRetained(pv) {
 		if err := i.deleteDir(ctx, pv); err != nil {
 			return err
 		}
+	}
+	if !isGone(i.dataPath(key{transfer.Directory, name})) {
+		i.publishBeforeRelease(ctx)
 	}
 	pv.Finalizers = nil
 	return i.Writer.UpdateVolume(ctx, pv)

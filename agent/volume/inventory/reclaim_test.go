@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -139,4 +140,69 @@ func TestSnapshotsAndEphemeralImagesSkipTheTrash(t *testing.T) {
 			t.Errorf("%s: kept is %t, the error is %v", name, kept, err)
 		}
 	}
+}
+
+func TestADirectoryIsReportedBeforeItsRecordIsReleased(t *testing.T) {
+	for policy, want := range map[corev1.PersistentVolumeReclaimPolicy]string{
+		corev1.PersistentVolumeReclaimDelete: "trashed v",
+		corev1.PersistentVolumeReclaimRetain: "unclaimed v",
+	} {
+		t.Run(string(policy), func(t *testing.T) {
+			n := newNode(t)
+			pv := n.addVolume("v", 1)
+			pv.Spec.PersistentVolumeReclaimPolicy = policy
+			backup := pv.DeepCopy()
+			pv.DeletionTimestamp = new(metav1.Now())
+			n.updateErr = errAway
+			if err := n.Reclaim(t.Context()); !errors.Is(err, errAway) {
+				t.Fatalf("the error is %v", err)
+			}
+			n.wantPublished(want)
+			n.wantReport(want) // a pass in between does not take the report back
+			n.volumes["v"] = backup
+			n.wantReport()
+		})
+	}
+}
+
+func TestAnImageIsReportedBeforeItsRecordIsReleased(t *testing.T) {
+	for name, spec := range map[string]copies.Spec{"sized": {}, "replicated": {Mirror: &copies.Mirror{}}} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			record := n.addImage("v", spec)
+			record.DeletionTimestamp = new(metav1.Now())
+			n.wantReport()
+			_, err := n.Put(t.Context(), record)
+			testkit.Must(t, err)
+			n.wantPublished("trashed v")
+			n.wantReport("trashed v") // a pass in between does not take the report back
+		})
+	}
+}
+
+func TestAFailedReportDoesNotBlockADeletion(t *testing.T) {
+	n := newNode(t)
+	n.beforeReport = func() error { return errAway }
+	n.trash("v", 1)
+	record := n.addImage("image", copies.Spec{})
+	record.DeletionTimestamp = new(metav1.Now())
+	kept, err := n.Put(t.Context(), record)
+	if !kept || err != nil {
+		t.Errorf("kept is %t, and the error is %v", kept, err)
+	}
+	n.wantDirs("v")
+}
+
+func TestAStalledReportDoesNotBlockADeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		resume := make(chan struct{})
+		defer close(resume)
+		n.beforeReport = func() error {
+			<-resume
+			return errAway
+		}
+		n.trash("v", 1)
+		n.wantDirs("v")
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/agent/volume/sized"
@@ -21,6 +22,9 @@ import (
 
 // maxProblemLength keeps the errors of a failing disk from filling the report.
 const maxProblemLength = 500
+
+// releaseTimeout is the longest that a deletion waits for its report.
+const releaseTimeout = 5 * time.Second
 
 // disk is what one scan has found.
 type disk struct {
@@ -81,6 +85,25 @@ func (i *Inventory) publish(ctx context.Context, found disk) error {
 	return i.publishFresh(ctx, node.Annotations[volumedata.ReportAnnotation])
 }
 
+// publishBeforeRelease reports data whose record the agent is about to release. In the other order, neither a record nor the
+// report would show the data for a moment, and a restore would take it for erased. A deletion has to work even if the servers
+// accept no other write, so a failure is only logged, and left to Update.
+func (i *Inventory) publishBeforeRelease(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	result := make(chan error, 1)
+	go func() { result <- i.publishFresh(ctx, "") }() // it may have to wait for another report, which has no timeout
+	var err error
+	select {
+	case err = <-result:
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil {
+		i.Log.Warn("cannot report the data of a deleted volume; will retry", "error", err)
+	}
+}
+
 // publishFresh writes the report without relying on a cache, unless it is equal to published.
 func (i *Inventory) publishFresh(ctx context.Context, published string) error {
 	i.publishing.Lock()
@@ -96,7 +119,8 @@ func (i *Inventory) publishFresh(ctx context.Context, published string) error {
 	return i.Writer.Report(ctx, text)
 }
 
-// compare returns the differences between the disk and the records.
+// compare returns the differences between the disk and the records. Data that will outlive a deleted record already counts as
+// a difference, so that it can be reported before the record is released.
 func (i *Inventory) compare(found disk, records Records) volumedata.Report {
 	var report volumedata.Report
 	recorded := map[key]bool{}
@@ -105,7 +129,8 @@ func (i *Inventory) compare(found disk, records Records) volumedata.Report {
 		k := key{transfer.Directory, pv.Name}
 		wasFound := found.dirs[pv.Name] && pv.Spec.Local.Path == i.dataPath(k)
 		gone := !wasFound && isGone(pv.Spec.Local.Path)
-		recorded[k] = !gone
+		releasing := i.awaitsReclaim(pv) && (isRetained(pv) || i.isTrashed(k))
+		recorded[k] = !gone && !releasing
 		created := pv.Annotations[localvolume.MadeAnnotation] != ""
 		if created && gone && pv.DeletionTimestamp == nil {
 			report.Missing = append(report.Missing, pv.Name)
@@ -113,7 +138,9 @@ func (i *Inventory) compare(found disk, records Records) volumedata.Report {
 	}
 	for _, record := range records.Copies {
 		stored, exists := found.images[record.Name]
-		recorded[key{transfer.Image, record.Name}] = !i.mayBeOtherData(stored, record)
+		k := key{transfer.Image, record.Name}
+		releasing := record.DeletionTimestamp != nil && i.isTrashed(k)
+		recorded[k] = !releasing && !i.mayBeOtherData(stored, record)
 		created := usesImage(record, i.Node) && record.Spec.On(i.Node).Size > 0
 		if created && record.DeletionTimestamp == nil && !exists && found.err == nil {
 			report.Missing = append(report.Missing, record.Name)

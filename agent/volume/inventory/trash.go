@@ -63,6 +63,13 @@ func (i *Inventory) track(k key, t tag) {
 	}
 }
 
+// isTrashed reports whether the data had a mark when its tag was last read or written.
+func (i *Inventory) isTrashed(k key) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.trashed[k] != nil
+}
+
 // trash returns the content of the trash, oldest first.
 func (i *Inventory) trash() []trashItem {
 	i.mu.Lock()
@@ -82,7 +89,11 @@ func (i *Inventory) Put(ctx context.Context, record *copies.VolumeCopies) (kept 
 		return false, nil
 	}
 	t.RecordDeleted = deletionTime(record.ObjectMeta)
-	return i.put(ctx, key{transfer.Image, record.Name}, t)
+	kept, err = i.put(ctx, key{transfer.Image, record.Name}, t)
+	if kept {
+		i.publishBeforeRelease(ctx)
+	}
+	return kept, err
 }
 
 // Has implements sized.Trash.

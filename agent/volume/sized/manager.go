@@ -43,6 +43,7 @@ type API interface {
 // Trash keeps the disk images of deleted volumes for a while. Package inventory implements it.
 type Trash interface {
 	// Put marks the image of a deleted record as trash. If it reports false, the caller erases the image instead.
+	// Otherwise it has tried to report the image on the Node, so call it before taking the copy out of the record.
 	Put(ctx context.Context, record *copies.VolumeCopies) (kept bool, err error)
 	// Has reports whether an image is in the trash.
 	Has(name string) bool
