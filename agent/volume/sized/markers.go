@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/linux/datadir"
@@ -61,9 +62,26 @@ func (v *volume) markTwin(m marker, other *copies.Copy) error {
 	return datadir.WriteFile(v.file(string(m)), []byte(identify(other)))
 }
 
+// markLeaving adds the marker leaving. If it cannot be written, it lasts only until the agent stops. That must not fail the
+// move, which may be the way off a full disk.
+func (v *volume) markLeaving(target *copies.Copy) {
+	unsaved := ""
+	if err := v.markTwin(leaving, target); err != nil {
+		v.m.cfg.Log.Warn("cannot mark a disk image as sent, so it will stay on this node if the agent restarts during the move",
+			"volume", v.name, "error", err)
+		unsaved = identify(target)
+	}
+	v.locked(func() { v.unsavedLeaving = unsaved })
+}
+
 // isTwin reports whether a move has left the same data in the other copy. A record from a backup can describe another move
 // than the one that the markers are about. An unreadable marker proves nothing.
 func (v *volume) isTwin(other *copies.Copy) bool {
+	var unsaved string
+	v.locked(func() { unsaved = v.unsavedLeaving })
+	if unsaved == identify(other) {
+		return true
+	}
 	for _, m := range []marker{leaving, received} {
 		text, err := os.ReadFile(v.file(string(m)))
 		if err == nil && string(text) == identify(other) {
@@ -77,6 +95,9 @@ func identify(c *copies.Copy) string { return fmt.Sprintf("%s %d", c.Node, c.ID)
 
 // unmark durably removes markers.
 func (v *volume) unmark(all ...marker) error {
+	if slices.Contains(all, leaving) {
+		v.locked(func() { v.unsavedLeaving = "" })
+	}
 	removed := false
 	for _, m := range all {
 		err := os.Remove(v.file(string(m)))

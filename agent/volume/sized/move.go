@@ -31,10 +31,7 @@ func (m *Manager) SendImage(ctx context.Context, name string, send func(file str
 	}
 	sendErr := send(file)
 	if sendErr == nil && target != nil {
-		// This must not fail the move, which may be the way off a full disk.
-		if err := source.markTwin(leaving, target); err != nil {
-			m.cfg.Log.Warn("cannot mark a disk image as sent, so it will stay on this node after the move", "volume", name, "error", err)
-		}
+		source.markLeaving(target)
 	}
 	return errors.Join(sendErr, release())
 }

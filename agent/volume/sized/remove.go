@@ -284,6 +284,7 @@ func (v *volume) erase(ctx context.Context) error {
 		return err
 	}
 	v.state = state{}
+	v.locked(func() { v.unsavedLeaving = "" })
 	v.m.resized.raise()
 	v.m.cfg.Log.Info("removed a disk image", "volume", v.name)
 	return datadir.Sync(v.m.cfg.Dir)

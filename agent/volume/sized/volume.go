@@ -46,6 +46,8 @@ type volume struct {
 	hasWorker  bool
 	cancelStep context.CancelFunc
 	changed    chan struct{} // announce closes and replaces it
+	// unsavedLeaving is the content of the marker leaving, if that could not be written.
+	unsavedLeaving string
 
 	// Guarded by turn.
 	state      state

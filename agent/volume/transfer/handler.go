@@ -65,8 +65,8 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	defer release()
 	err = op.serve(s, w, r, v)
-	// Clean up whether or not the operation has succeeded. A work directory that cannot be examined counts as existing.
-	if exists(s.workDir(v)) {
+	// Clean up whether or not the operation has succeeded.
+	if s.hasBegun(v) {
 		// A failed cleanup is logged and left to Settle. It does not change the result of the request.
 		s.settleWithRetries(r.Context(), v)
 	}

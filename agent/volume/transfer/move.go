@@ -30,7 +30,7 @@ func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error 
 	var err error
 	source := content{path: filepath.Join(s.Dir, v.name)}
 	if v.kind == transfer.Image {
-		err = s.begin(v)
+		err = s.prepareImage(ctx, v)
 	} else {
 		// The size is only an estimate, and leaves out the files that cannot be examined.
 		info = transfer.Info{Move: rand.Text(), Bytes: source.bytes(ctx)}
@@ -60,7 +60,7 @@ func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error 
 }
 
 // announce records the start of a move on the PersistentVolume.
-// If it fails after beginMove, Serve removes the work directory.
+// If it fails after beginSending, Serve removes the work directory.
 func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) error {
 	pv, err := s.ownLocalVolume(ctx, v.name)
 	if err != nil {
@@ -72,7 +72,7 @@ func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) e
 	if last := localvolume.MoveOf(pv); last.Kept {
 		m.Supersedes = last.ID
 	}
-	if err := s.beginMove(v, m); err != nil {
+	if err := s.beginSending(v, m); err != nil {
 		return err
 	}
 	err = s.API.Update(ctx, volumes, localvolume.WithMove(pv, m), "")
@@ -80,6 +80,14 @@ func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) e
 		return transfer.Conflictf("the servers rejected the move; upgrade all of them first: %v", err)
 	}
 	return err
+}
+
+// prepareImage is the counterpart of announce for a disk image, whose move the command records.
+func (s *Service) prepareImage(ctx context.Context, v subject) error {
+	if _, err := s.placedRecord(ctx, v.name); err != nil {
+		return err
+	}
+	return s.beginSending(v, localvolume.Move{})
 }
 
 func imageAt(file string) content { return content{path: file, block: true} }

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumedata"
@@ -41,12 +42,9 @@ func (s *Service) open(ctx context.Context, v subject, write bool) (content, err
 		}
 		return content{path: pv.Spec.Local.Path, staging: s.stagingOf(v), release: func() error { return nil }}, nil
 	}
-	record, err := s.record(ctx, v.name)
+	record, err := s.placedRecord(ctx, v.name)
 	if err != nil {
 		return content{}, err
-	}
-	if err := volumedata.CheckNotMisplaced(record); err != nil {
-		return content{}, transfer.Conflictf("%v", err)
 	}
 	if record.Spec.Arriving() != nil {
 		return content{}, transfer.Conflictf("the volume is being moved; try again after the move")
@@ -59,6 +57,18 @@ func (s *Service) open(ctx context.Context, v subject, write bool) (content, err
 		return content{}, errors.Join(err, release())
 	}
 	return content{path, record.Spec.FSType == "", stagingBeside(path), release}, nil
+}
+
+// placedRecord returns the record of a disk image, unless a restore has pointed it to a copy that may be outdated.
+func (s *Service) placedRecord(ctx context.Context, name string) (*copies.VolumeCopies, error) {
+	record, err := s.record(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := volumedata.CheckNotMisplaced(record); err != nil {
+		return nil, transfer.Conflictf("%v", err)
+	}
+	return record, nil
 }
 
 func (s *Service) stagingOf(v subject) string { return filepath.Join(s.workDir(v), "staging") }

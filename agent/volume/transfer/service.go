@@ -69,6 +69,8 @@ type Service struct {
 	Log     *slog.Logger
 
 	held sync.Map // the purpose of each hold, by the volume's name
+	// unsaved stands in for the work directories that did not fit on the disk. It has the localvolume.Move of each subject.
+	unsaved sync.Map
 }
 
 // Hold keeps pods and transfers away from a volume until release is called. It fails if the volume is held already.

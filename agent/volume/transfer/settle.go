@@ -33,6 +33,9 @@ func (s *Service) Settle(ctx context.Context, own []*corev1.PersistentVolume, re
 			unsettled = append(unsettled, subject{transfer.Kind(kind), name})
 		}
 	}
+	for v := range s.unsaved.Range {
+		unsettled = append(unsettled, v.(subject))
+	}
 	// A move has no work directory if it comes from a backup.
 	for _, pv := range own {
 		if localvolume.MoveOf(pv).Active {
@@ -66,9 +69,13 @@ func (s *Service) settle(ctx context.Context, v subject) (err error) {
 	} else {
 		err = s.settleImage(ctx, v)
 	}
-	// A work directory that cannot be examined counts as existing, so RemoveAll reports the problem.
-	if err != nil || !done || !exists(s.workDir(v)) {
+	if err != nil || !done {
 		return err
+	}
+	s.unsaved.Delete(v)
+	// A work directory that cannot be examined counts as existing, so RemoveAll reports the problem.
+	if !exists(s.workDir(v)) {
+		return nil
 	}
 	if err := os.RemoveAll(s.workDir(v)); err != nil {
 		return err

@@ -37,6 +37,7 @@ func (s *Service) begin(v subject) error {
 
 // beginMove creates the work directory with a moveFile.
 func (s *Service) beginMove(v subject, m localvolume.Move) error {
+	s.unsaved.Delete(v)
 	if err := s.begin(v); err != nil {
 		return err
 	}
@@ -47,8 +48,33 @@ func (s *Service) beginMove(v subject, m localvolume.Move) error {
 	return datadir.WriteFile(filepath.Join(s.workDir(v), moveFile), data)
 }
 
+// beginSending prepares the source of a move. m is the zero Move for a disk image. If the disk is full, the move is kept in
+// memory, because moving a volume is a way to free space. An agent that restarts in between keeps the data.
+func (s *Service) beginSending(v subject, m localvolume.Move) error {
+	var err error
+	if v.kind == transfer.Image {
+		err = s.begin(v)
+	} else {
+		err = s.beginMove(v, m)
+	}
+	if datadir.IsFull(err) {
+		s.unsaved.Store(v, m)
+		return nil
+	}
+	return err
+}
+
+// hasBegun reports whether a transfer has to be settled. A work directory that cannot be examined counts as existing.
+func (s *Service) hasBegun(v subject) bool {
+	_, unsaved := s.unsaved.Load(v)
+	return unsaved || exists(s.workDir(v))
+}
+
 // begunMove returns the content of the moveFile, or the zero Move if there is no such file.
 func (s *Service) begunMove(v subject) (localvolume.Move, error) {
+	if m, ok := s.unsaved.Load(v); ok {
+		return m.(localvolume.Move), nil
+	}
 	var m localvolume.Move
 	path := filepath.Join(s.workDir(v), moveFile)
 	data, err := os.ReadFile(path)
@@ -66,6 +92,7 @@ func (s *Service) begunMove(v subject) (localvolume.Move, error) {
 
 // forgetMove durably removes the moveFile, if there is one.
 func (s *Service) forgetMove(v subject) error {
+	s.unsaved.Delete(v)
 	err := os.Remove(filepath.Join(s.workDir(v), moveFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
