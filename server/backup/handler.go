@@ -190,8 +190,8 @@ const SealedAdvice = "pass --keyring with a file from holt keys export that cont
 var handlerErrors = admin.Errors{
 	{Err: ErrTooLarge, Code: http.StatusRequestEntityTooLarge},
 	{Err: ErrInterrupted, Code: http.StatusServiceUnavailable, Advice: "if this happens again, check the servers with holt status"},
-	{Err: ErrNotSaved, Code: http.StatusInsufficientStorage,
-		Advice: "fix that directory or free some space there, or pass --no-backup to restore without a way to undo it"},
+	{Err: ErrNotSaved, Code: http.StatusInsufficientStorage},
+	{Err: consensus.ErrDiskFull, Code: http.StatusInsufficientStorage},
 	{Err: ErrRestoredMeanwhile, Code: http.StatusPreconditionFailed},
 	{Err: ErrNotStored, Code: http.StatusBadRequest},
 	{Err: ErrBusy, Code: http.StatusConflict},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/backup/amend"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -44,7 +45,8 @@ var (
 	// ErrRestoredMeanwhile means that the state is not the one that the client meant to replace.
 	ErrRestoredMeanwhile = errors.New("another restore has finished since this command began, or the namespace kube-system has changed, " +
 		"so nothing was restored; check the cluster's state, and run the command again if you still want to replace it")
-	// ErrNotSaved means that the backup of the present state could not be written. The error includes the reason.
+	// ErrNotSaved means that the backup of the present state could not be written. The error includes the reason and
+	// the next step.
 	ErrNotSaved = errors.New("nothing was restored, because the present state could not be saved first")
 )
 
@@ -158,12 +160,23 @@ func (r *Restorer) prepare(ctx context.Context, held map[fsm.Key][]byte, options
 	if !options.NoBackup {
 		answer.Backup, err = r.files.saveBeforeRestore(ctx, saved)
 		if err != nil {
-			return nil, fmt.Errorf("%w in %s on server %s: %w", ErrNotSaved, r.files.Path, saved.Server, err)
+			return nil, fmt.Errorf("%w in %s on server %s: %w; %s", ErrNotSaved, r.files.Path, saved.Server, err, adviceIfNotSaved(err))
 		}
 	}
 	result, err := r.amend(ctx, held)
 	answer.Volumes = &result.Plan
 	return result.Changes, err
+}
+
+// adviceIfNotSaved returns the next step after the present state could not be saved. Skipping that backup is no way around a
+// full data directory, because the restore itself needs space in the Raft log.
+func adviceIfNotSaved(cause error) string {
+	if !errors.Is(cause, ErrDiskFull) && !datadir.IsFull(cause) {
+		return "fix that directory, or pass --no-backup to restore without a way to undo it"
+	}
+	return "free some space there first, and run the restore again: remove old backups from that directory, or " +
+		consensus.FreeSpaceAdvice + ". Only if holt status reports no full disk can you pass --no-backup instead, " +
+		"which restores without a way to undo it"
 }
 
 // amend compares the objects of a backup with the state as it is at this moment.
