@@ -136,7 +136,7 @@ func (a *adopter) convert(ctx context.Context) error {
 }
 
 func (a *adopter) read(ctx context.Context) (err error) {
-	if a.disks, err = a.surveyAsAdministrator(ctx); err != nil {
+	if a.disks, err = a.survey(ctx); err != nil {
 		return err
 	}
 	if a.v, err = a.lookUp(ctx, a.Volume); err != nil {
@@ -204,8 +204,13 @@ func (a *adopter) choose() ([]volumedata.Found, error) {
 		return nil, nil
 	case len(candidates) == 0 && hasData && (a.Node == "" || a.v.isOn(a.Node)):
 		return nil, nil
+	case a.Node != "" && !a.disks.Exists(a.Node):
+		return nil, errNoNode(a.Node)
+	case a.Node != "" && !a.disks.Ready(a.Node):
+		return nil, a.errNotReady(a.Node)
 	case len(candidates) == 0 && len(unused) > 0:
-		return nil, fmt.Errorf("node %s reports no data for volume %s, but there is some on %s", a.Node, a.Volume, nodesOf(unused))
+		return nil, fmt.Errorf("node %s reports no data for volume %s, but there is some on %s; choose that with --node",
+			a.Node, a.Volume, nodesOf(unused))
 	case len(candidates) == 0 && hasData:
 		return nil, fmt.Errorf("node %s reports no data for volume %s; to use the data that the volume has, omit --node", a.Node, a.Volume)
 	case len(candidates) == 0:
@@ -222,6 +227,19 @@ func (a *adopter) choose() ([]volumedata.Found, error) {
 		return nil, fmt.Errorf("there is data for volume %s on %s; choose one with --node", a.Volume, nodesOf(candidates))
 	}
 	return candidates, nil
+}
+
+// errNotReady says how to continue if the node whose data is to be adopted is not Ready.
+func (a *adopter) errNotReady(node string) error {
+	err := fmt.Errorf("node %s is not Ready, so its data cannot be adopted; start the machine and its agent, and run the command again. "+
+		"If it stays NotReady, run: holt why node/%[1]s", node)
+	others := slices.DeleteFunc(a.disks.Unused(a.v.records()), func(f volumedata.Found) bool {
+		return !a.v.canUse(f) || !a.disks.Ready(f.Node)
+	})
+	if len(others) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w\nIf the machine is gone for good, use --node to choose the data on %s, which may be older", err, nodesOf(others))
 }
 
 func nodesOf(all []volumedata.Found) string {
@@ -243,7 +261,7 @@ func (a *adopter) replacesClaim() bool {
 func (a *adopter) check(ctx context.Context) error {
 	for _, f := range a.chosen {
 		if !a.disks.Ready(f.Node) {
-			return fmt.Errorf("node %s has the data, but is not Ready; see holt why node/%[1]s", f.Node)
+			return a.errNotReady(f.Node)
 		}
 	}
 	if err := a.checkStandby(ctx); err != nil || a.v.snapshot() {

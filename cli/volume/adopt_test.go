@@ -8,6 +8,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -258,7 +259,11 @@ func TestTheClaimOfAnAdoption(t *testing.T) {
 		"not an administrator": func(s *scene) {
 			s.report("a", s.data("local"))
 			s.locked(func() { s.denied = true })
-			s.wantRejected(s.adopt(Adoption{}), "Ask a cluster administrator")
+			err := s.adopt(Adoption{})
+			s.wantRejected(err, "forbidden")
+			if !apierrors.IsForbidden(err) {
+				s.t.Errorf("package cli cannot explain %#v", err)
+			}
 		},
 	})
 }

@@ -187,18 +187,24 @@ func (c Cluster) upload(ctx context.Context, node string, r client.Request, arch
 // finalError marks an error after which await does not try again.
 type finalError struct{ error }
 
+// isPermanent reports whether the server will keep rejecting a request until somebody fixes the cause.
+func isPermanent(err error) bool {
+	status, ok := errors.AsType[*apierrors.StatusError](err)
+	diskIsFull := ok && status.ErrStatus.Code == http.StatusInsufficientStorage
+	return diskIsFull || apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsNotFound(err)
+}
+
 // await calls try until it succeeds or fails permanently. On a timeout, it returns the last error from before the timeout,
 // which says more than "deadline exceeded".
 func await(ctx context.Context, limit time.Duration, try func(context.Context) error) (last error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
-		// A finalError, Forbidden, Invalid and NotFound are permanent. Every other error is retried.
 		err := try(ctx)
 		if final, ok := errors.AsType[finalError](err); ok {
 			return final.error
 		}
-		if err == nil || apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsNotFound(err) {
+		if err == nil || isPermanent(err) {
 			return err
 		}
 		if last == nil || ctx.Err() == nil {
@@ -211,7 +217,7 @@ func await(ctx context.Context, limit time.Duration, try func(context.Context) e
 }
 
 // change updates a record. It retries after a conflict or a lost response, so edit may see its own earlier change. It fails
-// immediately after an error from edit, and after Forbidden, Invalid or NotFound.
+// immediately after an error from edit, and after a permanent one.
 func (c Cluster) change(ctx context.Context, name string, edit func(*copies.Spec) error) error {
 	return await(ctx, stepTimeout, func(ctx context.Context) error {
 		record, err := c.record(ctx, name)

@@ -141,6 +141,9 @@ func (c Cluster) provision(ctx context.Context, claim *corev1.PersistentVolumeCl
 	if _, err := c.readyNode(ctx, node); err != nil {
 		return marked, err
 	}
+	if err := c.checkRights(ctx, rightsToFill(claim, node)); err != nil {
+		return marked, err
+	}
 	if err := c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: "true", selectednode.Annotation: node}); err != nil {
 		return marked, err
 	}

@@ -77,6 +77,8 @@ type scene struct {
 	writes  int
 	// lastWrite is the number of the write after which the proxy rejects every request, or 0.
 	lastWrite int
+	// intercept answers in place of the server, unless it returns nil twice. It may be nil.
+	intercept func(r *http.Request, body []byte) (any, error)
 }
 
 var sceneCount atomic.Int32
@@ -141,6 +143,11 @@ func (s *scene) answer(r *http.Request) (any, error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return nil, err
+	}
+	if s.intercept != nil {
+		if answer, err := s.intercept(r, body); answer != nil || err != nil {
+			return answer, err
+		}
 	}
 	if len(body) > 0 {
 		request.Body = body

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -46,6 +47,7 @@ func (c Cluster) MoveAll(ctx context.Context, from, to string) error {
 		return err
 	}
 	failed := 0
+	var forbidden error // is returned, so that the caller can explain which rights are missing
 	for _, v := range all {
 		if v.snapshot() {
 			c.notef("The %s stays on node %s, and will be lost if the node is removed. To keep its data, run holt volume export --snapshot.", v, from)
@@ -62,9 +64,13 @@ func (c Cluster) MoveAll(ctx context.Context, from, to string) error {
 			c.notef("The %s could not be moved off node %s: %v", v, from, err)
 			failed++
 		}
+		if apierrors.IsForbidden(err) {
+			forbidden = err
+		}
 	}
 	if failed > 0 {
-		return fmt.Errorf("%d of the volumes are still on node %s; fix the problems above and run the command again", failed, from)
+		summary := fmt.Errorf("%d of the volumes are still on node %s; fix the problems above and run the command again", failed, from)
+		return errors.Join(summary, forbidden)
 	}
 	return c.reportLeftovers(ctx, from)
 }
@@ -85,11 +91,14 @@ func (c Cluster) reportLeftovers(ctx context.Context, node string) error {
 		return err
 	}
 	onNode := func(f volumedata.Found) bool { return f.Node == node }
+	var needed []string
 	for _, v := range all {
 		if disks.Lost(v.records()) && slices.ContainsFunc(disks.Unused(v.records()), onNode) {
-			return fmt.Errorf("node %s still has the data of the %s, which points to another node; run holt volume list --node %[1]s, "+
-				"adopt the data that it shows, and run this command again", node, v)
+			needed = append(needed, v.String())
 		}
+	}
+	if len(needed) > 0 {
+		return errDataStays(node, needed)
 	}
 	c.notef("Node %s has no volume left.", node)
 	rows, _ := unusedRows(disks, all, claimIndex{})
@@ -97,6 +106,18 @@ func (c Cluster) reportLeftovers(ctx context.Context, node string) error {
 		c.notef("It still has unclaimed or trashed data, which is lost if you erase the machine. See: holt volume list --node %s", node)
 	}
 	return nil
+}
+
+// errDataStays lists the volumes that need data on a node to which they do not point.
+func errDataStays(node string, needed []string) error {
+	const maxShown = 20
+	slices.Sort(needed)
+	shown := strings.Join(needed[:min(len(needed), maxShown)], "\n  ")
+	if len(needed) > maxShown {
+		shown += fmt.Sprintf("\n  and %d more", len(needed)-maxShown)
+	}
+	return fmt.Errorf("node %s still has the data of the following volumes, which point to another node:\n  %s\n"+
+		"Run holt volume list --node %[1]s, adopt the data that it shows, and run this command again", node, shown)
 }
 
 func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
@@ -165,17 +186,43 @@ func (c Cluster) checkDisks(ctx context.Context, v stored, to string) error {
 		}
 	}
 	for _, f := range disks.Unused(records) {
-		if f.Node != to {
-			continue
+		if f.Node == to {
+			return c.errInTheWay(ctx, disks, v, f)
 		}
-		verdict := disks.Judge(records, f)
-		if verdict.Health == volumedata.Trashed {
-			return fmt.Errorf("node %s has another copy of the %s in its trash, which a move does not overwrite; to erase it, run: "+
-				"holt volume trash empty %s --node %[1]s", to, v, v.name)
-		}
-		return fmt.Errorf("a move does not overwrite data, and node %s has %s", to, explain(verdict))
 	}
 	return nil
+}
+
+// errInTheWay explains how to get rid of the data f, which blocks a move to its node. It advises erasing that data only if the
+// volume's own node has confirmed that it has a copy.
+func (c Cluster) errInTheWay(ctx context.Context, disks survey, v stored, f volumedata.Found) error {
+	records := v.records()
+	verdict := disks.Judge(records, f)
+	blocked := fmt.Sprintf("a move does not overwrite data, and node %s has %s", f.Node, verdict.Reason)
+	_, reported := disks.Report(v.node())
+	if !reported || !disks.Usable(records) || disks.Health(records).Health == volumedata.Unknown {
+		return fmt.Errorf("%s\nKeep that data until node %s has confirmed that it has the volume; see holt volume list", blocked, v.node())
+	}
+	return fmt.Errorf("%s\nTo use that data instead of the volume's, run:\n  %s\nIf you are sure that you do not need it, erase it, "+
+		"and then repeat the move:\n  %s", blocked, verdict.Command, strings.Join(c.eraseCommands(ctx, f), "\n  "))
+}
+
+// eraseCommands returns the commands that erase an unused copy of an existing volume. A node keeps such a copy, even in its
+// trash, until it has been discarded. Discarding erases it only if the trash is off.
+func (c Cluster) eraseCommands(ctx context.Context, f volumedata.Found) []string {
+	discard := fmt.Sprintf("holt volume discard %s --node %s", f.Volume, f.Node)
+	empty := fmt.Sprintf("holt volume trash empty %s --node %s", f.Volume, f.Node)
+	if f.InTrash() && f.Discarded {
+		return []string{empty}
+	}
+	keep, err := c.trashKeep(ctx)
+	switch {
+	case err != nil:
+		return []string{discard, empty + "  # only if the trash is on"}
+	case keep == 0:
+		return []string{discard}
+	}
+	return []string{discard, empty}
 }
 
 // explain returns a verdict's reason, and its next step on a second line.

@@ -91,6 +91,10 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 	if err := c.checkNoStatefulSet(ctx, claim); err != nil {
 		return nil, err
 	}
+	rights := append(rightsToFill(claim, o.Node), rightOnClaim("delete", claim), rightOnClaim("create", claim))
+	if err := c.checkRights(ctx, rights); err != nil {
+		return nil, err
+	}
 
 	c.notef("The files of volume %s are missing, so the import needs a new volume.", v.name)
 	next := successor(claim)

@@ -30,7 +30,7 @@ type Trash struct {
 
 // Trash returns the setting and the content of the trash.
 func (c Cluster) Trash(ctx context.Context) (Trash, error) {
-	disks, err := c.surveyAsAdministrator(ctx)
+	disks, err := c.survey(ctx)
 	if err != nil {
 		return Trash{}, err
 	}
@@ -70,7 +70,7 @@ func (c Cluster) trashKeep(ctx context.Context) (time.Duration, error) {
 
 // TurnTrashOn makes the nodes keep the data of deleted volumes. It fails if a node would erase it all the same.
 func (c Cluster) TurnTrashOn(ctx context.Context, keep time.Duration) error {
-	disks, err := c.surveyAsAdministrator(ctx)
+	disks, err := c.survey(ctx)
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (c Cluster) TurnTrashOff(ctx context.Context) error {
 // EmptyTrash erases the trash. If name or node is not empty, it erases only the data of that volume or on that node. It
 // continues after a failure, and returns all errors.
 func (c Cluster) EmptyTrash(ctx context.Context, name, node string, confirm Confirm) error {
-	disks, err := c.surveyAsAdministrator(ctx)
+	disks, err := c.survey(ctx)
 	if err != nil {
 		return err
 	}
@@ -212,7 +212,7 @@ func describeData(f volumedata.Found) string {
 // Discard treats data that no claim uses as deleted, so it goes to the trash if that is on. node may be empty, unless the
 // volume has a claim.
 func (c Cluster) Discard(ctx context.Context, name, node string, confirm Confirm) error {
-	disks, err := c.surveyAsAdministrator(ctx)
+	disks, err := c.survey(ctx)
 	if err != nil {
 		return err
 	}
