@@ -42,6 +42,7 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) error
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err != nil {
+		err = explainForbidden(cmd, err)
 		return explainUnreachable(cmd, err)
 	}
 	return mistypedSubcommand(cmd)
