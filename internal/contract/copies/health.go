@@ -37,7 +37,6 @@ type Verdict struct {
 const (
 	followProblem = "fix the problem that the node reports, or read the log of its agent"
 	checkPorts    = "make sure that the nodes can reach each other on TCP ports 17000 to 19999"
-	restoreBackup = "restore a backup into a new claim"
 )
 
 // Usable reports whether a pod on the node could open the volume now.
@@ -47,6 +46,11 @@ func (s *Spec) Usable(node string, ready func(node string) bool) bool {
 
 // Health judges the volume. ready reports whether a node exists and is Ready.
 func (s *Spec) Health(ready func(node string) bool) Verdict {
+	return s.HealthWithLastResort(ready, "see holt volume list for how to restore the volume from a backup")
+}
+
+// HealthWithLastResort is Health for a caller that knows the volume's PVC, and can say what to do if no copy comes back.
+func (s *Spec) HealthWithLastResort(ready func(node string) bool, lastResort string) Verdict {
 	var reasons []string
 	if s.Mirror != nil && s.Mirror.Restored {
 		reasons = append(reasons, "its record was restored from a backup, and the copies have not reconnected since")
@@ -60,7 +64,7 @@ func (s *Spec) Health(ready func(node string) bool) Verdict {
 	if s.Mirror == nil {
 		judge = s.judgeSingle
 	}
-	v := judge(ready)
+	v := judge(ready, lastResort)
 	v.Reason = strings.Join(reasons, "; ")
 	if v.Reason == "" && v.Health != Healthy {
 		v.Reason = "a copy is missing from its record"
@@ -104,14 +108,14 @@ func (c Copy) describe(ready bool) string {
 	return ""
 }
 
-func (s *Spec) judgeSingle(ready func(string) bool) Verdict {
+func (s *Spec) judgeSingle(ready func(string) bool, lastResort string) Verdict {
 	switch own := s.find(func(c Copy) bool { return c.State == Current }); {
 	case own == nil:
-		return Verdict{Health: Unavailable, Next: restoreBackup}
+		return Verdict{Health: Unavailable, Next: lastResort}
 	case !ready(own.Node):
-		return Verdict{Health: Unavailable, Next: "start node " + own.Node + ", which has the only copy; if the node is permanently lost, " + restoreBackup}
+		return Verdict{Health: Unavailable, Next: "start node " + own.Node + ", which has the only copy; if the node is permanently lost, " + lastResort}
 	case own.Failed:
-		return Verdict{Health: Unavailable, Next: "bring the disk image back on node " + own.Node + ", or " + restoreBackup}
+		return Verdict{Health: Unavailable, Next: "bring the disk image back on node " + own.Node + ", or " + lastResort}
 	case own.Problem != "" && s.Capacity == 0:
 		return Verdict{Health: Unavailable}
 	case s.Arriving() != nil:
@@ -120,10 +124,10 @@ func (s *Spec) judgeSingle(ready func(string) bool) Verdict {
 	return Verdict{Health: Healthy}
 }
 
-func (s *Spec) judgeMirror(ready func(string) bool) Verdict {
+func (s *Spec) judgeMirror(ready func(string) bool, lastResort string) Verdict {
 	pair := slices.DeleteFunc(slices.Clone(s.Copies), func(c Copy) bool { return c.State == Retired })
 	if len(pair) != 2 {
-		return Verdict{Health: Unavailable, Next: restoreBackup}
+		return Verdict{Health: Unavailable, Next: lastResort}
 	}
 	works := func(c Copy) bool { return ready(c.Node) && !c.Failed }
 	usable := func(c Copy) bool { return s.Usable(c.Node, ready) }
@@ -137,7 +141,7 @@ func (s *Spec) judgeMirror(ready func(string) bool) Verdict {
 	}
 	switch {
 	case s.Mirror.Restored, !usable(best):
-		return s.awaiting(best, other, ready)
+		return s.awaiting(best, other, ready, lastResort)
 	case s.Capacity == 0 && best.Problem != "":
 		return Verdict{Health: Unavailable}
 	case usable(other) && (best.MoveTo != "" || other.MoveTo != ""):
@@ -163,7 +167,7 @@ func (c Copy) repair(ready bool) (next string, resolvesItself bool) {
 }
 
 // awaiting judges a replicated volume whose best copy cannot be used without the other copy.
-func (s *Spec) awaiting(best, other Copy, ready func(string) bool) Verdict {
+func (s *Spec) awaiting(best, other Copy, ready func(string) bool, lastResort string) Verdict {
 	var steps []string
 	for _, c := range []Copy{best, other} {
 		needed := c.State == Current || s.Mirror.Restored || best.Waiting
@@ -180,7 +184,7 @@ func (s *Spec) awaiting(best, other Copy, ready func(string) bool) Verdict {
 	}
 	v := Verdict{Health: Unavailable, Next: strings.Join(steps, ", and ") + "; if that is impossible, ", ResolvesItself: resolvesItself}
 	if !ready(best.Node) || best.Failed || best.Size == 0 {
-		v.Next += restoreBackup
+		v.Next += lastResort
 		return v
 	}
 	v.Promote = best.Node

@@ -42,6 +42,7 @@ func (d Disks) Health(v Volume) Verdict {
 	if verdict.Health != copies.Unavailable {
 		return d.unverified(verdict, &spec)
 	}
+	verdict.Verdict = spec.HealthWithLastResort(d.Ready, d.giveUp(v))
 	verdict.Reason = cmp.Or(d.describeAbsence(v.Name, &spec), verdict.Reason)
 	unused := d.Unused(v)
 	switch {
@@ -68,7 +69,6 @@ func (d Disks) Health(v Volume) Verdict {
 		step, command := d.lastResort(v)
 		if former := d.formerData(v); len(former) > 0 {
 			verdict.Reason += ", but its PVC has also used volume " + former[0].Volume + ", which is on node " + former[0].Node
-			step, command = adoptFormer(former)
 		}
 		verdict.Next = "if a disk is not mounted or a node is off, bring it back; otherwise " + step
 		verdict.Command = command
@@ -98,10 +98,36 @@ func adoptFormer(former []Found) (step, command string) {
 	return "stop the PVC's pods, and adopt that volume", AdoptCommand(Volume{Name: first.Volume}, former) + " --replace"
 }
 
+// giveUp describes the last resort for a volume that still waits for its nodes. Those Nodes have to be deleted first, because
+// the volume does not count as lost until then. The commands are part of the text, so that no report shows them without it.
+func (d Disks) giveUp(v Volume) string {
+	step, command := d.lastResort(v)
+	if command != "" {
+		step += ": " + command
+	}
+	var down []string
+	for _, c := range v.Spec().Copies {
+		if c.State != copies.Retired && d.Exists(c.Node) && !d.Ready(c.Node) {
+			down = append(down, c.Node)
+		}
+	}
+	if len(down) == 0 {
+		return step
+	}
+	machines := "the machine is"
+	if len(down) > 1 {
+		machines = "the machines are"
+	}
+	return fmt.Sprintf("make sure that %s off, run kubectl delete node %s, and then %s", machines, strings.Join(down, " "), step)
+}
+
 // lastResort says what to do with a volume whose data is gone for good. The command may be empty.
 func (d Disks) lastResort(v Volume) (step, command string) {
 	ref := v.Claim()
+	former := d.formerData(v)
 	switch {
+	case len(former) > 0:
+		return adoptFormer(former)
 	case v.snapshot():
 		return "delete its VolumeSnapshot, and take a new one", ""
 	case ref == nil:

@@ -141,3 +141,18 @@ func TestACopysProblemStaysOnOneLine(t *testing.T) {
 		t.Errorf("got %q", reason)
 	}
 }
+
+func TestTheAdviceForADeadNodeLeadsToAnImport(t *testing.T) {
+	replicated := imageOn(&copies.Mirror{Primary: "a"}, copyOn("a", copies.Current), copyOn("b", copies.Current))
+	replicated.PV = localOn("").PV
+	disks := disksOf(Report{}, Report{})
+	disks.ready["a"] = false
+	disks.ready["b"] = false
+	for nodes, volume := range map[string]Volume{"a": localOn("a"), "a b": replicated} {
+		want := "run kubectl delete node " + nodes + ", and then fill the PVC from an archive: holt volume import db FILE -n shop --node NODE"
+		got := disks.Health(volume)
+		if !strings.HasPrefix(got.Next, "start node a") || !strings.HasSuffix(got.Next, want) || got.Command != "" {
+			t.Errorf("got %+v", got)
+		}
+	}
+}
