@@ -131,8 +131,11 @@ func formatEffects(text *strings.Builder, kind snapshotapi.Kind, effects []snaps
 	}
 }
 
-// nextSteps returns the advice for some effects of one kind. Only for WithoutData does it depend on the effects.
+// nextSteps returns the advice for some effects of one kind. Only for Orphaned and WithoutData does it depend on the effects.
 func nextSteps(kind snapshotapi.Kind, effects []snapshotapi.Effect) (steps []string) {
+	if kind == snapshotapi.Orphaned && shareAClaim(effects) {
+		return []string{effectTexts[kind].next, "If a PVC has several volumes here, compare their notes, and adopt only one of them."}
+	}
 	if kind != snapshotapi.WithoutData || len(effects) == 0 {
 		return []string{effectTexts[kind].next}
 	}
@@ -149,4 +152,15 @@ func nextSteps(kind snapshotapi.Kind, effects []snapshotapi.Effect) (steps []str
 		}
 	}
 	return steps
+}
+
+// shareAClaim reports whether two of the effects, which are sorted by their PVC, have the same one.
+func shareAClaim(effects []snapshotapi.Effect) bool {
+	for i := 1; i < len(effects); i++ {
+		previous := effects[i-1]
+		if previous.Claim != "" && previous.Claim == effects[i].Claim && previous.Namespace == effects[i].Namespace {
+			return true
+		}
+	}
+	return false
 }

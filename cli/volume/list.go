@@ -43,8 +43,8 @@ type Row struct {
 	Discarded bool      `json:"discarded,omitempty"`
 	// UnusedSince is when the data lost its claim, or when its node noticed that.
 	UnusedSince time.Time `json:"unusedSince,omitzero"`
-	// Candidates counts the pieces of unused data with the same former claim, if there are several. Recency compares this one
-	// with the others.
+	// Candidates counts the pieces of unused data that compete for one claim, if there are several. Recency compares this one
+	// with the others, but not with the data that the claim has now.
 	Candidates int                `json:"candidates,omitempty"`
 	Recency    volumedata.Recency `json:"recency,omitempty"`
 }
@@ -102,13 +102,12 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 
 // compareRows orders rows by their claim. The unused data of one claim stays together, and what was in use last comes first.
 func compareRows(a, b Row) int {
-	order := []volumedata.Recency{volumedata.UsedLast, volumedata.Undecided, volumedata.Older}
 	return cmp.Or(
 		cmp.Compare(a.Namespace, b.Namespace),
 		cmp.Compare(a.Claim, b.Claim),
 		cmp.Compare(a.FormerNamespace, b.FormerNamespace),
 		cmp.Compare(a.FormerClaim, b.FormerClaim),
-		cmp.Compare(slices.Index(order, a.Recency), slices.Index(order, b.Recency)),
+		a.Recency.Compare(b.Recency),
 		b.UnusedSince.Compare(a.UnusedSince),
 	)
 }
@@ -137,15 +136,16 @@ func (c Cluster) users(ctx context.Context) (map[nodestats.ClaimRef][]string, er
 	return users, err
 }
 
-// claimIndex has claims by their namespace and name.
+// claimIndex has claims by their namespace and name. It is nil if they are unknown.
 type claimIndex map[nodestats.ClaimRef]*corev1.PersistentVolumeClaim
 
-// claimsByName returns all claims. If they cannot be listed, it only prints a note, because the rest of the list is still
-// useful.
+// claimsByName returns all claims. If they cannot be listed, it prints a note and returns nil, because the rest of the list
+// is still useful.
 func (c Cluster) claimsByName(ctx context.Context) claimIndex {
 	all, err := list[corev1.PersistentVolumeClaim](ctx, c.API, claims, "", "")
 	if err != nil {
 		c.notef("Unfinished imports are not shown: %v", err)
+		return nil
 	}
 	byName := claimIndex{}
 	for _, claim := range all {
@@ -218,13 +218,34 @@ func (r *Row) showImport(claim *corev1.PersistentVolumeClaim) {
 	r.Next = cmp.Or(r.Next, "unless the import is still running, run holt volume import again")
 }
 
+// showClaim puts the volume's claim into the row, unless the volume is only reserved for a claim that does not have it. Such a
+// row would repeat the name, the pods and the usage of another row, or show a claim that does not exist.
+func (r *Row) showClaim(v stored, claims claimIndex) {
+	ref := v.claim()
+	claim := claims[nodestats.ClaimRef{Namespace: ref.Namespace, Name: ref.Name}]
+	isOnlyReserved := claims != nil && v.pv.Status.Phase != corev1.VolumeBound
+	reserved := "it is reserved for PVC " + ref.Namespace + "/" + ref.Name
+	switch {
+	case isOnlyReserved && claim == nil:
+		r.Health = copies.Unavailable
+		r.addNote(reserved + ", which does not exist")
+	case isOnlyReserved && claim.Spec.VolumeName != "" && claim.Spec.VolumeName != v.name:
+		r.Health = copies.Unavailable
+		r.addNote(reserved + ", which has volume " + claim.Spec.VolumeName)
+	default:
+		r.Namespace = ref.Namespace
+		r.Claim = ref.Name
+	}
+}
+
 func (r Row) formerKey() nodestats.ClaimRef {
 	return nodestats.ClaimRef{Namespace: r.FormerNamespace, Name: r.FormerClaim}
 }
 
 func (v stored) row(disks survey, claims claimIndex) Row {
 	row := Row{Volume: v.name, Nodes: v.nodes()}
-	row.setVerdict(disks.Health(v.records()))
+	verdict := disks.Health(v.records())
+	row.setVerdict(verdict)
 	var label volumedata.Label
 	if v.pv != nil {
 		label = volumedata.LabelOf(v.pv)
@@ -237,13 +258,15 @@ func (v stored) row(disks survey, claims claimIndex) Row {
 	}
 	adopt := fmt.Sprintf("holt volume adopt %s %s -n %s", v.name, cmp.Or(label.Claim, "CLAIM"), cmp.Or(label.Namespace, "NAMESPACE"))
 	if ref := v.claim(); ref != nil {
-		row.Namespace = ref.Namespace
-		row.Claim = ref.Name
-		if v.pv.Annotations[adoptingAnnotation] != "" {
+		row.showClaim(v, claims)
+		unfinished := v.pv.Annotations[adoptingAnnotation] != ""
+		if unfinished {
 			row.addNote("an adoption has not finished")
-			row.Next = "run holt volume adopt again"
+		}
+		if (unfinished || row.Claim == "") && !disks.Lost(v.records()) {
+			row.Next = "finish attaching it to PVC " + ref.Namespace + "/" + ref.Name
 			row.Command = adopt
-			row.replaceIfTaken(claims[row.key()])
+			row.replaceIfTaken(claims[nodestats.ClaimRef{Namespace: ref.Namespace, Name: ref.Name}])
 		}
 		return row
 	}
@@ -271,8 +294,13 @@ func (v stored) row(disks survey, claims claimIndex) Row {
 		row.Health = copies.Unavailable
 		row.Note += "; an import into it has not finished"
 	}
-	if row.Next == "" {
-		row.Next = "attach it to a PVC, or remove it with holt volume discard " + v.name
+	attach := "attach it to a PVC, or remove it with holt volume discard " + v.name
+	switch {
+	case row.Next == "":
+		row.Next = attach
+		row.Command = adopt
+	case verdict.ResolvesItself && row.Command == "" && !disks.Lost(v.records()): // such as replicas that were just adopted
+		row.Next = attach + "; meanwhile, " + row.Next
 		row.Command = adopt
 	}
 	row.replaceIfTaken(former)
@@ -283,12 +311,10 @@ func (v stored) row(disks survey, claims claimIndex) Row {
 // retained volumes.
 func unusedRows(disks survey, all []stored, claims claimIndex) ([]Row, volumedata.Ranking) {
 	byName := map[string]stored{}
-	var retained []volumedata.Volume
+	var records []volumedata.Volume
 	for _, v := range all {
 		byName[v.name] = v
-		if v.records().Retained() && !disks.Lost(v.records()) {
-			retained = append(retained, v.records())
-		}
+		records = append(records, v.records())
 	}
 	var unused []volumedata.Found
 	rows := []Row{}
@@ -309,7 +335,7 @@ func unusedRows(disks survey, all []stored, claims claimIndex) ([]Row, volumedat
 			unused = append(unused, f)
 		}
 	}
-	ranking := volumedata.NewRanking(unused, retained)
+	ranking := disks.Rank(unused, records)
 	for i, f := range unused {
 		rows[i].showRank(f, ranking)
 	}

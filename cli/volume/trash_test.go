@@ -155,7 +155,11 @@ func TestTheRowsOfTheList(t *testing.T) {
 		},
 		"an interrupted adoption": func(s *scene) {
 			s.interruptAdoption()
-			s.follow(s.row(copies.Healthy).Command)
+			row := s.row(copies.Unavailable)
+			if row.Claim != "" || row.Note != "an adoption has not finished; it is reserved for PVC "+s.name+"/data, which does not exist" {
+				s.t.Errorf("got %+v", row)
+			}
+			s.follow(row.Command)
 			s.wantBound("a")
 			s.wantPolicy(s.name, corev1.PersistentVolumeReclaimDelete)
 		},

@@ -56,14 +56,11 @@ func (x *Examiner) rank(unused []volumeutil.UnusedData) volumedata.Ranking {
 	for _, data := range unused {
 		found = append(found, data.Found)
 	}
-	var retained []volumedata.Volume
+	var volumes []volumedata.Volume
 	for pv := range volumeutil.All(x.View) {
-		volume := volumeutil.RecordsOf(x.View, pv)
-		if volume.Retained() && !x.Disks().Lost(volume) {
-			retained = append(retained, volume)
-		}
+		volumes = append(volumes, volumeutil.RecordsOf(x.View, pv))
 	}
-	return volumedata.NewRanking(found, retained)
+	return x.Disks().Rank(found, volumes)
 }
 
 // replaceIfTaken completes the command that adopts the data. If the volume has no claim, that command uses the one in the

@@ -75,7 +75,7 @@ func (d Disks) misplaced(v Volume) (verdict Verdict, ok bool) {
 	switch {
 	case found:
 		verdict.Reason += "; " + DescribeHolders([]Found{last})
-		verdict.Next = "point the volume to that data"
+		verdict.Next = d.warnOfFormerData(v) + "point the volume to that data"
 		verdict.Command = AdoptCommand(v, []Found{last})
 		if d.MayUseOldCopy(v) && d.Ready(own) {
 			verdict.Next += "; to use the older copy instead, adopt it with --node " + own + " --replace"

@@ -1,23 +1,34 @@
 package volumedata
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
 )
 
-// Recency says how a piece of unused data compares with the other unused data of the same claim.
+// Recency says how a piece of unused data compares with the other unused data of the same claim. The data that the claim
+// has now is never part of the comparison, because a restore or an adoption may have given it older or empty data.
 type Recency string
 
 // The values of Recency. It is empty if a claim has only one piece of unused data.
 const (
 	// UsedLast data was in use after all the other pieces.
 	UsedLast Recency = "UsedLast"
-	// Older data had lost its claim while another piece was still in use.
+	// Older data had lost its claim while another piece was still in use, or is an outdated copy of its volume.
 	Older Recency = "Older"
 	// Undecided data may or may not have been in use last.
 	Undecided Recency = "Undecided"
 )
+
+// Compare orders data so that what was in use last comes first. Data without a rank comes before all other data.
+func (r Recency) Compare(other Recency) int {
+	order := []Recency{UsedLast, Undecided, Older}
+	return cmp.Compare(slices.Index(order, r), slices.Index(order, other))
+}
 
 // UnusedSince returns when the data lost its claim, or the zero time if that is unknown. Unless exact is set, the data may
 // have lost it earlier, for example while its node was down.
@@ -73,9 +84,12 @@ type lastUse struct {
 	earliest, latest time.Time
 	// unbounded is set if latest does not cover all replicas.
 	unbounded bool
+	// outdated is set if the volume was in use on another node afterward.
+	outdated bool
 }
 
 func (u lastUse) with(d Data) lastUse {
+	u.outdated = u.outdated || d.Outdated
 	since, exact := d.UnusedSince()
 	if since.IsZero() {
 		u.unbounded = true
@@ -89,49 +103,86 @@ func (u lastUse) with(d Data) lastUse {
 	return u
 }
 
-// Rank is the place of one piece among the unused data of its claim. It is zero if the claim has no other piece.
+// Rank is the place of one piece among the pieces that it competes with. It is zero if there are no others.
 type Rank struct {
 	Recency Recency
 	// Candidates counts the pieces, including this one.
 	Candidates int
-	// newer is a piece that was in use after an Older one.
+	// newer is a piece that was in use after an Older one. It is zero for an outdated copy.
 	newer piece
+	// present is the volume that the claim has now, or "".
+	present string
+	// sameVolume is set if the pieces are copies of a volume that has a claim.
+	sameVolume bool
 }
 
 // Ranking compares the unused data of each claim.
 type Ranking struct{ ranks map[piece]Rank }
 
-// NewRanking compares the unused data of a cluster, and its retained volumes that have no claim.
-func NewRanking(unused []Found, retained []Volume) Ranking {
-	byClaim := map[string]map[piece]lastUse{}
-	add := func(f Found) {
-		if f.Claim == "" || f.Image != nil && f.Image.Snapshot {
-			return
+// contest identifies the pieces that compete with each other. The copies of a volume that has a claim compete only among
+// themselves, because that claim may need one of them, however long ago it was in use. Only then is volume set.
+type contest struct{ namespace, claim, volume string }
+
+// Rank compares the unused data of a cluster, along with those of its volumes that are retained and have data.
+func (d Disks) Rank(unused []Found, volumes []Volume) Ranking {
+	all := slices.Clone(unused)
+	byName := map[string]Volume{}
+	present := map[contest]string{}
+	for _, v := range volumes {
+		byName[v.Name] = v
+		ref := v.Claim()
+		switch {
+		case !v.Exists():
+		case v.Retained() && !d.Lost(v):
+			all = append(all, v.AsFound())
+		case ref != nil && v.PV.Status.Phase == corev1.VolumeBound:
+			present[contest{namespace: ref.Namespace, claim: ref.Name}] = v.Name
 		}
-		claim := f.Namespace + "/" + f.Claim
-		if byClaim[claim] == nil {
-			byClaim[claim] = map[piece]lastUse{}
+	}
+	contests := map[contest][]Found{}
+	for _, f := range all {
+		v := byName[f.Volume]
+		if v.LastUsedOn() != "" {
+			f.Outdated = f.Node != v.LastUsedOn()
 		}
-		p := pieceOf(f)
-		byClaim[claim][p] = byClaim[claim][p].with(f.Data)
-	}
-	for _, f := range unused {
-		add(f)
-	}
-	for _, v := range retained {
-		add(v.AsFound())
+		key := contest{namespace: f.Namespace, claim: f.Claim}
+		if v.Claim() != nil {
+			key = contest{volume: f.Volume}
+		}
+		isSnapshot := f.Image != nil && f.Image.Snapshot
+		if !isSnapshot && (key.claim != "" || key.volume != "") {
+			contests[key] = append(contests[key], f)
+		}
 	}
 	r := Ranking{ranks: map[piece]Rank{}}
-	for _, pieces := range byClaim {
-		if len(pieces) > 1 {
-			r.rank(pieces)
+	for key, found := range contests {
+		for p, rank := range compare(found) {
+			rank.present = present[key]
+			rank.sameVolume = key.volume != ""
+			r.ranks[p] = rank
 		}
 	}
 	return r
 }
 
-// rank compares the pieces of one claim.
-func (r Ranking) rank(pieces map[piece]lastUse) {
+// WithoutOlder returns those copies of one volume that may have been in use last.
+func WithoutOlder(found []Found) []Found {
+	ranks := compare(found)
+	return slices.DeleteFunc(slices.Clone(found), func(f Found) bool { return ranks[pieceOf(f)].Recency == Older })
+}
+
+// compare ranks the pieces that the data consists of. It returns nil unless there are several.
+func compare(found []Found) map[piece]Rank {
+	pieces := map[piece]lastUse{}
+	hasLaterCopy := map[string]bool{}
+	for _, f := range found {
+		p := pieceOf(f)
+		pieces[p] = pieces[p].with(f.Data)
+		hasLaterCopy[f.Volume] = hasLaterCopy[f.Volume] || !f.Outdated
+	}
+	if len(pieces) < 2 {
+		return nil
+	}
 	var newest piece
 	var inUseAt time.Time
 	for p, use := range pieces {
@@ -141,21 +192,29 @@ func (r Ranking) rank(pieces map[piece]lastUse) {
 			inUseAt = use.earliest
 		}
 	}
+	ranks := map[piece]Rank{}
 	var rest []piece
+	recency := UsedLast
 	for p, use := range pieces {
-		if !use.unbounded && use.latest.Before(inUseAt) {
-			r.ranks[p] = Rank{Recency: Older, Candidates: len(pieces), newer: newest}
-		} else {
+		switch {
+		case use.outdated:
+			ranks[p] = Rank{Recency: Older, Candidates: len(pieces)}
+			if !hasLaterCopy[p.volume] { // nothing says how it compares with the other volumes
+				recency = Undecided
+			}
+		case !use.unbounded && use.latest.Before(inUseAt):
+			ranks[p] = Rank{Recency: Older, Candidates: len(pieces), newer: newest}
+		default:
 			rest = append(rest, p)
 		}
 	}
-	recency := Undecided
-	if len(rest) == 1 {
-		recency = UsedLast
+	if len(rest) > 1 {
+		recency = Undecided
 	}
 	for _, p := range rest {
-		r.ranks[p] = Rank{Recency: recency, Candidates: len(pieces)}
+		ranks[p] = Rank{Recency: recency, Candidates: len(pieces)}
 	}
+	return ranks
 }
 
 func (p piece) String() string {
@@ -186,21 +245,42 @@ func (v Volume) AsFound() Found {
 	return Found{Data: Data{Volume: v.Name, Label: label}}
 }
 
+// Remark describes the rank in a few words. It is empty for the zero Rank.
+func (r Rank) Remark() string {
+	prefix := ""
+	candidates := fmt.Sprintf("%d candidates for its PVC", r.Candidates)
+	switch {
+	case r.sameVolume:
+		candidates = fmt.Sprintf("%d unused copies of this volume", r.Candidates)
+	case r.present != "":
+		prefix = "its PVC has volume " + r.present + " now, and this data is "
+		candidates = fmt.Sprintf("%d other candidates", r.Candidates)
+	}
+	switch {
+	case r.Recency == UsedLast && prefix != "":
+		return prefix + "the most recently used of " + candidates
+	case r.Recency == UsedLast:
+		return "used last of " + candidates
+	case r.Recency == Older:
+		return prefix + "OLDER, and one of " + candidates
+	case r.Recency == Undecided:
+		return prefix + "one of " + candidates + ", and it is UNKNOWN which of them was used last"
+	}
+	return ""
+}
+
 // Explain adds the rank to the reason and the next step of some data.
 func (r Rank) Explain(reason, next string) (rankedReason, rankedNext string) {
-	var remark, advice string
-	switch r.Recency {
-	case UsedLast:
-		remark = fmt.Sprintf("used last of %d candidates for its PVC", r.Candidates)
-		advice = fmt.Sprintf("this is the one that its PVC used last, of %d candidates", r.Candidates)
-	case Older:
-		remark = fmt.Sprintf("OLDER, and not the one used last of %d candidates for its PVC", r.Candidates)
-		advice = fmt.Sprintf("this data is OLDER, because its PVC used %s after it", r.newer)
-	case Undecided:
-		remark = fmt.Sprintf("one of %d candidates for its PVC, and it is UNKNOWN which was used last", r.Candidates)
-		advice = fmt.Sprintf("it is UNKNOWN which of %d candidates its PVC used last, so check the content before you rely on it", r.Candidates)
-	default:
+	advice := r.Remark()
+	switch {
+	case r.Recency == "":
 		return reason, next
+	case r.Recency == Undecided:
+		advice += ", so check the content before you rely on it"
+	case r.Recency == Older && r.newer == piece{}:
+		advice = "this data is OLDER, because its volume was last used on another node"
+	case r.Recency == Older:
+		advice = fmt.Sprintf("this data is OLDER, because its PVC used %s after it", r.newer)
 	}
-	return remark + ": " + reason, advice + "; " + next
+	return r.Remark() + ": " + reason, advice + "; " + next
 }

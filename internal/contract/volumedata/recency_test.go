@@ -28,7 +28,7 @@ func TestWhichDataWasUsedLast(t *testing.T) {
 		"retained and discarded later": {[]Data{{Label: Label{Released: minute(1)}, Deleted: minute(9), RecordDeleted: minute(9)}, deleted(2)},
 			[]Recency{Older, UsedLast}},
 		"an outdated copy was deleted": {[]Data{unclaimed(1), {Label: Label{Outdated: true}, Deleted: minute(2), RecordDeleted: minute(2)}},
-			[]Recency{Undecided, Undecided}},
+			[]Recency{UsedLast, Older}},
 		"noticed later":  {[]Data{unclaimed(3), deleted(2), deleted(1)}, []Recency{Undecided, Undecided, Older}},
 		"both unclaimed": {[]Data{unclaimed(1), unclaimed(2)}, []Recency{Undecided, Undecided}},
 		"no time":        {[]Data{{}, deleted(2)}, []Recency{Undecided, Undecided}},
@@ -39,7 +39,7 @@ func TestWhichDataWasUsedLast(t *testing.T) {
 			data.Claim = "db"
 			found = append(found, Found{Node: string(rune('a' + i)), Data: data})
 		}
-		ranking := NewRanking(found, nil)
+		ranking := disksOf().Rank(found, nil)
 		var got []Recency
 		for _, f := range found {
 			got = append(got, ranking.Of(f).Recency)
@@ -55,13 +55,13 @@ func TestReplicasAreOnePieceAndARetainedVolumeIsAnother(t *testing.T) {
 	data.Image = &Image{Replica: true}
 	data.Deleted = minute(1)
 	replicas := []Found{{Node: "a", Data: data}, {Node: "b", Data: data}}
-	if rank := NewRanking(replicas, nil).Of(replicas[0]); rank != (Rank{}) {
+	if rank := disksOf().Rank(replicas, nil).Of(replicas[0]); rank != (Rank{}) {
 		t.Errorf("got %+v", rank)
 	}
 
 	retained := localOn("a")
 	retained.PV.Status = corev1.PersistentVolumeStatus{Phase: corev1.VolumeReleased, LastPhaseTransitionTime: new(metav1.NewTime(minute(2)))}
-	rank := NewRanking(replicas, []Volume{retained}).Of(replicas[1])
+	rank := disksOf(Report{}).Rank(replicas, []Volume{retained}).Of(replicas[1])
 	if !retained.Retained() || rank.Recency != Older || rank.Candidates != 2 {
 		t.Errorf("got %+v", rank)
 	}
@@ -93,6 +93,43 @@ func TestWhatMayBeTheOnlyCopyIsNotOfferedForDiscarding(t *testing.T) {
 		adopts := strings.HasPrefix(got.Command, "holt volume adopt v db -n shop --node b")
 		if !adopts || strings.Contains(got.Next, "discard") || !strings.Contains(got.Reason, "only copy") {
 			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestTheRankingRespectsTheVolumeThatThePVCHas(t *testing.T) {
+	deleted := func(volume, node string, at int64) Found {
+		data := directory(volume)
+		data.Deleted = minute(at)
+		return Found{Node: node, Data: data}
+	}
+	outdated := deleted("w", "a", 9)
+	outdated.Outdated = true
+	bound := localOn("a")
+	bound.PV.Status.Phase = corev1.VolumeBound
+	marked := localOn("a")
+	marked.PV.Annotations[LastUsedOnAnnotation] = "b"
+	const hasV = "its PVC has volume v now, and this data is "
+	for name, c := range map[string]struct {
+		volumes []Volume
+		unused  []Found
+		want    []string
+	}{
+		"the PVC has another volume": {[]Volume{bound}, []Found{deleted("w", "a", 1), deleted("x", "a", 2)},
+			[]string{hasV + "OLDER, and one of 2 other candidates", hasV + "the most recently used of 2 other candidates"}},
+		"the data of its own volume": {[]Volume{bound}, []Found{deleted("v", "b", 1), deleted("w", "a", 2)}, []string{"", ""}},
+		"a restore knows the node": {[]Volume{marked}, []Found{deleted("v", "b", 1), deleted("v", "c", 2)},
+			[]string{"used last of 2 unused copies of this volume", "OLDER, and one of 2 unused copies of this volume"}},
+		"an outdated copy beside another volume": {nil, []Found{outdated, deleted("x", "a", 2)}, []string{
+			"OLDER, and one of 2 candidates for its PVC", "one of 2 candidates for its PVC, and it is UNKNOWN which of them was used last"}},
+	} {
+		ranking := disksOf(missing).Rank(c.unused, c.volumes)
+		var got []string
+		for _, f := range c.unused {
+			got = append(got, ranking.Of(f).Remark())
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (d Disks) Judge(v Volume, f Found) Verdict {
 		verdict.Next = "attach it to a PVC, or remove it with " + discard
 	case d.Lost(v):
 		verdict.Reason = "data of " + owner + ", whose volume points to another node"
-		verdict.Next = "point the volume to this data"
+		verdict.Next = d.warnOfFormerData(v) + "point the volume to this data"
 	case !d.confirmed(v):
 		verdict.Reason = "data of " + owner + ", which may be its only copy, because the volume's own node has not confirmed that it has one"
 		verdict.Next = "point the volume to this data, unless the volume's own node still has the data that you need"

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -50,12 +51,15 @@ type amendment struct {
 	effects []snapshotapi.Effect
 	// leftOut has the data that the left-out records pointed to.
 	leftOut map[string][]holding
+	// recency has the orphaned volumes that compete for one claim.
+	recency map[string]volumedata.Recency
 }
 
 // Backup applies all rules. stored has the stored form of each object of the backup that Needs selects. view is the state
 // that the restore replaces, or nil if there is none. Backup fails if it cannot decode an object.
 func Backup(stored map[fsm.Key][]byte, view *fsm.View, now time.Time) (Result, error) {
-	a := amendment{backup: newObjects(), present: newPresent(view), leftOut: map[string][]holding{}}
+	a := amendment{backup: newObjects(), present: newPresent(view), leftOut: map[string][]holding{},
+		recency: map[string]volumedata.Recency{}}
 	// An object may come from a build that encodes it differently, so changes are found by comparing this build's encodings.
 	before := map[fsm.Key][]byte{}
 	for key, raw := range stored {
@@ -82,7 +86,7 @@ func Backup(stored map[fsm.Key][]byte, view *fsm.View, now time.Time) (Result, e
 	a.stopVolumeDeletions()
 	a.markClaims()
 	a.markMisplaced()
-	a.compareWithPresent()
+	a.compareWithPresent(now)
 	a.updateReports(now)
 
 	changes := map[fsm.Key][]byte{}
@@ -117,6 +121,7 @@ func (a *amendment) plan() snapshotapi.Plan {
 			cmp.Compare(slices.Index(snapshotapi.Kinds, x.Kind), slices.Index(snapshotapi.Kinds, y.Kind)),
 			cmp.Compare(x.Namespace, y.Namespace),
 			cmp.Compare(x.Claim, y.Claim),
+			a.recency[x.Volume].Compare(a.recency[y.Volume]),
 			cmp.Compare(x.Volume, y.Volume),
 			cmp.Compare(x.Note, y.Note))
 	})

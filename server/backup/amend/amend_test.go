@@ -271,6 +271,22 @@ func TestEffects(t *testing.T) {
 	}
 }
 
+func TestTheOrphansOfOneClaimAreRanked(t *testing.T) {
+	replaced := with(retained(local("b")), func(pv *corev1.PersistentVolume) {
+		pv.Name = "older"
+		pv.Status = corev1.PersistentVolumeStatus{Phase: corev1.VolumeReleased, LastPhaseTransitionTime: new(metav1.NewTime(now.AddDate(0, 0, -1)))}
+	})
+	_, result := restore(t, state{}, state{claim(), local("a"), replaced})
+	var got []string
+	for _, e := range result.Plan.Effects {
+		got = append(got, e.Volume+": "+e.Note)
+	}
+	want := []string{volumeName + ": used last of 2 candidates for its PVC", "older: OLDER, and one of 2 candidates for its PVC"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestReports(t *testing.T) {
 	old := node("a", volumedata.Report{Missing: []string{"old"}})
 	for _, test := range []struct {

@@ -2,8 +2,10 @@ package amend
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
@@ -11,11 +13,12 @@ import (
 )
 
 // compareWithPresent lists the volumes whose restored records do not lead to their data.
-func (a *amendment) compareWithPresent() {
+func (a *amendment) compareWithPresent(now time.Time) {
 	for _, name := range a.present.builtInNames() {
 		a.checkOrphaned(name)
 		a.checkReassigned(name)
 	}
+	a.rankOrphans(now)
 	for _, name := range a.backup.builtInNames() {
 		a.checkPlacement(name)
 	}
@@ -60,6 +63,39 @@ func (a *amendment) checkOrphaned(name string) {
 		note = "a volume snapshot"
 	}
 	a.note(snapshotapi.Orphaned, about, note)
+}
+
+// rankOrphans compares the orphaned built-in volumes of each claim. A volume that has its claim until now was in use last.
+func (a *amendment) rankOrphans(now time.Time) {
+	orphans := map[int]volumedata.Found{} // by the index of their effect
+	for i, effect := range a.effects {
+		if effect.Kind != snapshotapi.Orphaned || effect.Command == "" {
+			continue
+		}
+		v := a.present.volume(effect.Volume)
+		found := v.AsFound()
+		found.Outdated = false // the effect leads to the copy that was in use last
+		if a.present.claimOf(v.PV) != nil {
+			found.Released = now
+		}
+		orphans[i] = found
+	}
+	var staying []volumedata.Volume
+	for _, name := range a.present.builtInNames() {
+		if a.present.claimOf(a.present.volumes[name]) != nil && a.backup.claimOf(a.backup.volumes[name]) != nil {
+			staying = append(staying, a.present.volume(name))
+		}
+	}
+	ranking := a.present.disks.Rank(slices.Collect(maps.Values(orphans)), staying)
+	for i, found := range orphans {
+		rank := ranking.Of(found)
+		if rank.Recency == "" {
+			continue
+		}
+		effect := &a.effects[i]
+		effect.Note = strings.TrimSuffix(rank.Remark()+"; "+effect.Note, "; ")
+		a.recency[effect.Volume] = rank.Recency
+	}
 }
 
 // checkReassigned notes a volume that goes back to another claim, whose pods can then read what was written since.
@@ -136,10 +172,7 @@ func (a *amendment) adoptCommand(name string, held []holding) string {
 		return ""
 	}
 	chosen := preferInUse(held)
-	var candidates []volumedata.Found
-	for _, h := range chosen {
-		candidates = append(candidates, h.Found)
-	}
+	candidates := foundOf(chosen)
 	restored := a.backup.volume(name)
 	claim := a.backup.claimOf(restored.PV)
 	if claim == nil {

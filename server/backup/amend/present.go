@@ -3,7 +3,6 @@ package amend
 import (
 	"maps"
 	"slices"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -114,20 +113,27 @@ func (p *present) holdings(name string) []holding {
 
 // deletedLastOn returns the node whose copy pods used last before the volume was deleted, or "" if the reports do not say.
 // Replicas do not count, because they are used together.
-func deletedLastOn(all []holding) (node string) {
-	upToDate := slices.DeleteFunc(slices.Clone(all), func(h holding) bool { return h.Outdated })
-	if len(upToDate) == 1 && len(all) > 1 {
-		return upToDate[0].Node
-	}
-	var latest time.Time
-	for _, h := range all {
-		since, _ := h.UnusedSince()
-		if h.InTrash() && !h.Discarded && h.Unclaimed.IsZero() && !h.IsReplica() && since.After(latest) {
-			node = h.Node
-			latest = since
+//
+// Where the times do not decide, holt volume list leaves the choice to the operator. A restore cannot, because a pod would
+// start on whichever copy the backup points to. So it prefers the copy that was deleted along with the volume to one that a
+// node found unclaimed, which may have been down since a move.
+func deletedLastOn(all []holding) string {
+	candidates := volumedata.WithoutOlder(foundOf(all))
+	for _, f := range candidates {
+		beatsTheRest := len(candidates) == 1 && len(all) > 1
+		deletedWithVolume := f.InTrash() && !f.Discarded && f.Unclaimed.IsZero() && !f.Outdated
+		if !f.IsReplica() && (beatsTheRest || deletedWithVolume) {
+			return f.Node
 		}
 	}
-	return node
+	return ""
+}
+
+func foundOf(all []holding) (found []volumedata.Found) {
+	for _, h := range all {
+		found = append(found, h.Found)
+	}
+	return found
 }
 
 func holds(all []holding, node string) bool {
