@@ -18,11 +18,16 @@ import (
 )
 
 // useForbiddingCluster points KUBECONFIG to a server that answers every request with Forbidden, and returns that file.
-func useForbiddingCluster(t *testing.T, reason string) string {
+// If isAdmin is set, the server says that the user has all rights.
+func useForbiddingCluster(t *testing.T, reason string, isAdmin bool) string {
 	t.Helper()
 	status := apierrors.NewForbidden(schema.GroupResource{Resource: "nodes"}, "", errors.New(reason)).ErrStatus
 	status.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "Status"}
-	url, caFile := startServer(t, "one", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	url, caFile := startServer(t, "one", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/selfsubjectaccessreviews") {
+			_, _ = fmt.Fprintf(w, `{"status": {"allowed": %t}}`, isAdmin)
+			return
+		}
 		w.WriteHeader(http.StatusForbidden)
 		_ = json.NewEncoder(w).Encode(status)
 	}))
@@ -39,7 +44,7 @@ clusters: [{name: one, cluster: {server: %q, certificate-authority: %q}}]
 }
 
 func TestMissingRightsAreExplained(t *testing.T) {
-	file := useForbiddingCluster(t, `User "ann" cannot get resource "nodes" in API group "" at the cluster scope`)
+	file := useForbiddingCluster(t, `User "ann" cannot get resource "nodes" in API group "" at the cluster scope`, false)
 	t.Chdir(t.TempDir())
 	testkit.Must(t, os.WriteFile("input", nil, 0o600))
 	for needs, lines := range map[string][]string{
@@ -66,7 +71,7 @@ func TestMissingRightsAreExplained(t *testing.T) {
 }
 
 func TestAQuotaIsNotTakenForAMissingRight(t *testing.T) {
-	useForbiddingCluster(t, "exceeded quota: storage")
+	useForbiddingCluster(t, "exceeded quota: storage", true)
 	_, err := holt("volume", "adopt", "v")
 	if !strings.HasSuffix(fmt.Sprint(err), "exceeded quota: storage") {
 		t.Errorf("got %v", err)

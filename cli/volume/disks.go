@@ -31,15 +31,6 @@ func (c Cluster) survey(ctx context.Context) (survey, error) {
 	return survey{Disks: volumedata.NewDisks(maps.Values(byName)), nodes: byName}, nil
 }
 
-// surveyAsAdministrator is the first request of the commands for unused data. It explains the error that other users get.
-func (c Cluster) surveyAsAdministrator(ctx context.Context) (survey, error) {
-	disks, err := c.survey(ctx)
-	if apierrors.IsForbidden(err) {
-		return disks, fmt.Errorf("%w\nNothing was changed. Ask a cluster administrator to run this command", err)
-	}
-	return disks, err
-}
-
 // lookUp returns the records with a name, which may be none at all. It fails for a volume that Holt does not store.
 func (c Cluster) lookUp(ctx context.Context, name string) (stored, error) {
 	v := stored{name: name}

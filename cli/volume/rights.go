@@ -39,6 +39,11 @@ func rightsToFill(claim *corev1.PersistentVolumeClaim, node string) []right {
 	return rights
 }
 
+// CheckAllRights fails with Forbidden unless the user can do what the role cluster-admin allows.
+func (c Cluster) CheckAllRights(ctx context.Context) error {
+	return c.checkRights(ctx, []right{{Verb: "*", Group: "*", Resource: "*"}})
+}
+
 // checkRights fails with Forbidden unless the user has all the rights.
 func (c Cluster) checkRights(ctx context.Context, rights []right) error {
 	for _, r := range rights {
@@ -55,7 +60,6 @@ func (c Cluster) checkRights(ctx context.Context, rights []right) error {
 		if r.Subresource != "" {
 			resource += "/" + r.Subresource
 		}
-		// This is the wording of RBAC, by which package cli recognizes a missing permission.
 		cause := fmt.Errorf("you cannot %s resource %q, so nothing was changed", r.Verb, resource)
 		return apierrors.NewForbidden(schema.GroupResource{Group: r.Group, Resource: r.Resource}, r.Name, cause)
 	}
