@@ -26,6 +26,8 @@ func explainForbidden(cmd *cobra.Command, err error) error {
 	const serverFile = "a server's admin.kubeconfig"
 	var needs string
 	switch {
+	case isOneOf(cmd, "volume list"): // suggests a command that a limited user can run
+		return err
 	case isOneOf(cmd, "snapshot", "keys", "volume trash on", "volume trash off"):
 		needs = serverFile + "; not even the role cluster-admin is enough"
 	case isOneOf(cmd, "volume") && !isClusterAdmin(cmd.Context(), cluster):

@@ -48,7 +48,7 @@ func TestMissingRightsAreExplained(t *testing.T) {
 	t.Chdir(t.TempDir())
 	testkit.Must(t, os.WriteFile("input", nil, 0o600))
 	for needs, lines := range map[string][]string{
-		"needs the role cluster-admin": {"volume list", "volume move data --to a", "volume move --all --from a --to b",
+		"needs the role cluster-admin": {"volume move data --to a", "volume move --all --from a --to b",
 			"volume export data output", "volume export --snapshot data output", "volume import data input", "volume promote data",
 			"volume adopt v", "volume discard v", "volume trash", "volume trash empty", "volume install-snapshots"},
 		"needs a server's admin.kubeconfig": {"volume trash on", "volume trash off", "snapshot save output", "snapshot list",
