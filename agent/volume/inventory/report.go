@@ -108,6 +108,11 @@ func (i *Inventory) publishBeforeRelease(ctx context.Context) {
 func (i *Inventory) publishFresh(ctx context.Context, published string) error {
 	i.publishing.Lock()
 	defer i.publishing.Unlock()
+	if i.followsRestore() { // the new report removes the only sign of the restore, so this has to come first
+		if err := i.keepRestored(ctx); err != nil {
+			return err
+		}
+	}
 	records, err := i.Reader.Records(ctx)
 	if err != nil {
 		return err
@@ -117,6 +122,16 @@ func (i *Inventory) publishFresh(ctx context.Context, published string) error {
 		return nil
 	}
 	return i.Writer.Report(ctx, text)
+}
+
+// followsRestore reports whether a restore has replaced the Node's report. A Node that is newer than the backup has lost it.
+func (i *Inventory) followsRestore() bool {
+	node := i.CachedNode()
+	if node == nil {
+		return false
+	}
+	report, reported := volumedata.ReportOf(node)
+	return !reported || !report.Restored.IsZero()
 }
 
 // compare returns the differences between the disk and the records. Data that will outlive a deleted record already counts as

@@ -202,6 +202,25 @@ func deviceOf(path string) (device uint64, known bool) {
 	return uint64(info.Sys().(*syscall.Stat_t).Dev), true
 }
 
+// keepRestored takes data out of the trash if a restore has undone its deletion, but has pointed its record to another node.
+// With its mark, the data could be erased as soon as that record is gone. This is only right after a restore, because at other
+// times such a record may be a replicated volume that is still being deleted.
+func (i *Inventory) keepRestored(ctx context.Context) error {
+	for _, item := range i.trash() {
+		where, err := i.reference(ctx, item.key)
+		if err != nil {
+			return err
+		}
+		if where != elsewhere || item.Discarded {
+			continue
+		}
+		if err := i.Keep(item.kind, item.name); err != nil {
+			i.Log.Warn("cannot take a restored volume out of the trash; it is safe while its record exists", "volume", item.name, "error", err)
+		}
+	}
+	return nil
+}
+
 // tidyTrash erases the data whose time is up, and makes room on a disk that is short of space. It reports whether the trash
 // has changed.
 func (i *Inventory) tidyTrash(ctx context.Context) (changed bool) {

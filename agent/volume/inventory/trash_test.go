@@ -124,6 +124,28 @@ func TestARestoredRecordTakesItsDataOutOfTheTrash(t *testing.T) {
 	})
 }
 
+func TestARestoredRecordOnAnotherNodeTakesItsDataOutOfTheTrash(t *testing.T) {
+	for name, reportAfterRestore := range map[string]string{
+		"the backup has the Node": volumedata.Report{Restored: time.Unix(1, 0)}.Encode(),
+		"the Node is newer":       "",
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNode(t)
+				n.trash("other", 1)
+				pv := n.trash("v", 1)
+				pv.Annotations[localvolume.NodeAnnotation] = "there"
+				n.volumes["v"] = pv
+				n.report = reportAfterRestore
+				n.wantReport("unclaimed v", "trashed other")
+				clear(n.volumes)
+				n.pass(48 * time.Hour)
+				n.wantDirs("v")
+			})
+		})
+	}
+}
+
 func TestAnOlderRecordDoesNotUndoADeletion(t *testing.T) {
 	n := newNode(t)
 	n.addVolume("v", 1)
