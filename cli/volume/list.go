@@ -75,7 +75,7 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 			continue
 		}
 		row := v.row(disks, claims)
-		if v.records().Retained() {
+		if v.records().Retained() && !disks.filesAreGone(v) {
 			row.showRetained(v.records().AsFound(), ranking)
 		}
 		row.showImport(claims[row.key()])

@@ -235,9 +235,14 @@ func (c Cluster) Discard(ctx context.Context, name, node string, confirm Confirm
 			action = "An ephemeral volume skips the trash, so this erases"
 		}
 		if disks.filesAreGone(v) {
-			action = "No node reports any files of this volume, so nothing goes to the trash. This removes the records of"
+			action = "The volume has no files where its records point, so nothing goes to the trash. This removes the records of"
 		}
-		return c.discardRecords(ctx, v, node, func() error { return confirm(action + ":\n  volume " + name + " on " + describeNodes(v.nodes())) })
+		plan := action + ":\n  volume " + name + " on " + describeNodes(v.nodes())
+		others := disks.Unused(v.records())
+		if len(others) > 0 {
+			plan += "\nThis does not discard the volume's data on " + nodesOf(others) + "; see holt volume list."
+		}
+		return c.discardRecords(ctx, v, node, func() error { return confirm(plan) })
 	}
 	plan := action + ":"
 	for _, f := range unused {

@@ -77,6 +77,8 @@ func TestDiscard(t *testing.T) {
 			s.release()
 			s.lose("a")
 			s.wantRejected(s.Discard(s.context(), s.name, "", decline), "nothing goes to the trash")
+			s.report("b", s.data("local"))
+			s.wantRejected(s.Discard(s.context(), s.name, "a", decline), "does not discard the volume's data on node b")
 		},
 		"an interrupted adoption": func(s *scene) {
 			s.interruptAdoption()
