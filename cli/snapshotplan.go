@@ -89,6 +89,9 @@ func formatPlan(plan snapshotapi.Plan, flags string) string {
 		effects := slices.DeleteFunc(slices.Clone(plan.Effects), func(e snapshotapi.Effect) bool { return e.Kind != kind })
 		formatEffects(&text, kind, effects, len(effects)+plan.Omitted[kind], flags)
 	}
+	if hasRivalVolumes(plan.Effects) {
+		text.WriteString("\nIf a PVC has several volumes above, compare them in holt volume list after the restore, and adopt only one.\n")
+	}
 	nodes := plan.UnreportedNodes
 	if len(nodes) == 0 {
 		return text.String()
@@ -131,11 +134,8 @@ func formatEffects(text *strings.Builder, kind snapshotapi.Kind, effects []snaps
 	}
 }
 
-// nextSteps returns the advice for some effects of one kind. Only for Orphaned and WithoutData does it depend on the effects.
+// nextSteps returns the advice for some effects of one kind. Only for WithoutData does it depend on the effects.
 func nextSteps(kind snapshotapi.Kind, effects []snapshotapi.Effect) (steps []string) {
-	if kind == snapshotapi.Orphaned && shareAClaim(effects) {
-		return []string{effectTexts[kind].next, "If a PVC has several volumes here, compare their notes, and adopt only one of them."}
-	}
 	if kind != snapshotapi.WithoutData || len(effects) == 0 {
 		return []string{effectTexts[kind].next}
 	}
@@ -154,13 +154,19 @@ func nextSteps(kind snapshotapi.Kind, effects []snapshotapi.Effect) (steps []str
 	return steps
 }
 
-// shareAClaim reports whether two of the effects, which are sorted by their PVC, have the same one.
-func shareAClaim(effects []snapshotapi.Effect) bool {
-	for i := 1; i < len(effects); i++ {
-		previous := effects[i-1]
-		if previous.Claim != "" && previous.Claim == effects[i].Claim && previous.Namespace == effects[i].Namespace {
+// hasRivalVolumes reports whether the commands of the effects attach different volumes to one PVC.
+func hasRivalVolumes(effects []snapshotapi.Effect) bool {
+	volumeOf := map[string]string{}
+	for _, e := range effects {
+		isAdoptable := e.Kind == snapshotapi.Orphaned || e.Kind == snapshotapi.Misplaced
+		if !isAdoptable || e.Claim == "" {
+			continue
+		}
+		claim := e.Namespace + "/" + e.Claim
+		if other, ok := volumeOf[claim]; ok && other != e.Volume {
 			return true
 		}
+		volumeOf[claim] = e.Volume
 	}
 	return false
 }

@@ -120,14 +120,15 @@ func TestOnlyAPVCWithoutOtherDataIsFilledFromAnArchive(t *testing.T) {
 	}
 }
 
-func TestOnlyOneOrphanOfAClaimIsToBeAdopted(t *testing.T) {
-	first := snapshotapi.Effect{Kind: snapshotapi.Orphaned, Namespace: "shop", Claim: "db"}
-	for namespace, want := range map[string]bool{"shop": true, "web": false} {
-		second := first
-		second.Namespace = namespace
-		text := formatPlan(snapshotapi.Plan{Effects: []snapshotapi.Effect{first, second}}, "")
-		if strings.Contains(text, "adopt only one") != want {
-			t.Errorf("with a second orphan in %s:\n%s", namespace, text)
+func TestOnlyOneVolumeOfAClaimIsToBeAdopted(t *testing.T) {
+	first := snapshotapi.Effect{Kind: snapshotapi.Orphaned, Namespace: "shop", Claim: "db", Volume: "first"}
+	for _, kind := range []snapshotapi.Kind{snapshotapi.Orphaned, snapshotapi.Misplaced} {
+		for namespace, want := range map[string]bool{"shop": true, "web": false} {
+			second := snapshotapi.Effect{Kind: kind, Namespace: namespace, Claim: "db", Volume: "second"}
+			text := formatPlan(snapshotapi.Plan{Effects: []snapshotapi.Effect{first, second}}, "")
+			if strings.Contains(text, "adopt only one") != want {
+				t.Errorf("with a second volume in %s:\n%s", namespace, text)
+			}
 		}
 	}
 }
