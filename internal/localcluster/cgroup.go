@@ -14,6 +14,8 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // cgroupTop is the parent of all clusters' cgroups.
@@ -224,6 +226,9 @@ func (h hierarchy) subtree(path string) ([]string, error) {
 // isGone reports whether err means that a cgroup has been removed. Reading a file that was already open gives ENODEV.
 func isGone(err error) bool { return errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ENODEV) }
 
+// freezeAttemptTimeout is how long the freezer of cgroup v1 gets before freeze starts over.
+const freezeAttemptTimeout = 2 * time.Second
+
 // freeze stops every process at and below path; it returns when all are frozen. After an error, some may be frozen, and the
 // caller must thaw them.
 func (c cgroups) freeze(ctx context.Context, path string) error {
@@ -235,19 +240,38 @@ func (c cgroups) freeze(ctx context.Context, path string) error {
 	if err := h.writeFrozen(dir, true); err != nil {
 		return fmt.Errorf("freezing %s: %w", path, err)
 	}
-	// A read error stops the polling, whatever the other result is.
+	attemptBegan := time.Now()
 	err = poll(ctx, func() (bool, error) {
-		if !h.v2 {
-			state, err := os.ReadFile(filepath.Join(dir, "freezer.state"))
-			return strings.TrimSpace(string(state)) == "FROZEN", err
+		frozen, err := h.isFrozen(dir)
+		if frozen || err != nil || h.v2 || time.Since(attemptBegan) < freezeAttemptTimeout {
+			return frozen, err
 		}
-		events, err := os.ReadFile(filepath.Join(dir, "cgroup.events"))
-		return slices.Contains(strings.Split(string(events), "\n"), "frozen 1"), err
+		// Cgroup v1 stays in FREEZING forever if a process waits in the kernel for a frozen one, for example during an exec.
+		attemptBegan = time.Now()
+		return false, h.refreeze(ctx, dir)
 	})
 	if err != nil {
 		return fmt.Errorf("waiting for %s to be frozen: %w", path, err)
 	}
 	return nil
+}
+
+func (h hierarchy) isFrozen(dir string) (bool, error) {
+	if !h.v2 {
+		state, err := os.ReadFile(filepath.Join(dir, "freezer.state"))
+		return strings.TrimSpace(string(state)) == "FROZEN", err
+	}
+	events, err := os.ReadFile(filepath.Join(dir, "cgroup.events"))
+	return slices.Contains(strings.Split(string(events), "\n"), "frozen 1"), err
+}
+
+// refreeze lets the processes run for a moment, and then asks the kernel to freeze them again.
+func (h hierarchy) refreeze(ctx context.Context, dir string) error {
+	if err := h.writeFrozen(dir, false); err != nil {
+		return err
+	}
+	sleep.For(ctx, pollInterval)
+	return h.writeFrozen(dir, true)
 }
 
 // thaw resumes the processes at path. If deep is set, it also thaws the cgroups below path that were frozen individually.
