@@ -2,6 +2,7 @@ package image
 
 import (
 	"cmp"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -185,14 +186,13 @@ func (c *catalog) unlinkUnused() []removedLayer {
 			continue
 		}
 		info, _ := c.dir.layerInfo(e.Name()) // a damaged layer counts as size 0
-		dst, err := os.MkdirTemp(c.dir.tmp(), "gone-")
-		if err == nil {
-			err = os.Rename(filepath.Join(c.dir.layers(), e.Name()), filepath.Join(dst, e.Name()))
-			removed = append(removed, removedLayer{dst, info.Size}) // even if Rename failed, so that dst is deleted
-		}
-		if err != nil {
+		// This creates no directory, so it also works on a full disk.
+		dst := filepath.Join(c.dir.tmp(), "gone-"+rand.Text())
+		if err := os.Rename(filepath.Join(c.dir.layers(), e.Name()), dst); err != nil {
 			c.log.Warn("cannot remove an unused layer; will retry when the agent restarts", "layer", e.Name(), "error", err)
+			continue
 		}
+		removed = append(removed, removedLayer{dst, info.Size})
 	}
 	return removed
 }

@@ -21,6 +21,8 @@ type leases struct {
 	path   string
 	prefix netip.Prefix
 	state  leaseFile
+	// unsaved means that the file still lists addresses that were released while the disk was full.
+	unsaved bool
 }
 
 // leaseFile is the on-disk form of leases.
@@ -107,7 +109,9 @@ func releaseAll(families []*leases, drop func(uid string) bool) (err error) {
 	return err
 }
 
-// release frees the addresses of the pods for which drop returns true. If saving fails, they stay allocated.
+// release frees the addresses of the pods for which drop returns true. If saving fails, they stay allocated, unless the disk
+// is full, because removing pods is the way to free space. Each later call then tries to save again. An outdated file is
+// safe: take saves before an address is used again, and the next agent's Sweep releases what is left.
 func (l *leases) release(drop func(uid string) bool) error {
 	gone := map[string]netip.Addr{}
 	for uid, a := range l.state.Pods {
@@ -116,10 +120,15 @@ func (l *leases) release(drop func(uid string) bool) error {
 			delete(l.state.Pods, uid)
 		}
 	}
-	if len(gone) == 0 {
+	if len(gone) == 0 && !l.unsaved {
 		return nil
 	}
-	if err := l.save(); err != nil {
+	err := l.save()
+	if datadir.IsFull(err) {
+		l.unsaved = true
+		return nil
+	}
+	if err != nil {
 		for uid, a := range gone {
 			l.state.Pods[uid] = a
 		}
@@ -138,5 +147,6 @@ func (l *leases) save() error {
 	if err := datadir.Put(l.path, raw); err != nil {
 		return fmt.Errorf("network: write the pod address file: %w", err)
 	}
+	l.unsaved = false
 	return nil
 }

@@ -48,3 +48,13 @@ func (f *File) Save() error {
 	f.saved = data
 	return nil
 }
+
+// SaveRelease is Save for a change that only takes devices away from a pod. A full disk is not an error, because removing
+// pods is the way to free space. The next Save then writes the change, before the devices go to another pod. An agent that
+// restarts earlier finds the pod in the file, and releases its devices again.
+func (f *File) SaveRelease() error {
+	if err := f.Save(); !datadir.IsFull(err) {
+		return err
+	}
+	return nil
+}

@@ -129,8 +129,8 @@ func (m *Manager) Holders() []types.UID {
 	return slices.Collect(maps.Keys(m.state.Pods))
 }
 
-// Release frees the devices of a pod whose containers have ended. If the checkpoint cannot be saved, the pod keeps its
-// devices, so that memory and disk agree.
+// Release frees the devices of a pod whose containers have ended. If the checkpoint cannot be saved for another reason than
+// a full disk, the pod keeps its devices, so that memory and disk agree.
 func (m *Manager) Release(uid types.UID) error {
 	m.mu.Lock()
 	grants := m.state.Pods[uid]
@@ -139,7 +139,7 @@ func (m *Manager) Release(uid types.UID) error {
 		return nil
 	}
 	delete(m.state.Pods, uid)
-	err := m.file.Save()
+	err := m.file.SaveRelease()
 	if err != nil {
 		m.state.Pods[uid] = grants
 	}

@@ -194,7 +194,7 @@ func (m *Manager) Unprepare(ctx context.Context, uid types.UID) error {
 	for _, c := range last {
 		delete(m.claims, keyOf(c.ID.Namespace, c.ID.Name))
 	}
-	return m.file.Save()
+	return m.file.SaveRelease()
 }
 
 // leave removes a pod from the claims that other pods still use. It marks the remaining claims as being unprepared, and
@@ -214,5 +214,5 @@ func (m *Manager) leave(uid types.UID) (last []*claim, todo batches, err error) 
 			todo[driver] = append(todo[driver], c)
 		}
 	}
-	return last, todo, m.file.Save()
+	return last, todo, m.file.SaveRelease()
 }
