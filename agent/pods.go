@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -22,6 +23,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/binary"
 	fencing "github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
 )
 
@@ -79,9 +81,31 @@ func (w *workloads) start(t *tasks, runDir string, cluster *cluster, desired *de
 	keepLogs(t, w.logs, cluster.feed)
 }
 
+// writeShim writes the shim's binary into the data directory. Only new pods need it, so the agent starts even if the disk
+// has no room for it. In that case install is not nil, and tries again until it has succeeded once.
+func writeShim(cfg *Config) (path string, install func() error, err error) {
+	path, err = binary.WriteOut(cfg.data("bin"))
+	if path == "" || !datadir.IsFull(err) {
+		return path, nil, err
+	}
+	cfg.Log.Warn("the disk is full, so new pods cannot start until there is free space", "error", err)
+	var mu sync.Mutex
+	installed := false
+	return path, func() error {
+		mu.Lock()
+		defer mu.Unlock()
+		if installed {
+			return nil
+		}
+		_, err := binary.WriteOut(cfg.data("bin"))
+		installed = err == nil
+		return err
+	}, nil
+}
+
 // podsConfig writes the shim's binary into the data directory, and measures the machine.
 func podsConfig(cfg *Config, self member) (pods.Config, error) {
-	shim, err := binary.WriteOut(cfg.data("bin"))
+	shim, installShim, err := writeShim(cfg)
 	if err != nil {
 		return pods.Config{}, err
 	}
@@ -111,6 +135,7 @@ func podsConfig(cfg *Config, self member) (pods.Config, error) {
 		Paths:         cfg.paths,
 		CgroupRoot:    cfg.CgroupRoot,
 		ShimBinary:    shim,
+		InstallShim:   installShim,
 		Runtimes:      cfg.Runtimes,
 		PodPids:       cfg.PodMaxPids,
 		NoSeccomp:     noSeccomp,

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
@@ -19,7 +21,7 @@ const offlineStartAfter = 3 * time.Second
 
 // RegisterOrResume registers the Node and saves it in file. If no server answers, it returns the saved Node instead, because
 // static pods and running pods need no server. A node without the file waits until ctx ends. check may reject the Node. A
-// rejection or a failure to save is an error, and the returned Node must then not be used.
+// rejection is an error, and so is a failure to save unless the disk is full. The returned Node must then not be used.
 func (r *Registrar) RegisterOrResume(ctx context.Context, file string, check func(*corev1.Node) error) (*corev1.Node, error) {
 	before, err := readSaved(file)
 	if err != nil {
@@ -43,7 +45,16 @@ func (r *Registrar) RegisterOrResume(ctx context.Context, file string, check fun
 	if err := check(n); err != nil {
 		return nil, err
 	}
-	return n, Save(file, n)
+	err = Save(file, n)
+	if !datadir.IsFull(err) {
+		return n, err
+	}
+	r.log.Warn("cannot save the node's registration because the disk is full; continuing without saving it", "error", err)
+	if before != nil && !slices.Equal(dualstack.PodSubnets(before), dualstack.PodSubnets(n)) {
+		// A start without a server must not use the former subnet, which may belong to another node.
+		return n, os.Remove(file)
+	}
+	return n, nil
 }
 
 // Save writes the file of RegisterOrResume.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/node"
+	"github.com/holt-project/holt/internal/linux/datadir/datadirtest"
 )
 
 // servers has one Node. With a nil Node no server answers.
@@ -73,4 +75,27 @@ func TestANodeWithoutASubnetWarnsOnceAMinute(t *testing.T) {
 			t.Errorf("got %v, and the log\n%s", err, &log)
 		}
 	})
+}
+
+func TestANodeStartsOnAFullDisk(t *testing.T) {
+	dir := datadirtest.Disk(t)
+	file := filepath.Join(dir, "node.json")
+	register := func(subnet string) {
+		api := servers{node: &corev1.Node{Spec: corev1.NodeSpec{PodCIDR: subnet}}}
+		registrar := node.New(node.Config{Name: "a"}, api, slog.New(slog.DiscardHandler))
+		n, err := registrar.RegisterOrResume(t.Context(), file, func(*corev1.Node) error { return nil })
+		if err != nil || n.Spec.PodCIDR != subnet {
+			t.Fatalf("got %v, %v, want the subnet %s", n, err, subnet)
+		}
+	}
+	register("10.1.0.0/24")
+	datadirtest.Fill(t, dir)
+	register("10.1.0.0/24")
+	if _, err := os.Stat(file); err != nil {
+		t.Errorf("the saved Node is lost although its subnet is still right: %v", err)
+	}
+	register("10.2.0.0/24")
+	if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the saved Node with the former subnet is still there: %v", err)
+	}
 }

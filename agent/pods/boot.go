@@ -21,7 +21,10 @@ func forgetLastBoot(runDir string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err == nil && string(lastBootID) != string(bootID) {
+	if string(lastBootID) == string(bootID) {
+		return nil // without a write, because the disk may be full
+	}
+	if err == nil {
 		if err := os.RemoveAll(filepath.Join(runDir, "pods")); err != nil {
 			return err
 		}

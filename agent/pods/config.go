@@ -121,6 +121,8 @@ type Config struct {
 	// MemoryLimit limits the memory of all pods together, in bytes. Zero means no limit.
 	MemoryLimit int64
 	ShimBinary  string
+	// InstallShim, unless it is nil, is called before each start of a shim, to create ShimBinary if that is missing.
+	InstallShim func() error
 	// Runtimes maps the handler of a RuntimeClass to the absolute path of an OCI runtime.
 	Runtimes map[string]string
 	// PodPids limits the number of processes in each pod. Zero means no limit.

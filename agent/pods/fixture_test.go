@@ -3,6 +3,7 @@ package pods_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -288,6 +289,8 @@ type links struct {
 	next  byte
 	// stalled makes Attach wait until the pod ends.
 	stalled atomic.Bool
+	// stuck makes Detach fail.
+	stuck atomic.Bool
 }
 
 func (l *links) Attach(ctx context.Context, uid, netns string) (dualstack.Addrs, error) {
@@ -311,6 +314,9 @@ func (l *links) Attach(ctx context.Context, uid, netns string) (dualstack.Addrs,
 }
 
 func (l *links) Detach(_ context.Context, uid string) error {
+	if l.stuck.Load() {
+		return errors.New("the link is stuck")
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.addrs, uid)

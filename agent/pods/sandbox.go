@@ -82,6 +82,11 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 	if err != nil {
 		return err
 	}
+	if box.m.cfg.InstallShim != nil {
+		if err := box.m.cfg.InstallShim(); err != nil {
+			return err
+		}
+	}
 	if err := box.permit.await(ctx, box.m.parts.Permits, pod); err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/shim/record"
 	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // podState holds the desired and the observed state of one pod. All parts of the pod's worker point to it.
@@ -45,9 +46,11 @@ type podState struct {
 	// The fields below belong to the worker's goroutine.
 
 	rec          *podRecord           // nil until it was read
-	skipStatus   bool                 // the pod's record is lost, so the status in the API must not be overwritten
+	skipStatus   bool                 // the pod's record is lost or outdated, so the status in the API must not be overwritten
 	lastEvents   map[string]lastEvent // the last event, by container
 	unsyncedExit bool                 // a container has exited, and that is not synced to the disk yet
+	unsaved      bool                 // the last write of the record has failed because the disk is full
+	warned       bool                 // the current step has explained a problem with a Warning Event
 }
 
 func (p *podState) desired() (pod *corev1.Pod, gone bool) {
@@ -66,8 +69,20 @@ func (p *podState) wakeUp() {
 
 // save writes the pod's record for the next agent. It syncs the disk only after a container's exit, which could not be
 // recovered after a power cut. If that write fails, the next call syncs again.
+//
+// A full disk is not an error once the pod is terminating, because removing pods is the way to free space. That is safe
+// because such a pod creates nothing, so the last record already lists everything that the next agent has to clean up.
 func (p *podState) save() error {
 	p.logs.update(p.rec.Facts.Containers)
+	err := p.writeRecord()
+	p.unsaved = datadir.IsFull(err)
+	if p.unsaved && p.rec.Stage != syncing {
+		return nil
+	}
+	return err
+}
+
+func (p *podState) writeRecord() error {
 	if !p.unsyncedExit {
 		return p.rec.write(p.dataDir, record.Write)
 	}
@@ -92,6 +107,9 @@ func (p *podState) problemEvent(about, kind, reason, message string, cause probl
 	pod, _ := p.desired()
 	if pod == nil && p.rec != nil && p.rec.Name != "" { // it was deleted while no agent ran
 		pod = &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: p.rec.Namespace, Name: p.rec.Name, UID: p.uid}}
+	}
+	if kind == corev1.EventTypeWarning {
+		p.warned = true
 	}
 	text := reason + message + string(cause)
 	last := p.lastEvents[about]

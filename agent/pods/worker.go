@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/record"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/backoff"
+	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -118,6 +119,7 @@ func (w *worker) run(ctx context.Context) {
 			syncCtx = w.syncContext(ctx)
 		}
 		w.starter.launched = false
+		w.state.warned = false
 		wait, err := w.countedStep(ctx, syncCtx)
 		if errors.Is(err, errForgotten) {
 			return
@@ -130,9 +132,16 @@ func (w *worker) run(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		default:
+			if retryDelay > 0 || datadir.IsFull(err) {
+				w.reportFailure(err)
+			}
 			retryDelay = w.retry.Next(retryDelay)
 			wait = retryDelay
 			w.state.log.Warn("failed to sync the pod; will retry", "in", wait, "error", err)
+		}
+		if w.state.unsaved && !w.state.skipStatus {
+			_ = w.state.save() // a disk that is still full leaves unsaved set
+			wait = min(wait, w.m.cfg.Timing.RetryMax)
 		}
 		if !w.starter.launched || wait > 0 { // otherwise the status is outdated, and the next step follows at once
 			w.publish()
@@ -140,6 +149,18 @@ func (w *worker) run(ctx context.Context) {
 		if wait > 0 {
 			w.sleep(ctx, wait)
 		}
+	}
+}
+
+// reportFailure records an Event for a step that has failed to tear the pod down, or has failed because the disk is full.
+// It does nothing if the step has recorded a more specific one.
+func (w *worker) reportFailure(err error) {
+	switch {
+	case w.state.warned:
+	case w.state.rec != nil && w.state.rec.Stage != syncing:
+		w.state.event("failure", corev1.EventTypeWarning, "FailedKillPod", "The node cannot stop and remove the pod: "+err.Error())
+	case datadir.IsFull(err):
+		w.state.event("failure", corev1.EventTypeWarning, "FailedSync", "The node's disk is full. Free up space on it: "+err.Error())
 	}
 }
 
@@ -243,6 +264,8 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 		}
 	}
 	rec.Facts.SetHostIPs(w.m.cfg.NodeIPs.Strings()) // the machine may have another address now
+	// On a full disk, the last agent may have reported the pod's final status without being able to record it.
+	w.state.skipStatus = rec.Stage != terminated && hasFinalStatus(pod)
 	w.state.rec = rec
 	w.state.logs.update(rec.Facts.Containers)
 	// restoreLinks only logs a symlink that it cannot create.
@@ -259,6 +282,16 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 	w.box.prepared = rec.Facts.SandboxReady // do not write the files again, because containers may have changed them
 	w.state.log.Info("recovered the pod after an agent restart")
 	return nil
+}
+
+// hasFinalStatus reports whether the API shows that the pod has ended and that none of its containers is running.
+func hasFinalStatus(pod *corev1.Pod) bool {
+	if pod == nil || !podrules.HasEnded(pod) {
+		return false
+	}
+	containers := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
+	isRunning := func(c corev1.ContainerStatus) bool { return c.State.Running != nil }
+	return len(containers) > 0 && !slices.ContainsFunc(containers, isRunning)
 }
 
 // begin creates the record of a pod that has none, after removing the containers and mounts that are left of the pod. Its
@@ -286,7 +319,7 @@ func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
 	}
 	if !w.state.skipStatus {
 		if err := rec.write(w.state.dataDir, record.Write); err != nil {
-			return err
+			return w.box.failed(err)
 		}
 		failpoint.Here(failpoint.PodRecorded)
 	}

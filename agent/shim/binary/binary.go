@@ -26,6 +26,7 @@ var embedded embed.FS
 
 // WriteOut writes the program into dir and returns its path. It creates dir with mode 0700 if necessary. The file name
 // contains a hash of the content, so an upgrade adds a new file and never overwrites the program of a running shim.
+// If only the writing fails, the path is returned along with the error.
 func WriteOut(dir string) (path string, err error) {
 	// Check's only other error is ErrNoSeccomp, and a shim without seccomp can still be written out.
 	if err := Check(); errors.Is(err, ErrNotBuilt) {
@@ -67,7 +68,7 @@ func writeOut(dir string, program io.ReadSeeker) (string, error) {
 		return f.Chmod(mode)
 	})
 	if err != nil {
-		return "", fmt.Errorf("write out the shim: %w", err)
+		return path, fmt.Errorf("write out the shim: %w", err)
 	}
 	return path, nil
 }
