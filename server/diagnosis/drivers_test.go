@@ -134,6 +134,8 @@ func TestAPodThatWaitsForAVolume(t *testing.T) {
 
 		"deletion is blocked: FailedUnmount: .* => start the driver": {event("Pod", "FailedUnmount", "the driver is gone"),
 			namespaced("v1", "Pod", "p, deletionTimestamp: '2030-01-01T00:00:00Z'", "spec: {nodeName: a}")},
+		"deletion is blocked: FailedKillPod: read-only file system => fix the cause": {event("Pod", "FailedKillPod", "read-only file system"),
+			namespaced("v1", "Pod", "p, deletionTimestamp: '2030-01-01T00:00:00Z'", "spec: {nodeName: a}")},
 
 		"its resize from 1Gi to 2Gi is waiting for a resizer": resizing(""),
 		"is waiting for a node to grow the file system":       resizing("{type: FileSystemResizePending, status: 'True'}"),

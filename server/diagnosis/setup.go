@@ -76,7 +76,7 @@ func (v visit) adviceForPodSetup(pod *corev1.Pod, e *corev1.Event) string {
 	return adviceForSetup(e)
 }
 
-// teardown explains a deleted pod whose volumes or devices a driver does not release.
+// teardown explains a deleted pod that its node cannot remove, for example because a driver does not release its volumes.
 func (v visit) teardown(pod *corev1.Pod) {
 	if v.Live && v.Now.Before(pod.DeletionTimestamp.Add(quickStart)) { // each rollout has pods in their grace period
 		return
@@ -84,5 +84,9 @@ func (v visit) teardown(pod *corev1.Pod) {
 	if e := v.lastEvent(pod, "FailedUnmount", "FailedUnprepareDynamicResources"); e != nil && pod.Spec.NodeName != "" {
 		v.fail(whyapi.Joined("deletion is blocked", e.Reason, e.Message),
 			"start the driver on the pod's node, or start the NFS server; the agent retries automatically", podsOn(pod.Spec.NodeName))
+		return
+	}
+	if e := v.lastEvent(pod, "FailedKillPod"); e != nil && pod.Spec.NodeName != "" {
+		v.fail(whyapi.Joined("deletion is blocked", e.Reason, e.Message), nextRetry, v.kubectl("describe"))
 	}
 }
