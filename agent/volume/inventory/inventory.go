@@ -64,6 +64,7 @@ type Inventory struct {
 
 	mu      sync.Mutex         // held while a tag is read, changed and written
 	trashed map[key]*trashItem // the data that has a mark; guarded by mu
+	unnoted map[key]bool       // the unclaimed data whose tag could not be written; guarded by mu
 }
 
 // key identifies one directory or disk image.

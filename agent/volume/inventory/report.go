@@ -221,7 +221,8 @@ func (i *Inventory) describe(k key, found disk) (volumedata.Data, error) {
 	if tagErr == nil {
 		i.track(k, t) // a request may come before the first Update
 	}
-	data := volumedata.Data{Volume: k.name, Kind: k.kind, Label: t.Label, RecordDeleted: t.RecordDeleted, Unclaimed: t.Unclaimed}
+	data := volumedata.Data{Volume: k.name, Kind: k.kind, Label: t.Label,
+		RecordDeleted: t.RecordDeleted, Unclaimed: t.Unclaimed, Claimed: t.Claimed}
 	if item := i.trashed[k]; item != nil {
 		data.Deleted = reportedTime(item.Deleted)
 		data.Discarded = item.Discarded

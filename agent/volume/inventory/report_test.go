@@ -59,8 +59,11 @@ func TestDataWithoutARecordIsReportedWithItsLabel(t *testing.T) {
 		if time.Since(got[i].Unclaimed) < time.Minute {
 			want[i].Unclaimed = got[i].Unclaimed
 		}
+		if time.Since(got[i].Claimed) < time.Minute {
+			want[i].Claimed = got[i].Claimed
+		}
 	}
-	if !reflect.DeepEqual(got, want) || got[0].Unclaimed.IsZero() {
+	if !reflect.DeepEqual(got, want) || got[0].Unclaimed.IsZero() || got[0].Claimed.IsZero() {
 		t.Errorf("the report is %s", n.report)
 	}
 }

@@ -36,6 +36,8 @@ type tag struct {
 	// RecordDeleted and Unclaimed are as in volumedata.Data. They are cleared when a record uses the data again.
 	RecordDeleted time.Time `json:"recordDeleted,omitzero"`
 	Unclaimed     time.Time `json:"unclaimed,omitzero"`
+	// Claimed is as in volumedata.Data. It stays when the record is gone.
+	Claimed time.Time `json:"claimed,omitzero"`
 	// Mark is zero unless the data is in the trash.
 	Mark mark `json:"trash,omitzero"`
 }
@@ -52,6 +54,11 @@ type mark struct {
 }
 
 func (t tag) inTrash() bool { return !t.Mark.Deleted.IsZero() }
+
+// wasOutOfUse reports whether the tag was written while no pod could use the data.
+func (t tag) wasOutOfUse() bool {
+	return t.inTrash() || t.Outdated || !t.Unclaimed.IsZero() || !t.RecordDeleted.IsZero()
+}
 
 func tagOfRecord(record *copies.VolumeCopies) tag {
 	spec := &record.Spec
@@ -137,6 +144,7 @@ func (i *Inventory) storeTag(k key, t tag, write func(path string, data []byte) 
 		return err
 	}
 	i.track(k, t)
+	delete(i.unnoted, k)
 	return nil
 }
 
@@ -150,6 +158,7 @@ func (i *Inventory) removeTag(k key) error {
 		return err
 	}
 	delete(i.trashed, k)
+	delete(i.unnoted, k)
 	return nil
 }
 
@@ -208,6 +217,11 @@ func (i *Inventory) updateTag(k key, desired map[key]tag) error {
 	if want.Label == (volumedata.Label{}) { // an older leader does not label records
 		want.Label = stored.Label
 	}
+	want.Claimed = stored.Claimed
+	isNewlyClaimed := stored.Claimed.IsZero() || stored.wasOutOfUse() || i.unnoted[k]
+	if isNewlyClaimed && !want.Outdated {
+		want.Claimed = time.Now().UTC().Truncate(time.Millisecond)
+	}
 	switch {
 	case !inUse || want == stored:
 		return nil
@@ -226,6 +240,10 @@ func (i *Inventory) noteUnclaimed(k key) error {
 	if err != nil || t.Claim == "" || t.inTrash() || !t.Unclaimed.IsZero() {
 		return err
 	}
+	if i.unnoted == nil {
+		i.unnoted = map[key]bool{}
+	}
+	i.unnoted[k] = true // until the write has succeeded
 	t.Unclaimed = reportedTime(time.Now())
 	return i.writeTag(k, t)
 }

@@ -124,6 +124,8 @@ func (i *Inventory) put(ctx context.Context, k key, t tag) (kept bool, err error
 	written := func() bool {
 		i.mu.Lock()
 		defer i.mu.Unlock()
+		stored, _ := i.readTag(k) // an unreadable tag only loses this time
+		t.Claimed = stored.Claimed
 		err = i.writeTag(k, t)
 		return !datadir.IsFull(err)
 	}

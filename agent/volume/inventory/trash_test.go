@@ -266,6 +266,43 @@ func TestFrequentRestartsDoNotKeepTheTrashForever(t *testing.T) {
 	})
 }
 
+func TestTheNodeRemembersWhenARecordLastBeganToUseItsData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		pv := n.addVolume("v", 1)
+		// use lets the record have the data for an hour, and returns the time that the node reports afterward.
+		use := func() time.Time {
+			n.volumes["v"] = pv
+			n.update()
+			n.restart()
+			n.pass(time.Hour)
+			clear(n.volumes)
+			return n.update().Data[0].Claimed
+		}
+		for range 2 {
+			want := time.Now()
+			got := use()
+			if !got.Equal(want) {
+				t.Errorf("the data was claimed at %v, want %v", got, want)
+			}
+		}
+		pv.Annotations[volumedata.LastUsedOnAnnotation] = "there"
+		restored := time.Now()
+		if !use().Before(restored) {
+			t.Error("a record that keeps pods away has claimed the data")
+		}
+		delete(pv.Annotations, volumedata.LastUsedOnAnnotation)
+		n.volumes["v"] = pv
+		adopted := time.Now()
+		n.update()
+		n.delete("v")
+		got := n.update().Data[0].Claimed
+		if !got.Equal(adopted) {
+			t.Errorf("the data in the trash was claimed at %v, want %v", got, adopted)
+		}
+	})
+}
+
 func TestTheNodeRemembersHowDataLostItsClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)

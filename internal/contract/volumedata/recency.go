@@ -171,12 +171,26 @@ func WithoutOlder(found []Found) []Found {
 	return slices.DeleteFunc(slices.Clone(found), func(f Found) bool { return ranks[pieceOf(f)].Recency == Older })
 }
 
+// latestClaims returns, for each volume, the last time at which a record began to use one of these copies.
+func latestClaims(found []Found) map[string]time.Time {
+	latest := map[string]time.Time{}
+	for _, f := range found {
+		if !f.Outdated && f.Claimed.After(latest[f.Volume]) {
+			latest[f.Volume] = f.Claimed
+		}
+	}
+	return latest
+}
+
 // compare ranks the pieces that the data consists of. It returns nil unless there are several.
 func compare(found []Found) map[piece]Rank {
 	pieces := map[piece]lastUse{}
 	hasLaterCopy := map[string]bool{}
+	latestClaim := latestClaims(found)
 	for _, f := range found {
 		p := pieceOf(f)
+		isSuperseded := !f.IsReplica() && !f.Claimed.IsZero() && f.Claimed.Before(latestClaim[f.Volume])
+		f.Outdated = f.Outdated || isSuperseded
 		pieces[p] = pieces[p].with(f.Data)
 		hasLaterCopy[f.Volume] = hasLaterCopy[f.Volume] || !f.Outdated
 	}

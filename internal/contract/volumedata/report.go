@@ -59,6 +59,8 @@ type Data struct {
 	RecordDeleted time.Time `json:"recordDeleted,omitzero"`
 	// Unclaimed is when the node noticed that no record uses the data, which may be long after its last use.
 	Unclaimed time.Time `json:"unclaimed,omitzero"`
+	// Claimed is when a record last began to use this copy. Of several copies of a volume, pods have used the latest one last.
+	Claimed time.Time `json:"claimed,omitzero"`
 }
 
 // Image has the facts that a new record needs in order to use a disk image.

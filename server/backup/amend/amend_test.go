@@ -289,6 +289,8 @@ func TestTheOrphansOfOneClaimAreRanked(t *testing.T) {
 
 func TestReports(t *testing.T) {
 	old := node("a", volumedata.Report{Missing: []string{"old"}})
+	usedUntilNow := directory
+	usedUntilNow.Claimed = now
 	for _, test := range []struct {
 		name            string
 		backup, present state
@@ -299,8 +301,8 @@ func TestReports(t *testing.T) {
 		{"no cluster", state{old}, nil, &volumedata.Report{Missing: []string{"old"}}},
 		{"no cluster and no report", state{silentNode("a")}, nil, nil},
 		{"no cluster and a released volume", state{local("a")}, nil, &volumedata.Report{Data: []volumedata.Data{directory}}},
-		{"orphaned on a node that is down", state{}, state{downNode("a"), claim(), local("a")}, &volumedata.Report{Data: []volumedata.Data{directory}}},
-		{"moved here", state{claim(), local("b")}, state{claim(), local("a")}, &volumedata.Report{Data: []volumedata.Data{directory}}},
+		{"orphaned on a node that is down", state{}, state{downNode("a"), claim(), local("a")}, &volumedata.Report{Data: []volumedata.Data{usedUntilNow}}},
+		{"moved here", state{claim(), local("b")}, state{claim(), local("a")}, &volumedata.Report{Data: []volumedata.Data{usedUntilNow}}},
 		{"moved away", state{claim(), local("a")}, state{claim(), local("b")}, &volumedata.Report{Missing: []string{volumeName}}},
 		{"in place", state{claim(), local("a")}, state{claim(), local("a")}, &volumedata.Report{}},
 	} {

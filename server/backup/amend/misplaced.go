@@ -13,6 +13,9 @@ func (a *amendment) markMisplaced() {
 		spec := restored.Spec()
 		expected := inUse(a.backup.recorded(name))
 		last := a.present.lastUsedOn(name)
+		if last == "" {
+			last = a.present.onlyHolder(name, expected)
+		}
 		switch {
 		case spec.Mirror != nil, spec.Snapshot, len(expected) == 0, last == "":
 		case holds(expected, last):
@@ -34,4 +37,18 @@ func (p *present) lastUsedOn(name string) string {
 		return ""
 	}
 	return used[0].Node
+}
+
+// onlyHolder returns the only node that reports data for a volume without a record, unless that node is expected or its copy
+// has been rejected. The expected node may be down, and may come back with an old copy.
+func (p *present) onlyHolder(name string, expected []holding) string {
+	held := p.holdings(name)
+	if p.volume(name).Exists() || len(held) != 1 {
+		return ""
+	}
+	only := held[0]
+	if only.Outdated || only.Discarded || holds(expected, only.Node) {
+		return ""
+	}
+	return only.Node
 }

@@ -3,6 +3,7 @@ package amend_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -17,6 +18,12 @@ func TestNoPodGetsAnOutdatedCopy(t *testing.T) {
 	deletedOnB := state{reporting("a", directory), reporting("b", trashed)}
 	outdated := trashed
 	outdated.Outdated = true
+	claimedAt := func(second int64) volumedata.Data {
+		data := directory
+		data.Claimed = time.Unix(second, 0)
+		return data
+	}
+	unclaimedOnBoth := state{reporting("a", claimedAt(1)), reporting("b", claimedAt(2))}
 	missingOnA := node("a", volumedata.Report{Missing: []string{volumeName}})
 	for _, test := range []struct {
 		name            string
@@ -30,6 +37,9 @@ func TestNoPodGetsAnOutdatedCopy(t *testing.T) {
 		{"moved and deleted, with data left behind", onA, deletedOnB, "b"},
 		{"deleted there, with data left behind", state{claim(), local("b")}, deletedOnB, ""},
 		{"deleted while it pointed to the old copy", onA, state{reporting("a", outdated), reporting("b", directory)}, "b"},
+		{"moved, and orphaned by another restore", onA, unclaimedOnBoth, "b"},
+		{"in place, and orphaned by another restore", state{claim(), local("b")}, unclaimedOnBoth, ""},
+		{"moved from a node that is down, and orphaned", onA, state{downNode("a"), reporting("b", directory)}, "b"},
 		{"restored twice", onA, marked, "b"},
 		{"undone", state{claim(), local("b")}, marked, ""},
 		{"the old copy was chosen since", marked, onA, ""},
@@ -42,7 +52,8 @@ func TestNoPodGetsAnOutdatedCopy(t *testing.T) {
 			t.Errorf("%s: last used on %q, want %q", test.name, got, test.want)
 		}
 	}
-	for name, present := range map[string]state{"a second restore": marked, "a restore after a deletion": deletedOnB} {
+	for name, present := range map[string]state{"a second restore": marked, "a restore after a deletion": deletedOnB,
+		"a restore of an orphan": unclaimedOnBoth} {
 		_, result := restore(t, onA, present)
 		if kindsOf(result) != "Misplaced" {
 			t.Errorf("%s has the effects %+v", name, result.Plan.Effects)

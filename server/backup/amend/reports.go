@@ -12,7 +12,7 @@ import (
 // updateReports gives each restored Node the report that its agent would write after the restore. A node that is down cannot
 // write it, and its volumes must be listed truthfully in the meantime.
 func (a *amendment) updateReports(now time.Time) {
-	unused := a.unusedData()
+	unused := a.unusedData(now)
 	missing := a.missingData()
 	for name, node := range a.backup.nodes {
 		report, reported := a.present.disks.Report(name)
@@ -38,11 +38,14 @@ func (a *amendment) updateReports(now time.Time) {
 }
 
 // unusedData returns, by node, the data that has a record now, and that no restored record uses on that node.
-func (a *amendment) unusedData() map[string][]volumedata.Data {
+func (a *amendment) unusedData(now time.Time) map[string][]volumedata.Data {
 	unused := map[string][]volumedata.Data{}
 	for _, name := range a.present.builtInNames() {
 		used := inUse(a.backup.recorded(name))
 		for _, h := range a.present.holdings(name) {
+			if h.inUse { // a node that is down cannot report when it got the volume, but no other copy is later
+				h.Claimed = now.UTC()
+			}
 			if !holds(used, h.Node) {
 				unused[h.Node] = append(unused[h.Node], h.Data)
 			}
