@@ -47,7 +47,10 @@ func (d Disks) Judge(v Volume, f Found) Verdict {
 		verdict.Reason = "data of " + owner + ", which may be its only copy, because the volume's own node has not confirmed that it has one"
 		verdict.Next = "point the volume to this data, unless the volume's own node still has the data that you need"
 	default:
-		verdict.Reason = "another copy of the data of " + owner + ", which may be older or newer than the one in use"
+		verdict.Reason = "another copy of the data of " + owner
+		if !f.Outdated {
+			verdict.Reason += ", which may be older or newer than the one in use"
+		}
 		verdict.Next = "use this copy instead, or compare the two and, if you are sure that this one is outdated, remove it with " + discard
 	}
 	history := f.History()
