@@ -61,6 +61,9 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 	if records.Exists() && !disks.Lost(records) {
 		return claim, nil
 	}
+	if disks.MayUseOldCopy(records) { // replacing the claim would delete that copy
+		return nil, fmt.Errorf("PVC %s has two copies, so choose one before you import into it: %s", claim.Name, explain(disks.Health(records)))
+	}
 	if records.Exists() && disks.Health(records).ResolvesItself {
 		return nil, fmt.Errorf("PVC %s is unusable, because %s", claim.Name, explain(disks.Health(records)))
 	}

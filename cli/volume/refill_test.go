@@ -75,6 +75,13 @@ func TestRefill(t *testing.T) {
 			s.lose("a")
 			s.wantRefill(Import{}, true)
 		},
+		"a misplaced volume with an old copy": func(s *scene) {
+			s.misplace("local")
+			_, err := s.refill(Import{Overwrite: true})
+			s.wantRejected(err, "has two copies")
+			s.lose("a")
+			s.wantRefill(Import{Overwrite: true}, true)
+		},
 		"a user who cannot list nodes": func(s *scene) {
 			s.use(s.data("local"), "a")
 			s.locked(func() { s.denied = true })
