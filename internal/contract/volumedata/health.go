@@ -66,8 +66,9 @@ func (d Disks) Health(v Volume) Verdict {
 		verdict.ResolvesItself = true
 	case d.Lost(v):
 		verdict.Reason += "; no node reports any data for it"
-		step, command := d.lastResort(v)
-		if former := d.formerData(v); len(former) > 0 {
+		former := d.formerData(v)
+		step, command := d.lastResort(v, former)
+		if len(former) > 0 {
 			verdict.Reason += ", but its PVC has also used volume " + former[0].Volume + ", which is on node " + former[0].Node
 		}
 		verdict.Next = "if a disk is not mounted or a node is off, bring it back; otherwise " + step
@@ -101,15 +102,16 @@ func adoptFormer(former []Found) (step, command string) {
 // giveUp describes the last resort for a volume that still waits for its nodes. Those Nodes have to be deleted first, because
 // the volume does not count as lost until then. The commands are part of the text, so that no report shows them without it.
 func (d Disks) giveUp(v Volume) string {
-	step, command := d.lastResort(v)
-	if command != "" {
-		step += ": " + command
-	}
 	var down []string
 	for _, c := range v.Spec().Copies {
 		if c.State != copies.Retired && d.Exists(c.Node) && !d.Ready(c.Node) {
 			down = append(down, c.Node)
 		}
+	}
+	surviving := slices.DeleteFunc(d.formerData(v), func(f Found) bool { return slices.Contains(down, f.Node) })
+	step, command := d.lastResort(v, surviving)
+	if command != "" {
+		step += ": " + command
 	}
 	if len(down) == 0 {
 		return step
@@ -121,10 +123,10 @@ func (d Disks) giveUp(v Volume) string {
 	return fmt.Sprintf("make sure that %s off, run kubectl delete node %s, and then %s", machines, strings.Join(down, " "), step)
 }
 
-// lastResort says what to do with a volume whose data is gone for good. The command may be empty.
-func (d Disks) lastResort(v Volume) (step, command string) {
+// lastResort says what to do with a volume whose data is gone for good. former is the other data that its claim could
+// use. The command may be empty.
+func (d Disks) lastResort(v Volume, former []Found) (step, command string) {
 	ref := v.Claim()
-	former := d.formerData(v)
 	switch {
 	case len(former) > 0:
 		return adoptFormer(former)

@@ -156,3 +156,20 @@ func TestTheAdviceForADeadNodeLeadsToAnImport(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAdviceForADeadNodeOffersNoDataOnThatNode(t *testing.T) {
+	former := directory("former")
+	former.Namespace = "shop"
+	former.Claim = "db"
+	hasFormer := Report{Data: []Data{former}}
+	for want, disks := range map[string]Disks{
+		"holt volume import db FILE":                   disksOf(hasFormer, Report{}),
+		"holt volume adopt former db -n shop --node b": disksOf(Report{}, hasFormer),
+	} {
+		disks.ready["a"] = false
+		next := disks.Health(localOn("a")).Next
+		if !strings.Contains(next, want) {
+			t.Errorf("got %q, want %q", next, want)
+		}
+	}
+}
