@@ -38,6 +38,8 @@ func (v *volume) contentOfSource(ctx context.Context, record *copies.VolumeCopie
 		return content{}, cannotCopy(errors.New("it has no content yet"))
 	case c.from.Spec.FSType != record.Spec.FSType:
 		return content{}, cannotCopy(errors.New("it has a different file system or volumeMode"))
+	case volumedata.LabelOfRecord(c.from).Incomplete:
+		return content{}, cannotCopy(errors.New("an import into it has not finished; run holt volume import again"))
 	case c.from.Spec.Mirror == nil && diskimage.CanReflink(v.file(scratchFile)):
 		c.scratch = v.file(scratchFile)
 	}

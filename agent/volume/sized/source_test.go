@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -56,6 +57,24 @@ func TestWithoutReflinkACloneWaitsForItsSourcesPods(t *testing.T) {
 			n.wantText(n.use("b", "clone"), "last")
 		})
 	}
+}
+
+func TestACopyWaitsForAnUnfinishedImport(t *testing.T) {
+	n := newNode(t, "ext4", 96*mib)
+	n.makeSmall("v", "")
+	setLabel := func(label volumedata.Label) {
+		n.Change("v", func(v *copies.VolumeCopies) {
+			v.Annotations = map[string]string{volumedata.LabelAnnotation: label.Encode()}
+		})
+	}
+	setLabel(volumedata.Label{Incomplete: true})
+	for name, isSnapshot := range map[string]bool{"snapshot": true, "clone": false} {
+		n.Create(name, copies.Spec{Request: least[""], Source: "v", Snapshot: isSnapshot})
+		n.awaitProblem(name, "an import into it has not finished")
+	}
+	setLabel(volumedata.Label{})
+	n.awaitCapacity("snapshot", least[""])
+	n.awaitCapacity("clone", least[""])
 }
 
 func TestTheNextAgentThawsWhatAKilledAgentHasFrozen(t *testing.T) {
