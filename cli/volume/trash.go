@@ -285,7 +285,8 @@ func (c Cluster) discardRecords(ctx context.Context, v stored, node string, conf
 			return err
 		}
 		if owner != nil && (owner.Spec.VolumeName == "" || owner.Spec.VolumeName == v.name) {
-			return fmt.Errorf("volume %s belongs to PVC %s/%s; delete that PVC first", v.name, ref.Namespace, ref.Name)
+			return fmt.Errorf("volume %s is the present data of PVC %s/%s; if you really want to remove that data, "+
+				"delete that PVC first", v.name, ref.Namespace, ref.Name)
 		}
 	}
 	if err := confirm(); err != nil {
