@@ -107,6 +107,8 @@ func (n *node) node() *corev1.Node {
 }
 
 func (n *node) own() (own inventory.Records) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(n.volumes)) {
 		if localvolume.NodeOf(n.volumes[name]) == here {
 			own.Volumes = append(own.Volumes, n.volumes[name].DeepCopy())
@@ -178,6 +180,8 @@ func (n *node) UpdateVolume(_ context.Context, pv *corev1.PersistentVolume) erro
 	if n.updateErr != nil {
 		return n.updateErr
 	}
+	n.mu.Lock() // a report that has timed out may still be reading the volumes
+	defer n.mu.Unlock()
 	n.volumes[pv.Name] = pv
 	if pv.DeletionTimestamp != nil && len(pv.Finalizers) == 0 {
 		delete(n.volumes, pv.Name)
