@@ -237,12 +237,7 @@ func (c Cluster) Discard(ctx context.Context, name, node string, confirm Confirm
 		if disks.filesAreGone(v) {
 			action = "The volume has no files where its records point, so nothing goes to the trash. This removes the records of"
 		}
-		plan := action + ":\n  volume " + name + " on " + describeNodes(v.nodes())
-		others := disks.Unused(v.records())
-		if len(others) > 0 {
-			plan += "\nThis does not discard the volume's data on " + nodesOf(others) + "; see holt volume list."
-		}
-		return c.discardRecords(ctx, v, node, func() error { return confirm(plan) })
+		return c.discardRecords(ctx, v, node, func() error { return confirm(action + ":" + disks.describeRecords(v)) })
 	}
 	plan := action + ":"
 	for _, f := range unused {
@@ -261,6 +256,16 @@ func (c Cluster) Discard(ctx context.Context, name, node string, confirm Confirm
 		c.notef("Discarded %s.", describeData(f))
 	}
 	return nil
+}
+
+// describeRecords lists a volume whose records are to be discarded, and the data that this leaves alone. The volume must exist.
+func (s survey) describeRecords(v stored) string {
+	text := "\n  volume " + v.name + " on " + describeNodes(v.nodes())
+	others := s.Unused(v.records())
+	if len(others) > 0 {
+		text += "\nThis does not discard the volume's data on " + nodesOf(others) + "; see holt volume list."
+	}
+	return text
 }
 
 // filesAreGone reports whether each node of the volume lacks its files, or has left the cluster.
