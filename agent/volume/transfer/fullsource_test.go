@@ -60,17 +60,7 @@ func TestAMoveFreesAFullDisk(t *testing.T) {
 }
 
 func TestAPodWithdrawsThePermissionToEraseOnAFullDisk(t *testing.T) {
-	w := newFullWorld(t)
-	before := w.backup()
-	w.announce()
-	w.receive()
-	w.finish()
-	after := w.backup()
-	w.restore(before)
-	w.write()
-	w.restore(after)
-	w.settle(w.a, w.b)
-	w.wantHolders("a")
+	checkThatAPodWithdrawsThePermissionToErase(t, newFullWorld(t))
 }
 
 func TestADiskImageCanBeSentFromAFullDisk(t *testing.T) {

@@ -279,7 +279,11 @@ func TestNoRestoreDuringAMoveErasesTheLatestWrite(t *testing.T) {
 }
 
 func TestAPodWithdrawsThePermissionToErase(t *testing.T) {
-	w := newWorld(t)
+	checkThatAPodWithdrawsThePermissionToErase(t, newWorld(t))
+}
+
+func checkThatAPodWithdrawsThePermissionToErase(t *testing.T, w *world) {
+	t.Helper()
 	before := w.backup()
 	w.announce()
 	w.receive()
