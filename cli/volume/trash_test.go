@@ -158,7 +158,8 @@ func TestTheRowsOfTheList(t *testing.T) {
 		"an interrupted adoption": func(s *scene) {
 			s.interruptAdoption()
 			row := s.row(copies.Unavailable)
-			if row.Claim != "" || row.Note != "an adoption has not finished; it is reserved for PVC "+s.name+"/data, which does not exist" {
+			wantNote := "an adoption has not finished; it is reserved for PVC " + s.name + "/data, which does not exist"
+			if row.Claim != "" || row.Note != wantNote {
 				s.t.Errorf("got %+v", row)
 			}
 			s.follow(row.Command)
