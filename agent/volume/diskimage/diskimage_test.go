@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -92,4 +93,16 @@ func TestAMissingProgramNamesItsPackage(t *testing.T) {
 			t.Errorf("%s: %v, want %s", fsType, err, want)
 		}
 	}
+}
+
+// A child process holds its parent's open files between fork and exec, so any mount of the agent can be busy for a moment.
+func TestUnmountWaitsForAFileThatIsAboutToBeClosed(t *testing.T) {
+	dir, _ := mounted(t)
+	file, err := os.Create(filepath.Join(dir, "file"))
+	testkit.Must(t, err)
+	if err := Unmount(dir); !errors.Is(err, unix.EBUSY) {
+		t.Fatalf("with an open file, the error is %v, want EBUSY", err)
+	}
+	time.AfterFunc(100*time.Millisecond, func() { _ = file.Close() })
+	testkit.Must(t, Unmount(dir))
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/linux/busy"
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
@@ -80,7 +81,8 @@ func Unmount(dir string) error {
 		if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM) || errors.Is(err, unix.EINTR) {
 			return err
 		}
-		if err := unix.Unmount(dir, unix.UMOUNT_NOFOLLOW); err != nil {
+		err = busy.Retry(func() error { return unix.Unmount(dir, unix.UMOUNT_NOFOLLOW) })
+		if err != nil {
 			return fmt.Errorf("unmount %s: %w", dir, err)
 		}
 	}

@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/linux/busy"
 )
 
 const (
@@ -20,9 +20,6 @@ const (
 	sysBlock = "/sys/block"
 	// sectorSize is the same on all machines, so that each of them can read a file's content.
 	sectorSize = 512
-	// busyTimeout is how long a device may stay busy. udev opens every device that changes, and the kernel destroys mount
-	// namespaces asynchronously.
-	busyTimeout = 2 * time.Second
 )
 
 // Check returns an error if this machine cannot create loop devices.
@@ -68,7 +65,7 @@ func Attach(path string) (device string, err error) {
 // configure creates a device for the file. After an error the device name is meaningless.
 func configure(file *os.File) (device string, err error) {
 	config := unix.LoopConfig{Fd: uint32(file.Fd()), Size: sectorSize, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_DIRECT_IO}}
-	err = retryWhileBusy(func() error { // another program may take the new device first
+	err = busy.Retry(func() error { // another program may take the new device first
 		number, err := request(unix.LOOP_CTL_ADD, -1)
 		if err != nil {
 			return err
@@ -137,11 +134,11 @@ func DetachBelow(dir string) error {
 // device without a file.
 func remove(device string) error {
 	file := attribute(device, backingFile)
-	err := retryWhileBusy(func() error {
+	err := busy.Retry(func() error {
 		return withDevice(device, unix.O_EXCL, func(fd int) error { return unix.IoctlSetInt(fd, unix.LOOP_CLR_FD, 0) })
 	})
 	if err == nil {
-		err = retryWhileBusy(func() error { // the kernel detaches the file at the device's last close
+		err = busy.Retry(func() error { // the kernel detaches the file at the device's last close
 			if attribute(device, backingFile) == file {
 				return unix.EBUSY
 			}
@@ -153,7 +150,7 @@ func remove(device string) error {
 	}
 	// The name of a loop device always ends in its number.
 	number, _ := strconv.Atoi(strings.TrimPrefix(device, "/dev/loop"))
-	_ = retryWhileBusy(func() error { // if this fails, an unused device remains, which is harmless
+	_ = busy.Retry(func() error { // if this fails, an unused device remains, which is harmless
 		if attribute(device, backingFile) != "" {
 			return nil // another program has taken it
 		}
@@ -161,17 +158,6 @@ func remove(device string) error {
 		return err
 	})
 	return nil
-}
-
-func retryWhileBusy(try func() error) error {
-	deadline := time.Now().Add(busyTimeout)
-	for {
-		err := try()
-		if !errors.Is(err, unix.EBUSY) || time.Now().After(deadline) {
-			return err
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
 }
 
 // request sends an ioctl to the loop control device. If the ioctl fails, the error is the bare errno, and the caller adds
