@@ -3,7 +3,7 @@
 FOCUS       ?=
 LIST        ?=
 # What the images of Kubernetes' own tests are made of, beside what these bring along.
-SUITE_PACKAGES := busybox-static bash curl bind9-dnsutils iproute2 netcat-openbsd util-linux mount procps wget
+SUITE_PACKAGES := busybox-static bash curl bind9-dnsutils iproute2 netcat-openbsd util-linux mount procps stress wget
 # Where those tests are once they are built: not below bin, because make clean would cost ten minutes.
 SUITE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/holt/conformance-$(KUBERNETES)
 
@@ -40,6 +40,26 @@ suite-storage: csi
 conformance: build images kubectl test-packages suite $(if $(filter e2e/conformance/kubernetes/run/quick.txt,$(LIST)),,suite-aggregator) ## Kubernetes' tests that match FOCUS='regexp' or that the file LIST names
 	go run ./e2e/conformance/kubernetes/run -suite $(SUITE) $(if $(FOCUS),-focus '$(FOCUS)') $(if $(LIST),-list $(LIST)) $(if $(PARALLEL),-parallel $(PARALLEL)) \
 		$(if $(filter e2e/conformance/kubernetes/run/services.txt,$(LIST)),-like-cloud)
+
+# The program that the tests of autoscaling scale.
+suite-autoscaling:
+	go -C e2e/conformance/kubernetes/suite build -ldflags '-s -w' -o $(SUITE)/ \
+		k8s.io/kubernetes/test/images/resource-consumer k8s.io/kubernetes/test/images/resource-consumer/consume-cpu
+
+LISTS := e2e/conformance/kubernetes/run
+REST  ?= $(basename $(notdir $(wildcard $(LISTS)/rest/*.txt)))
+# The clusters of the lists that need a special one, and how many of their tests run at once.
+REST_FLAGS_autoscaling      := -parallel 4
+REST_FLAGS_dual-stack       := -ip-family dual
+REST_FLAGS_local-volumes    := -storage
+REST_FLAGS_network-policies := -parallel 4
+REST_FLAGS_volumes          := -storage
+REST_FLAGS_waiting          := -parallel 10
+
+conformance-rest: build images kubectl test-packages suite suite-aggregator suite-autoscaling suite-storage ## Kubernetes' tests outside all other lists; REST='resize node' selects
+	@failed=; $(foreach list,$(REST),go run ./$(LISTS) -suite $(SUITE) -covered-by $(LISTS) -isolated -servers 1 -parallel 8 \
+		$(REST_FLAGS_$(list)) -list $(LISTS)/rest/$(list).txt -out bin/conformance-$(list) || failed="$$failed $(list)";) \
+	[ -z "$$failed" ] || { echo "make: tests failed; repeat them with: make conformance-rest REST='$${failed# }'" >&2; exit 1; }
 
 STORAGE ?= local external mock dra
 

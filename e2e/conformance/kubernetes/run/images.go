@@ -59,7 +59,7 @@ func (o options) pack(ctx context.Context) (string, error) {
 // needs leaves out the large images that only the other kind of run uses.
 func (o options) needs(repository string) bool {
 	if o.storage {
-		return !slices.Contains([]string{"etcd", "kitten", "nautilus", "sample-apiserver"}, repository)
+		return !slices.Contains([]string{"etcd", "kitten", "nautilus", "resource-consumer", "sample-apiserver"}, repository)
 	}
 	return !strings.HasPrefix(repository, "csi-")
 }
@@ -169,6 +169,17 @@ func recipes(suite string) (map[string]recipe, error) {
 				config: ociv1.ImageConfig{Env: environment, Entrypoint: []string{optional.as}},
 				layers: append(optional.base, program(optional.name, optional.as, 0o755)),
 			}
+		}
+	}
+	if _, err := os.Stat(filepath.Join(suite, "resource-consumer")); err == nil {
+		consumer := program("resource-consumer", "/consumer", 0o755)
+		consumer["/consume-cpu/consume-cpu"] = ociarchive.File{Source: filepath.Join(suite, "consume-cpu"), Mode: 0o755}
+		if err := debianimage.AddPrograms(consumer, "stress"); err != nil {
+			return nil, err
+		}
+		all["resource-consumer"] = recipe{
+			config: ociv1.ImageConfig{Env: environment, Entrypoint: []string{"/consumer"}},
+			layers: []ociarchive.Layer{base, consumer},
 		}
 	}
 	return all, nil

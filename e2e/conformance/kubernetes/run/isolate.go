@@ -17,7 +17,7 @@ const outerPIDEnv = "HOLT_SUITE_OUTER_PID"
 
 // runIsolated runs the command again, with processes, mounts and a network of its own.
 //
-// The tests of storage enter the mount namespace of process 1 to prepare a node. So process 1 must belong to the run, not to
+// Some tests, such as those of storage, enter the mount namespace of process 1 to prepare a node. So process 1 must belong to the run, not to
 // the machine. The tests' mounts then end with the run, whatever the tests leave behind.
 func runIsolated(ctx context.Context, args []string) (err error) {
 	self, err := os.Executable()

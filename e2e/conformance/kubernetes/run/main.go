@@ -34,9 +34,11 @@ type options struct {
 	suite    string // the folder of e2e.test
 	out      string // the folder of the report
 	size     harness.Size
-	parallel int  // how many tests run at once
-	cloud    bool // see likeInCloud
-	storage  bool // see runIsolated and installDriver
+	parallel int    // how many tests run at once
+	cloud    bool   // see likeInCloud
+	storage  bool   // see installDriver
+	isolated bool   // see runIsolated
+	lists    string // see checkCoverage
 	selection
 	flags []string // more flags for e2e.test
 }
@@ -53,6 +55,8 @@ func parse(args []string) (options, error) {
 	flags.StringVar((*string)(&o.size.IPFamily), "ip-family", "", "ipv4 (the default), ipv6 or dual")
 	flags.BoolVar(&o.cloud, "like-cloud", false, "six agents in three zones, and the suite on an IPv4 host outside their network")
 	flags.BoolVar(&o.storage, "storage", false, "three agents with the CSI test driver, in namespaces of their own; needs make suite-storage")
+	flags.BoolVar(&o.isolated, "isolated", false, "run in separate PID, mount and network namespaces; -storage implies it")
+	flags.StringVar(&o.lists, "covered-by", "", "first check that the lists in this directory account for every test of the suite")
 	flags.IntVar(&o.parallel, "parallel", 1, "number of tests that run at once; [Serial] tests run alone, after the others")
 	if err := flags.Parse(args); err != nil {
 		return o, err
@@ -60,7 +64,7 @@ func parse(args []string) (options, error) {
 	o.flags = flags.Args()
 	if o.suite == "" || o.parallel < 1 || (o.focus == "") == (o.list == "") {
 		return o, errors.New("usage: suite -suite FOLDER (-focus REGEXP | -list FILE) [-parallel N] [-out FOLDER] [-servers N] [-agents N] " +
-			"[-ip-family FAMILY] [-like-cloud] [-storage] [-- FLAGS]")
+			"[-ip-family FAMILY] [-like-cloud] [-storage] [-isolated] [-covered-by DIRECTORY] [-- FLAGS]")
 	}
 	o.size.LoadBalancers = true
 	o.size.AgentFlags = map[string]string{"allowed-external-ips": "203.0.113.0/24,2001:db8::/32"} // which the tests use
@@ -70,6 +74,7 @@ func parse(args []string) (options, error) {
 	}
 	if o.storage {
 		o.size.Agents = max(o.size.Agents, storageAgents)
+		o.isolated = true
 	}
 	var err error
 	o.out, err = filepath.Abs(o.out) // ginkgo runs the tests in the suite's folder
@@ -86,12 +91,21 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		if err := isolate(); err != nil {
 			return fmt.Errorf("isolating the run: %w", err)
 		}
-	} else if o.storage {
+	} else if o.isolated {
 		return runIsolated(ctx, args)
 	}
 	tests, err := o.read()
 	if err != nil {
 		return err
+	}
+	if o.lists != "" {
+		all, err := allTests(ctx, o.suite)
+		if err != nil {
+			return err
+		}
+		if err := checkCoverage(all, o.lists); err != nil {
+			return err
+		}
 	}
 	programs, err := harness.FindPrograms()
 	if err != nil {
