@@ -248,5 +248,13 @@ func document3(d *described) *spec3.OpenAPI {
 			s.OneOf = append(s.OneOf, typed(kind, ""))
 		}
 	}
+	for name, defaults := range d.schemas.defaults {
+		properties := doc.Components.Schemas[name].Properties
+		for field, value := range defaults {
+			property := properties[field]
+			property.Default = value
+			properties[field] = property
+		}
+	}
 	return doc
 }

@@ -282,10 +282,14 @@ func TestSchemas(t *testing.T) {
 		"bytes":             {at(v2.Definitions, "io.k8s.api.core.v1.Secret", "properties", "data"), `{"type":"object","additionalProperties":{"type":"string","format":"byte"}}`},
 		"fields":            {at(v2.Definitions, "io.k8s.apimachinery.pkg.apis.meta.v1.FieldsV1"), `{"type":"object"}`},
 		"merged list": {at(v2.Definitions, "io.k8s.api.core.v1.PodSpec", "properties", "volumes"),
-			`{"type":"array","items":{"$ref":"#/definitions/io.k8s.api.core.v1.Volume"},"x-kubernetes-patch-strategy":"merge,retainKeys","x-kubernetes-patch-merge-key":"name"}`},
+			`{"type":"array","items":{"$ref":"#/definitions/io.k8s.api.core.v1.Volume"},"x-kubernetes-patch-strategy":"merge,retainKeys","x-kubernetes-patch-merge-key":"name",
+			"x-kubernetes-list-type":"map","x-kubernetes-list-map-keys":["name"]}`},
 		"embedded": {at(v2.Definitions, "io.k8s.api.core.v1.Probe", "properties", "exec"), `{"$ref":"#/definitions/io.k8s.api.core.v1.ExecAction"}`},
 		"reference, 3": {at(v3.Components.Schemas, "io.k8s.api.apps.v1.DeploymentSpec", "properties", "strategy"),
 			`{"allOf":[{"$ref":"#/components/schemas/io.k8s.api.apps.v1.DeploymentStrategy"}],"x-kubernetes-patch-strategy":"retainKeys"}`},
+		"optional without omitempty": {map[string]any{"required": at(v2.Definitions, "io.k8s.api.core.v1.GRPCAction", "required")}, `{"required":["port"]}`},
+		"enum and default, 3": {at(v3.Components.Schemas, "io.k8s.api.core.v1.ContainerPort", "properties", "protocol"),
+			`{"type":"string","enum":["SCTP","TCP","UDP"],"default":"TCP"}`},
 		"required": {map[string]any{"required": at(v2.Definitions, "io.k8s.api.apps.v1.DeploymentSpec", "required")}, `{"required":["selector","template"]}`},
 	} {
 		t.Run(name, func(t *testing.T) {

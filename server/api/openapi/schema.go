@@ -1,12 +1,13 @@
 package openapi
 
 import (
+	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
-	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/kube-openapi/pkg/validation/spec"
 )
@@ -24,10 +25,15 @@ type schemas struct {
 	gvks map[reflect.Type][]schema.GroupVersionKind
 	// oneOf are the definitions that have, in version 3, several primitive types in place of one.
 	oneOf map[string][]string
+	// defaults are kept apart from their definitions, because they appear only in version 3.
+	defaults map[string]fieldDefaults
 }
 
+// fieldDefaults holds default values by the JSON name of their field.
+type fieldDefaults map[string]json.RawMessage
+
 func newSchemas(gvks map[reflect.Type][]schema.GroupVersionKind) *schemas {
-	return &schemas{definitions: spec.Definitions{}, gvks: gvks, oneOf: map[string][]string{}}
+	return &schemas{definitions: spec.Definitions{}, gvks: gvks, oneOf: map[string][]string{}, defaults: map[string]fieldDefaults{}}
 }
 
 // of returns the schema of a type: a reference for a struct, which is then defined too.
@@ -49,7 +55,9 @@ func (s *schemas) of(t reflect.Type) spec.Schema {
 	case reflect.Interface:
 		return typed("object", "")
 	}
-	return primitive(t.Kind())
+	leaf := primitive(t.Kind())
+	leaf.Enum = allMarkers()[modelName(t)].Enum
+	return leaf
 }
 
 func primitive(kind reflect.Kind) spec.Schema {
@@ -111,8 +119,9 @@ func (s *schemas) define(t reflect.Type, name string) spec.Schema {
 		}
 	} else {
 		defined = typed("object", "")
-		s.fields(t, &defined)
+		s.defaults[name] = s.fields(t, &defined)
 		slices.Sort(defined.Required)
+		allMarkers()[name].addTopology(&defined)
 	}
 	defined.Description = describe(t)[""]
 	if gvks := s.gvks[t]; len(gvks) > 0 {
@@ -138,8 +147,10 @@ func describe(t reflect.Type) map[string]string {
 	return descriptions[t.Name()]
 }
 
-// fields adds the fields of a struct to a schema. Embedded structs without a JSON name are flattened.
-func (s *schemas) fields(t reflect.Type, into *spec.Schema) {
+// fields adds the fields of a struct to a schema, and returns their defaults. Embedded structs without a JSON name are
+// flattened.
+func (s *schemas) fields(t reflect.Type, into *spec.Schema) fieldDefaults {
+	defaults := fieldDefaults{}
 	doc := describe(t)
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -148,7 +159,7 @@ func (s *schemas) fields(t reflect.Type, into *spec.Schema) {
 			continue
 		}
 		if name == "" && f.Anonymous {
-			s.fields(dereference(f.Type), into)
+			maps.Copy(defaults, s.fields(dereference(f.Type), into))
 			continue
 		}
 		if name == "" {
@@ -162,12 +173,21 @@ func (s *schemas) fields(t reflect.Type, into *spec.Schema) {
 		if key := f.Tag.Get("patchMergeKey"); key != "" {
 			property.AddExtension("x-kubernetes-patch-merge-key", key)
 		}
+		marked := allMarkers()[modelName(t)+"."+name]
+		marked.addTopology(&property)
+		if marked.Default != nil {
+			defaults[name] = marked.Default
+		}
 		into.SetProperty(name, property)
-		// The fields of a CRD's status are optional, although they lack omitempty.
-		if !strings.Contains(options, "omitempty") && t != reflect.TypeFor[apiextensionsv1.CustomResourceDefinitionStatus]() {
+		required := !strings.Contains(options, "omitempty")
+		if marked.Required != nil {
+			required = *marked.Required
+		}
+		if required {
 			into.Required = append(into.Required, name)
 		}
 	}
+	return defaults
 }
 
 func dereference(t reflect.Type) reflect.Type {
