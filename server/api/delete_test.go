@@ -147,6 +147,24 @@ func TestDeleteCollection(t *testing.T) {
 	c.must("DELETE", "/api/v1/configmaps", "", 405)
 }
 
+func TestDeletingSeveralNamespacesNeedsASelector(t *testing.T) {
+	c := newCluster(t)
+	const namespaces = "/api/v1/namespaces"
+	c.must("POST", namespaces, `{"metadata":{"name":"shop","labels":{"team":"a"}}}`, 201)
+	c.must("DELETE", namespaces, "", 405)
+	c.must("DELETE", namespaces+"/", "", 405)
+	var shop corev1.Namespace
+	c.must("GET", namespaces+"/shop", "", 200).decode(t, &shop)
+	if shop.DeletionTimestamp != nil {
+		t.Fatal("the namespace is being deleted")
+	}
+	var deleted corev1.NamespaceList
+	c.must("DELETE", namespaces+"?labelSelector=team%3Da", "", 200).decode(t, &deleted)
+	if len(deleted.Items) != 1 {
+		t.Errorf("the selector deleted %d namespaces, want 1", len(deleted.Items))
+	}
+}
+
 // A namespace is Terminating until its finalizer is taken away through its own subresource; nothing new gets in.
 func TestNamespaceDeletion(t *testing.T) {
 	c := newCluster(t)

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -28,6 +29,12 @@ func (wr *writer) deleteCollection(ctx context.Context, r *request) (response, e
 	o, err := listOptions(r.query)
 	if err != nil {
 		return response{}, err
+	}
+	// A script that leaves a namespace's name empty by mistake would otherwise delete everything in the cluster.
+	hasSelector := r.query.Get("labelSelector") != "" || r.query.Get("fieldSelector") != ""
+	if r.kind.GVK == corev1.SchemeGroupVersion.WithKind("Namespace") && !hasSelector {
+		return response{}, statusError(http.StatusMethodNotAllowed, metav1.StatusReasonMethodNotAllowed,
+			"namespaces cannot all be deleted at once; specify a name or a selector")
 	}
 	page, err := wr.store.List(ctx, r.scope(), o)
 	if err != nil {
