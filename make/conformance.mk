@@ -49,7 +49,7 @@ suite-autoscaling:
 LISTS := e2e/conformance/kubernetes/run
 REST  ?= $(basename $(notdir $(wildcard $(LISTS)/rest/*.txt)))
 # The clusters of the lists that need a special one, and how many of their tests run at once.
-REST_FLAGS_autoscaling      := -parallel 4
+REST_FLAGS_autoscaling      := -autoscaling -parallel 4
 REST_FLAGS_dual-stack       := -ip-family dual
 REST_FLAGS_local-volumes    := -storage
 REST_FLAGS_network-policies := -parallel 4

@@ -23,11 +23,14 @@ type recipe struct {
 }
 
 // pack writes an archive for each of the suite's images that has a recipe, and returns their folder.
-// The tests of storage have another folder, because every agent imports all archives.
+// The tests of storage and of autoscaling have their own directories, because every agent imports all archives.
 func (o options) pack(ctx context.Context) (string, error) {
 	folder := filepath.Join(o.suite, "images")
 	if o.storage {
 		folder += "-storage"
+	}
+	if o.scaling {
+		folder += "-autoscaling"
 	}
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return "", err
@@ -56,12 +59,15 @@ func (o options) pack(ctx context.Context) (string, error) {
 	return folder, nil
 }
 
-// needs leaves out the large images that only the other kind of run uses.
+// needs leaves out the large images that only other kinds of run use.
 func (o options) needs(repository string) bool {
+	if o.scaling {
+		return repository == "agnhost" || repository == "resource-consumer"
+	}
 	if o.storage {
 		return !slices.Contains([]string{"etcd", "kitten", "nautilus", "resource-consumer", "sample-apiserver"}, repository)
 	}
-	return !strings.HasPrefix(repository, "csi-")
+	return !strings.HasPrefix(repository, "csi-") && repository != "resource-consumer"
 }
 
 // wanted are the names of the images that the suite's tests run.

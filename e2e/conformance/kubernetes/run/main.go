@@ -25,6 +25,9 @@ const namePrefix = "conformance-"
 // patience bounds the removal of the cluster, and how long an interrupted suite may take to end by itself.
 const patience = 2 * time.Minute
 
+// autoscalingAgents makes room for the tests of autoscaling, whose pods request far more CPU than they use.
+const autoscalingAgents = 10
+
 func main() {
 	harness.Main("suite", func(ctx context.Context) error { return run(ctx, os.Args[1:], os.Stdout) })
 }
@@ -37,6 +40,7 @@ type options struct {
 	parallel int    // how many tests run at once
 	cloud    bool   // see likeInCloud
 	storage  bool   // see installDriver
+	scaling  bool   // see autoscalingAgents
 	isolated bool   // see runIsolated
 	lists    string // see checkCoverage
 	selection
@@ -55,6 +59,7 @@ func parse(args []string) (options, error) {
 	flags.StringVar((*string)(&o.size.IPFamily), "ip-family", "", "ipv4 (the default), ipv6 or dual")
 	flags.BoolVar(&o.cloud, "like-cloud", false, "six agents in three zones, and the suite on an IPv4 host outside their network")
 	flags.BoolVar(&o.storage, "storage", false, "three agents with the CSI test driver, in namespaces of their own; needs make suite-storage")
+	flags.BoolVar(&o.scaling, "autoscaling", false, "ten agents, with only the images that the tests of autoscaling run")
 	flags.BoolVar(&o.isolated, "isolated", false, "run in separate PID, mount and network namespaces; -storage implies it")
 	flags.StringVar(&o.lists, "covered-by", "", "first check that the lists in this directory account for every test of the suite")
 	flags.IntVar(&o.parallel, "parallel", 1, "number of tests that run at once; [Serial] tests run alone, after the others")
@@ -64,7 +69,7 @@ func parse(args []string) (options, error) {
 	o.flags = flags.Args()
 	if o.suite == "" || o.parallel < 1 || (o.focus == "") == (o.list == "") {
 		return o, errors.New("usage: suite -suite FOLDER (-focus REGEXP | -list FILE) [-parallel N] [-out FOLDER] [-servers N] [-agents N] " +
-			"[-ip-family FAMILY] [-like-cloud] [-storage] [-isolated] [-covered-by DIRECTORY] [-- FLAGS]")
+			"[-ip-family FAMILY] [-like-cloud] [-storage] [-autoscaling] [-isolated] [-covered-by DIRECTORY] [-- FLAGS]")
 	}
 	o.size.LoadBalancers = true
 	o.size.AgentFlags = map[string]string{"allowed-external-ips": "203.0.113.0/24,2001:db8::/32"} // which the tests use
@@ -75,6 +80,9 @@ func parse(args []string) (options, error) {
 	if o.storage {
 		o.size.Agents = max(o.size.Agents, storageAgents)
 		o.isolated = true
+	}
+	if o.scaling {
+		o.size.Agents = max(o.size.Agents, autoscalingAgents)
 	}
 	var err error
 	o.out, err = filepath.Abs(o.out) // ginkgo runs the tests in the suite's folder
