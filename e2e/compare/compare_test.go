@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -108,5 +109,22 @@ func TestDifferences(t *testing.T) {
 		if diff := cmp.Diff(test.want, got); diff != "" {
 			t.Errorf("%v and %v (-want +got):\n%s", test.holt, test.kubernetes, diff)
 		}
+	}
+}
+
+func TestDocumentsAreComparedFieldByField(t *testing.T) {
+	read := func(schema string) facts {
+		var document object
+		testkit.Must(t, yaml.Unmarshal([]byte("components: {schemas: {Probe: "+schema+"}}"), &document))
+		all := facts{}
+		all.addDocument(document)
+		return all
+	}
+	ours := read(`{required: [port], properties: {port: {description: a, type: array, items: {type: string}}}}`)
+	theirs := read(`{properties: {port: {description: b, type: array, items: {type: integer}}}}`)
+	got := placeDifferences(ours["v3 Probe.port"], theirs["v3 Probe.port"])
+	want := []difference{{"OpenAPI: another items.type", `"string"`, `"integer"`}, {"OpenAPI: Holt adds required", "true", ""}}
+	if !slices.Equal(got, want) {
+		t.Errorf("the differences are %q, want %q", got, want)
 	}
 }

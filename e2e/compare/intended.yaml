@@ -67,3 +67,24 @@
 - manual: "`runtime/default` is ignored"
   match:
   - '^object: spec.containers.securityContext\S* \| \w+ Pod annotations'
+- manual: deleted together with a selector
+  match:
+  - '^OpenAPI: only Holt has it \| DELETE /api/v1/namespaces$'
+- manual: The resource `bindings`
+  match:
+  - '^OpenAPI: only Kubernetes has it \| (POST \S+/bindings$|v\d \S+\.v1\.Binding\b)'
+- manual: Fields behind a feature gate
+  match:
+  - '^OpenAPI: only Kubernetes has it \| \w+ \S+/csinodes/\{name\}/status$'
+- manual: also describes the kinds that Kubernetes gets from add-ons
+  match:
+  - '^OpenAPI: only Holt has it \| v2 (dev\.holt|io\.k8s\.(metrics|networking\.gateway|storage\.snapshot)|\S+\.v1\.Duration)'
+- manual: omits the paths of discovery
+  match:
+  - '^OpenAPI: only Kubernetes has it \| (GET \S+/$|GET \S+/watch/|(HEAD|OPTIONS) \S+/proxy$|\w+ \S+/proxy/\{path\}$)'
+  - '^OpenAPI: only Kubernetes has it \| v\d io\.k8s\.apimachinery\S+\.(API\w+|GroupVersionForDiscovery|ServerAddressByClientCIDR|WatchEvent|Info)\b'
+  - '^OpenAPI: another x-kubernetes-group-version-kind \| \S+ \S+\.DeleteOptions$'
+- manual: defaults that are only a zero value
+  match:
+  - '^OpenAPI: Holt lacks (zero default|x-kubernetes-unions) '
+  - '^OpenAPI: Holt adds x-kubernetes-int-or-string '

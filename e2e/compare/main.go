@@ -41,9 +41,17 @@ func main() {
 }
 
 func run(ctx context.Context) (err error) {
-	suites, err := selectSuites()
+	selected, err := regexp.Compile("^(" + *kindsFlag + ")$")
+	if err != nil {
+		return fmt.Errorf("-kinds: %w", err)
+	}
+	suites, err := selectSuites(selected)
 	if err != nil {
 		return err
+	}
+	withDocuments := selected.MatchString(documentsKind)
+	if len(suites) == 0 && !withDocuments {
+		return fmt.Errorf("-kinds %s matches no kind; try -kinds 'Pod|Service'", *kindsFlag)
 	}
 	intended, err := readIntended()
 	if err != nil {
@@ -75,6 +83,12 @@ func run(ctx context.Context) (err error) {
 	defer kubernetes.cluster.Stop()
 
 	rep := &report{intended: intended, groups: map[string]*group{}}
+	// The documents come first, because the examples include CRDs, which change them.
+	if withDocuments {
+		if err := compareDocuments(ctx, holt, kubernetes, rep); err != nil {
+			return err
+		}
+	}
 	for _, s := range suites {
 		if err := compare(ctx, s, holt, kubernetes, known, rep); err != nil {
 			return err
@@ -87,11 +101,7 @@ func run(ctx context.Context) (err error) {
 	return nil
 }
 
-func selectSuites() ([]*suite, error) {
-	selected, err := regexp.Compile("^(" + *kindsFlag + ")$")
-	if err != nil {
-		return nil, fmt.Errorf("-kinds: %w", err)
-	}
+func selectSuites(selected *regexp.Regexp) ([]*suite, error) {
 	examples, err := readExamples("examples/*.yaml")
 	if err != nil {
 		return nil, err
@@ -112,9 +122,6 @@ func selectSuites() ([]*suite, error) {
 			walkers[key] = &walker{picker: picker{*seed, max(*odd, 0), declared}, kind: kind, seen: map[string]bool{}}
 		}
 		suites = append(suites, newSuite(e, walkers[key].changesOf(e)))
-	}
-	if len(suites) == 0 {
-		return nil, fmt.Errorf("-kinds %s matches no kind; try -kinds 'Pod|Service'", *kindsFlag)
 	}
 	return suites, nil
 }

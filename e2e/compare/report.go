@@ -55,10 +55,21 @@ func (rep *report) add(s *suite, r request, holt, kubernetes answer) bool {
 	if r.change == unchanged && !kubernetes.accepted() {
 		all = append(all, difference{"invalid example: " + s.name, refusalOf(holt).message, refusalOf(kubernetes).message})
 	}
+	if !kubernetes.accepted() {
+		rep.refused++
+	}
+	return rep.record(s.kind.GVK.Kind, s.describe(r), all)
+}
+
+// addPlace records one place of the OpenAPI documents as a case.
+func (rep *report) addPlace(place string, all []difference) { rep.record(documentsKind, place, all) }
+
+// record counts a case and groups its differences. It reports whether one of them is unexplained.
+func (rep *report) record(kind, description string, all []difference) bool {
 	causes := map[string]bool{}
 	used := map[int]bool{}
 	for _, d := range all {
-		line := d.cause + " | " + s.describe(r)
+		line := d.cause + " | " + description
 		if i := slices.IndexFunc(rep.intended, func(i *intention) bool { return i.explains(line) }); i >= 0 {
 			used[i] = true
 			continue
@@ -68,18 +79,15 @@ func (rep *report) add(s *suite, r request, holt, kubernetes answer) bool {
 		}
 		causes[d.cause] = true
 		if rep.groups[d.cause] == nil {
-			rep.groups[d.cause] = &group{kinds: map[string]bool{}, first: s.describe(r), shown: d}
+			rep.groups[d.cause] = &group{kinds: map[string]bool{}, first: description, shown: d}
 		}
 		rep.groups[d.cause].cases++
-		rep.groups[d.cause].kinds[s.kind.GVK.Kind] = true
+		rep.groups[d.cause].kinds[kind] = true
 	}
 	for i := range used {
 		rep.intended[i].cases++
 	}
 	rep.cases++
-	if !kubernetes.accepted() {
-		rep.refused++
-	}
 	if len(causes) > 0 {
 		rep.unexplained++
 	} else if len(all) > 0 {
