@@ -68,6 +68,7 @@ type http2Conn struct {
 	sendWindow, initialSendWindow int64 // of the connection, and of a new stream
 	dataSent                      int64
 	unrefunded, wideStreams       int
+	unread                        int  // bytes in the bodies of all streams
 	goingAway                     bool // new streams are refused
 	closed                        bool // nothing more is put into out
 }
@@ -85,7 +86,7 @@ func serveHTTP2(ctx context.Context, s *Server, conn net.Conn, reader *bufio.Rea
 	c.locked(func() {
 		c.framer.WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: uint32(s.limits.streams)},
 			http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: MaxHeaderBytes})
-		c.framer.WriteWindowUpdate(0, connWindow-initialWindow)
+		c.framer.WriteWindowUpdate(0, uint32(c.fullWindow()-initialWindow))
 		c.idleTimer = time.AfterFunc(s.limits.idle, func() { c.locked(c.checkIdle) })
 	})
 

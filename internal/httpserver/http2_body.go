@@ -1,6 +1,7 @@
 package httpserver
 
 import (
+	"cmp"
 	"io"
 	"net/http"
 	"os"
@@ -9,8 +10,9 @@ import (
 	"time"
 )
 
-// Only the stream windows limit how much request data a connection buffers. The connection's window is refunded as soon as
-// data arrives, so a handler that does not read its body blocks no other stream.
+// By default, only the stream windows limit how much request data a connection buffers. The connection's window is refunded
+// as soon as data arrives, so handlers that do not read their bodies block no other stream. With limits.unreadBodies, it is
+// refunded only for data that has been read or dropped.
 const (
 	connWindow = 16 << 20
 	// A stream starts with initialWindow. Up to maxWideStreams streams whose handlers keep reading get wideWindow instead,
@@ -20,13 +22,34 @@ const (
 	refundAt       = 32 << 10
 )
 
-// arrived refunds the connection's window, in batches.
-func (c *http2Conn) arrived(n int) {
-	c.unrefunded += n
-	if c.unrefunded >= connWindow/4 {
-		c.framer.WriteWindowUpdate(0, uint32(c.unrefunded))
-		c.unrefunded = 0
+// fullWindow returns the full size of the connection's window.
+func (c *http2Conn) fullWindow() int { return cmp.Or(c.server.limits.unreadBodies, connWindow) }
+
+// refund refunds the connection's window. It does so in batches, unless the client is about to run out.
+func (c *http2Conn) refund() {
+	due := c.unrefunded
+	if c.server.limits.unreadBodies > 0 {
+		due -= c.unread
 	}
+	window := c.fullWindow()
+	left := window - c.unrefunded
+	if !c.closed && (due >= window/4 || due > max(left, 0)) {
+		c.framer.WriteWindowUpdate(0, uint32(due))
+		c.unrefunded -= due
+	}
+}
+
+// freed accounts for n bytes that have left the body of a stream.
+func (c *http2Conn) freed(n int) {
+	c.unread -= n
+	c.refund()
+}
+
+// dropBody discards the buffered part of the body, and returns its size.
+func (s *stream) dropBody() int {
+	n := s.body.drop()
+	s.conn.freed(n)
+	return n
 }
 
 // consumed refunds the stream's window, in batches.
@@ -49,7 +72,7 @@ func (s *stream) consumed(n int) {
 
 // releaseBody frees the memory and the wide window of a stream that gets no more data.
 func (s *stream) releaseBody() {
-	s.body.drop()
+	s.dropBody()
 	if s.wide {
 		s.wide = false
 		s.conn.wideStreams--
@@ -74,6 +97,7 @@ func (s *stream) Read(p []byte) (int, error) {
 		return 0, errStreamClosed
 	}
 	n := s.body.read(p)
+	c.freed(n)
 	s.consumed(n)
 	c.flush()
 	if s.bodyEnded && s.body.size == 0 {

@@ -132,7 +132,11 @@ func (c *http2Conn) receiveTrailers(s *stream, f *http2.MetaHeadersFrame) error 
 
 func (c *http2Conn) receiveData(s *stream, f *http2.DataFrame) error {
 	size := int(f.Length)
-	c.arrived(size)
+	c.unrefunded += size
+	if c.unrefunded > c.fullWindow() {
+		return errFlowControl
+	}
+	defer c.refund() // by then the data is either buffered or discarded
 	if len(f.Data()) == 0 && (s == nil || !f.StreamEnded()) {
 		if err := c.credit.spend(); err != nil {
 			return err

@@ -68,7 +68,7 @@ func (s *stream) run() {
 func (s *stream) discardBody() {
 	deadline := time.Now().Add(uploadGrace)
 	for !s.closed {
-		s.consumed(s.body.drop())
+		s.consumed(s.dropBody())
 		switch {
 		case s.bodyEnded:
 			s.close()
@@ -116,6 +116,7 @@ func (s *stream) receive(data []byte, last bool) error {
 		}
 	}
 	s.body.write(data)
+	s.conn.unread += len(data)
 	s.bodyEnded = last
 	s.changed.Broadcast()
 	return nil

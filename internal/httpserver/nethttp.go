@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"log/slog"
@@ -12,13 +13,26 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// ConfigureServer makes a net/http server use this package for HTTP/2, with the limits of net/http. The server's Handler and
-// IdleTimeout must be set. Canceling ctx cancels all requests, and the server's Shutdown closes idle connections.
+// ConfigureServer makes a net/http server use this package for HTTP/2. The server's Handler and IdleTimeout must be set.
+// Canceling ctx cancels all requests, and the server's Shutdown closes idle connections. A process that runs as root must
+// give such a server only the connections of clients that have authenticated in the TLS handshake.
 //
-// Handlers see two differences: a response gets no automatic Content-Length, and a request's trailers are dropped.
+// Of server.HTTP2, it uses MaxConcurrentStreams, MaxReceiveBufferPerStream and MaxReceiveBufferPerConnection. The first two
+// have the defaults of net/http. Without the third, each stream may hold 64 KiB of unread body, maxWideStreams of them may
+// hold more, and no number of stalled streams blocks another stream.
+//
+// Handlers see three differences: a response gets no automatic Content-Length, a request's trailers are dropped, and its
+// context has no values from ConnContext.
 func ConfigureServer(ctx context.Context, server *http.Server, log *slog.Logger) {
+	config := cmp.Or(server.HTTP2, &http.HTTP2Config{})
 	s := New(log)
-	s.limits = limits{streams: 250, uploadWindow: 1 << 20, idle: server.IdleTimeout, allowStalls: true}
+	s.limits = limits{
+		streams:      cmp.Or(config.MaxConcurrentStreams, 250),
+		uploadWindow: cmp.Or(config.MaxReceiveBufferPerStream, 1<<20),
+		unreadBodies: config.MaxReceiveBufferPerConnection,
+		idle:         server.IdleTimeout,
+		allowStalls:  true,
+	}
 	server.RegisterOnShutdown(s.CloseIdle)
 	context.AfterFunc(ctx, s.CloseIdle)
 	ctx = context.WithValue(ctx, http.ServerContextKey, server) // ReverseProxy only aborts a broken response if this is set
@@ -97,7 +111,8 @@ func (w *responseWriter) FlushError() error {
 
 func (w *responseWriter) SetReadDeadline(t time.Time) error { return w.stream.SetReadDeadline(t) }
 
-// SetWriteDeadline resets the stream at t, even if no write is under way then. Any goroutine may call it.
+// SetWriteDeadline resets the stream at t, even if no write is under way then. That also interrupts a write that waits for
+// a window, or for a client that has stopped reading from the connection. Any goroutine may call it.
 func (w *responseWriter) SetWriteDeadline(t time.Time) error {
 	s := w.stream
 	s.conn.mu.Lock()

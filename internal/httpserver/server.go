@@ -68,6 +68,7 @@ type Speller interface {
 type limits struct {
 	streams      int
 	uploadWindow int // of a wide stream
+	unreadBodies int // bytes of all streams together; if it is zero, only the streams' windows limit them
 	idle         time.Duration
 	allowStalls  bool // a client may stop reading for longer than StallTimeout
 }
