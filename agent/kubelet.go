@@ -13,11 +13,15 @@ import (
 	"github.com/holt-project/holt/agent/scrapeauth"
 	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/agent/streams"
+	"github.com/holt-project/holt/internal/connlimit"
 	"github.com/holt-project/holt/internal/join"
 )
 
 // shutdownTimeout is how long a stopping agent waits for the requests on its port.
 const shutdownTimeout = 2 * time.Second
+
+// maxKubeletConnections bounds the open connections of the port. It also uses at most an eighth of the file descriptors.
+const maxKubeletConnections = 16 << 10
 
 // kubeletPort serves logs, streams, metrics, upgrades, and the documents that tools read from a kubelet.
 type kubeletPort struct {
@@ -37,13 +41,39 @@ func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desir
 		Metrics: metrics(cfg, self, w, proxy, sites), Probes: probeMetrics(w.pods), Stats: statsHandler(w.health.meter, proxy, sites, cfg.Log),
 		Settings: kubeletSettings(cfg, self.identity.Grant), Sites: sites.AwaitRevision, Volumes: desired.transfers.Serve,
 		VolumeData:     desired.inventory.Serve,
-		AuthorizeToken: scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize, PodLogs: w.logs.Handler(w.pods.LoggedPods),
+		AuthorizeToken: identifyScrapers(scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize),
+		PodLogs:        w.logs.Handler(w.pods.LoggedPods),
 	}, w.pods, cfg.Log)
 	handler = withUpgrades(cfg.Upgrades, self.identity.GossipKeys, handler)
 	handler = withRotation(cfg.Name, self, w.pods, handler)
-	server := streams.NewServer(ctx, handler, cfg.Log)
+	server := streams.NewServer(ctx, identifyCertificates(handler), cfg.Log)
+	server.ConnContext = connlimit.WithConn
 	server.TLSConfig = self.identity.ServerTLS("h2", "http/1.1")
-	return kubeletPort{listener, server}, nil
+	conns := connlimit.New(connlimit.Fit(maxKubeletConnections, 8), cfg.Log)
+	return kubeletPort{conns.Listener(listener), server}, nil
+}
+
+// identifyCertificates counts each connection that has a verified certificate toward the share of the certificate's name.
+func identifyCertificates(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
+			connlimit.Identify(r.Context(), r.TLS.VerifiedChains[0][0].Subject.CommonName)
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+type tokenAuthorizer = func(ctx context.Context, token, subresource string) error
+
+// identifyScrapers counts all connections with an authorized token toward one share.
+func identifyScrapers(authorize tokenAuthorizer) tokenAuthorizer {
+	return func(ctx context.Context, token, subresource string) error {
+		err := authorize(ctx, token, subresource)
+		if err == nil {
+			connlimit.Identify(ctx, "metrics scrapers")
+		}
+		return err
+	}
 }
 
 // serve returns after shutdown.
