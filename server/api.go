@@ -148,7 +148,7 @@ func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Ch
 		Kinds:            m.kinds,
 		Store:            storage.New(m.store, raftlog.Timed{Log: m.log(), Committed: observed.metrics.Committed}, 0),
 		Leadership:       m.raft,
-		Auth:             auth.Requests{Tokens: users.bearers, View: m.store.View, ClusterID: m.clusterID},
+		Auth:             identifyConnections{auth.Requests{Tokens: users.bearers, View: m.store.View, ClusterID: m.clusterID}},
 		Authz:            users.authz,
 		NeedsCredentials: needsCredentials(users.issuers),
 		Start:            api.Start{CaughtUp: m.raft.CaughtUp, Early: earlyPaths},

@@ -54,6 +54,8 @@
 //
 // If the API fails or the cluster rejects the server, the shutdown begins at step 3.
 //
+// connections.go decides which certificates get Holt's own HTTP/2 server, and whose share a connection counts toward.
+//
 // Recover (recover.go) and Restore (restore.go) work on the data directory of a stopped server. The functions in offline.go
 // decode backups and manifests for commands, without any server.
 package server

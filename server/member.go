@@ -160,12 +160,12 @@ func answerWhileOpening(l *listener.Listener, cfg api.Config) (stop func()) {
 	cfg.Start.CaughtUp = func(context.Context) error {
 		return fmt.Errorf("%w: it is reading its data directory; see its log for progress", consensus.ErrCatchingUp)
 	}
-	web := listener.NewHTTPServer(api.Opening(cfg), l.TLS().Clone(), cfg.Log)
+	web := listener.NewHTTPServer(api.Opening(cfg), cfg.Log)
 	served := make(chan struct{})
 	web.CloseAfterAnswers()
 	timer := time.AfterFunc(openingAfter, func() {
 		defer close(served)
-		_ = web.HTTP.Serve(l.BorrowAPI()) // returns when the server is shut down
+		_ = web.Serve(l.BorrowAPI()) // returns when the server is shut down
 	})
 	return func() {
 		defer web.CancelRequests()

@@ -148,9 +148,10 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	if err != nil {
 		return err
 	}
-	web := listener.NewHTTPServer(handler, m.port.TLS(), cfg.Log)
+	web := listener.NewHTTPServer(handler, cfg.Log)
 	defer web.CancelRequests()
-	web.HTTP.ConnState = c.agentPool.Track
+	web.Accepts = m.certificateHolder
+	web.ConnState = c.agentPool.Track
 
 	boot := bootstrap.New(bootstrap.Config{
 		Kinds:        m.kinds,
@@ -221,7 +222,7 @@ func runServices(ctx context.Context, m *member, web *listener.HTTPServer, joine
 			failed <- err
 		}
 	})
-	wg.Go(func() { failed <- web.HTTP.Serve(m.port.API()) })
+	wg.Go(func() { failed <- web.Serve(m.port.API()) })
 	select {
 	case <-ctx.Done():
 		stepDown(m.raft, m.port, log)

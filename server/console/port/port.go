@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/netip"
 	"sync"
@@ -127,7 +126,7 @@ func (p *Port) listen() (stop func(), err error) {
 			return &c.Certificate, nil
 		}}
 	address := netip.AddrPortFrom(p.cfg.Bind, p.cfg.Port).String()
-	l, err := listener.Open(address, config, nil, func(tls.ConnectionState) bool { return false }, p.cfg.Log)
+	l, err := listener.OpenForBrowsers(address, config, p.cfg.Log)
 	if err != nil {
 		return nil, err
 	}
@@ -136,12 +135,11 @@ func (p *Port) listen() (stop func(), err error) {
 			return nil, errors.Join(err, l.Close())
 		}
 	}
-	web := listener.NewHTTPServer(p.handler, config.Clone(), p.cfg.Log)
-	web.HTTP.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
+	web := listener.NewHTTPServer(p.handler, p.cfg.Log)
 	var wg sync.WaitGroup
 	// Serve only returns once the server is shut down or the listener is closed. It accepts from an in-memory queue that has
 	// no other errors.
-	wg.Go(func() { _ = web.HTTP.Serve(l.API()) })
+	wg.Go(func() { _ = web.Serve(l.API()) })
 	p.cfg.Log.Info("the console's port is open", "address", address)
 	return func() {
 		web.Shutdown()

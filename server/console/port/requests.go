@@ -2,7 +2,6 @@ package port
 
 import (
 	"context"
-	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/console"
 	"github.com/holt-project/holt/console/gate"
+	"github.com/holt-project/holt/internal/connlimit"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/console/login"
@@ -18,9 +18,6 @@ import (
 
 // tokenCheckInterval is how long a stream may outlast its login.
 const tokenCheckInterval = time.Second
-
-// connKey finds the connection of HTTP/1.1 in a request's context.
-type connKey struct{}
 
 func newGate(c Config, api http.Handler) *gate.Gate {
 	flow := c.Issuers.CodeFlow(c.OIDC)
@@ -55,7 +52,7 @@ func (q requests) serve(w http.ResponseWriter, r *http.Request, token string) {
 	// If the token is bad, err travels in the context, and the API's authenticator returns it.
 	ctx, cancel := context.WithCancel(auth.FromConsole(r.Context(), user, err))
 	defer cancel()
-	if conn, ok := ctx.Value(connKey{}).(net.Conn); ok && r.Header.Get("Upgrade") != "" {
+	if conn, ok := connlimit.FromContext(ctx); ok && r.Header.Get("Upgrade") != "" {
 		// The relay of a shell ignores its context, so close the connection to stop it.
 		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 		defer stop()

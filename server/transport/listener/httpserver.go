@@ -10,7 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holt-project/holt/internal/connlimit"
 	"github.com/holt-project/holt/internal/httpserver"
+	"github.com/holt-project/holt/internal/pki"
 )
 
 // Bounds of the HTTP server.
@@ -18,7 +20,14 @@ const (
 	readHeaderTimeout = 10 * time.Second
 	idleTimeout       = 2 * time.Minute
 	maxHeaderBytes    = 64 << 10
-	shutdownTimeout   = 3 * time.Second
+	maxStreams        = 250
+	maxFrameBytes     = 16 << 10
+	// These bound the request bodies that HTTP/2 has received and no handler has read. It takes at least six stalled uploads
+	// to delay the other uploads on a connection.
+	maxUnreadPerStream     = 512 << 10
+	maxUnreadPerConnection = 3 << 20
+
+	shutdownTimeout = 3 * time.Second
 	// goAwayPeriod is how long a stopping server still serves its open connections, so that each client gets a GOAWAY
 	// with a response. Closing a connection under a write would leave its result unknown.
 	goAwayPeriod = 500 * time.Millisecond
@@ -26,29 +35,123 @@ const (
 	lastWritesWait = 2 * time.Second
 )
 
-// HTTPServer is the API's HTTP server with a graceful shutdown.
+// Client is the holder of a certificate that the cluster accepts.
+type Client struct {
+	// Owner names the share of the connection limit that the client's connections count toward.
+	Owner string
+	// Forwards is true for another server, whose connection carries the requests of many users.
+	Forwards bool
+}
+
+// HTTPServer is the API's HTTP server with a graceful shutdown. Set its fields before calling Serve.
 type HTTPServer struct {
-	HTTP   http.Server
-	writes *drain
+	// Accepts returns the client of a connection whose certificate is verified and has not expired. It returns false if the
+	// certificate is revoked. If it is nil, net/http serves all connections.
+	Accepts func(tls.ConnectionState) (Client, bool)
+	// ConnState is like that of http.Server.
+	ConnState func(net.Conn, http.ConnState)
 	// CancelRequests ends the requests that are under way.
 	CancelRequests context.CancelFunc
+
+	// standard uses only net/http. The other two use the HTTP/2 of package httpserver, and differ in their limits.
+	standard, certified, forwarding *http.Server
+
+	writes        *drain
+	accepting     context.Context // canceled by Shutdown
+	stopAccepting context.CancelFunc
 }
 
 // NewHTTPServer returns the API's HTTP server. Only Shutdown and CancelRequests end its requests.
-func NewHTTPServer(handler http.Handler, c *tls.Config, log *slog.Logger) *HTTPServer {
+func NewHTTPServer(handler http.Handler, log *slog.Logger) *HTTPServer {
 	requests, cancel := context.WithCancel(context.Background())
 	w := &HTTPServer{writes: &drain{next: handler}, CancelRequests: cancel}
-	w.HTTP = http.Server{
-		Handler:           w.writes,
-		TLSConfig:         c,
-		BaseContext:       func(net.Listener) context.Context { return requests },
-		ReadHeaderTimeout: readHeaderTimeout,
-		IdleTimeout:       idleTimeout,
-		MaxHeaderBytes:    maxHeaderBytes,
-		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+	w.accepting, w.stopAccepting = context.WithCancel(context.Background())
+	newServer := func(http2 http.HTTP2Config) *http.Server {
+		return &http.Server{
+			Handler:           w.writes,
+			BaseContext:       func(net.Listener) context.Context { return requests },
+			ConnContext:       connlimit.WithConn,
+			ReadHeaderTimeout: readHeaderTimeout,
+			IdleTimeout:       idleTimeout,
+			MaxHeaderBytes:    maxHeaderBytes,
+			HTTP2:             &http2,
+			ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		}
 	}
-	httpserver.ConfigureServer(requests, &w.HTTP, log)
+	bounded := http.HTTP2Config{
+		MaxConcurrentStreams:          maxStreams,
+		MaxReadFrameSize:              maxFrameBytes,
+		MaxReceiveBufferPerStream:     maxUnreadPerStream,
+		MaxReceiveBufferPerConnection: maxUnreadPerConnection,
+		// In net/http, a handler's write deadline cannot interrupt a write to a client that has stopped reading from its socket.
+		WriteByteTimeout: httpserver.StallTimeout,
+	}
+	w.standard = newServer(bounded)
+	w.certified = newServer(bounded)
+	// With a limit for the whole connection, one user's stalled uploads would block the forwarded writes of all users.
+	w.forwarding = newServer(http.HTTP2Config{MaxConcurrentStreams: maxStreams})
+	httpserver.ConfigureServer(requests, w.certified, log)
+	httpserver.ConfigureServer(requests, w.forwarding, log)
 	return w
+}
+
+func (w *HTTPServer) servers() []*http.Server {
+	return []*http.Server{w.standard, w.certified, w.forwarding}
+}
+
+// Serve serves the connections of l, which must have finished their TLS handshakes, and then closes l. It returns
+// http.ErrServerClosed after Shutdown, and otherwise the first error of Accept.
+func (w *HTTPServer) Serve(l net.Listener) error {
+	defer l.Close()
+	stop := context.AfterFunc(w.accepting, func() { _ = l.Close() }) // makes Accept return
+	defer stop()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	queues := map[*http.Server]*queue{}
+	for _, server := range w.servers() {
+		conns := newQueue(l.Addr())
+		defer conns.Close()
+		queues[server] = conns
+		server.ConnState = w.ConnState
+		wg.Go(func() { _ = server.Serve(conns) }) // fails only when the queue is closed or the server is shut down
+	}
+	for {
+		conn, err := l.Accept()
+		if err != nil && w.accepting.Err() != nil {
+			return http.ErrServerClosed
+		}
+		if err != nil {
+			return err
+		}
+		queues[w.admit(conn)].put(conn)
+	}
+}
+
+// admit returns the server for a connection, and identifies the connection if it has a valid certificate. Every other
+// connection gets net/http, so that a client without credentials cannot reach a flaw in package httpserver.
+func (w *HTTPServer) admit(conn net.Conn) *http.Server {
+	secure, isTLS := conn.(*tls.Conn)
+	if !isTLS || w.Accepts == nil {
+		return w.standard
+	}
+	state := secure.ConnectionState()
+	if len(state.VerifiedChains) == 0 || !pki.ValidAt(state.VerifiedChains[0][0], time.Now()) {
+		return w.standard
+	}
+	client, accepted := w.Accepts(state)
+	if !accepted {
+		return w.standard
+	}
+	if counted, ok := connlimit.Of(conn); ok {
+		counted.Identify(client.Owner)
+	}
+	switch {
+	case state.NegotiatedProtocol != "h2":
+		return w.standard
+	case client.Forwards:
+		return w.forwarding
+	}
+	return w.certified
 }
 
 // CloseAfterAnswers closes each connection after its next response.
@@ -69,15 +172,20 @@ func (w *HTTPServer) SendClientsAway() {
 func (w *HTTPServer) Shutdown() {
 	ctx, done := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer done()
-	stopped := make(chan error, 1)
-	go func() { stopped <- w.HTTP.Shutdown(ctx) }()
+	w.stopAccepting()
+	var wg sync.WaitGroup
+	for _, server := range w.servers() {
+		wg.Go(func() {
+			if err := server.Shutdown(ctx); err != nil {
+				// Cut the streams that did not end in time. Close reports only errors from closing the listeners, which do
+				// not matter during shutdown.
+				_ = server.Close()
+			}
+		})
+	}
 	w.writes.wait(ctx)
 	w.CancelRequests()
-	if err := <-stopped; err != nil {
-		// Cut the streams that did not end in time. Close reports only errors from closing the listeners, which do not
-		// matter during shutdown.
-		_ = w.HTTP.Close()
-	}
+	wg.Wait()
 }
 
 // drain counts the writes under way, so that a server can stop without cutting one off.

@@ -1,7 +1,6 @@
 package listener
 
 import (
-	"crypto/tls"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -27,9 +26,9 @@ func TestSendingClientsAwayWaitsForWritesOnly(t *testing.T) {
 				case <-t.Context().Done():
 				}
 			})
-			server := NewHTTPServer(handler, &tls.Config{}, slog.New(slog.DiscardHandler))
+			server := NewHTTPServer(handler, slog.New(slog.DiscardHandler))
 			defer server.CancelRequests()
-			go server.HTTP.Handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(c.method, "/", nil))
+			go server.standard.Handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(c.method, "/", nil))
 			began := time.Now()
 			server.SendClientsAway()
 			if took := time.Since(began); took != c.want {

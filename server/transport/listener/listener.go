@@ -9,9 +9,11 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
+	"github.com/holt-project/holt/internal/connlimit"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -25,10 +27,9 @@ const (
 	// handshakeTimeout is that of kube-apiserver, and longer than the 10 s of kubectl. A client of TLS 1.3 sends its request
 	// before the server has finished. If the server gave up first, the client could not tell whether its write was applied.
 	handshakeTimeout = 32 * time.Second
-	maxHandshakes    = 4096 // some 10 KB each
-	// maxHandshakesPerAddress keeps a single address from using up all handshakes. It leaves room for a hundred concurrent
-	// commands on one machine, or for many users behind one router.
-	maxHandshakesPerAddress = 512
+	// maxConnections is enough for 3,000 nodes with 90,000 pods, even if every pod connects to this server.
+	maxConnections        = 128 << 10
+	maxBrowserConnections = 16 << 10
 	// acceptRetryDelay gives other connections time to close when the process has run out of file descriptors.
 	acceptRetryDelay = 50 * time.Millisecond
 	// handshakePoll is how often AwaitHandshakes checks.
@@ -50,29 +51,38 @@ type Listener struct {
 	lifetime       context.Context
 	cancelLifetime context.CancelFunc
 
-	mu sync.Mutex
-	// handshakesByAddress and total count the handshakes in progress. Both are guarded by mu.
-	handshakesByAddress map[netip.Addr]int
-	total               int
+	conns      *connlimit.Limiter
+	handshakes atomic.Int64 // in progress
 }
 
 // Open listens on address. server and client are the TLS configurations of this server; trusted reports whether a
-// peer is a server of the cluster.
+// peer is a server of the cluster. The port uses at most half of the process's file descriptors.
 func Open(address string, server *tls.Config, client func() *tls.Config, trusted func(tls.ConnectionState) bool,
 	log *slog.Logger) (*Listener, error) {
+	return open(address, server, client, trusted, connlimit.Fit(maxConnections, 2), log)
+}
+
+// OpenForBrowsers opens a port without consensus streams. It uses at most an eighth of the process's file descriptors.
+func OpenForBrowsers(address string, server *tls.Config, log *slog.Logger) (*Listener, error) {
+	nobody := func(tls.ConnectionState) bool { return false }
+	return open(address, server, nil, nobody, connlimit.Fit(maxBrowserConnections, 8), log)
+}
+
+func open(address string, server *tls.Config, client func() *tls.Config, trusted func(tls.ConnectionState) bool,
+	limits connlimit.Limits, log *slog.Logger) (*Listener, error) {
 	tcp, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("%w; choose another address or port, or stop the process that is using it", err)
 	}
 	l := &Listener{
-		server:              server,
-		client:              client,
-		trusted:             trusted,
-		log:                 log,
-		api:                 newQueue(tcp.Addr()),
-		consensus:           newQueue(tcp.Addr()),
-		handshakesByAddress: map[netip.Addr]int{},
-		closePort:           sync.OnceValue(tcp.Close),
+		server:    server,
+		client:    client,
+		trusted:   trusted,
+		log:       log,
+		api:       newQueue(tcp.Addr()),
+		consensus: newQueue(tcp.Addr()),
+		conns:     connlimit.New(limits, log),
+		closePort: sync.OnceValue(tcp.Close),
 	}
 	l.lifetime, l.cancelLifetime = context.WithCancel(context.Background())
 	l.wg.Go(func() { l.accept(tcp) })
@@ -137,17 +147,11 @@ func (l *Listener) Refuse() error {
 func (l *Listener) AwaitHandshakes(timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(l.lifetime, timeout)
 	defer cancel()
-	for l.handshakes() > 0 {
+	for l.handshakes.Load() > 0 {
 		if !sleep.For(ctx, handshakePoll) {
 			return
 		}
 	}
-}
-
-func (l *Listener) handshakes() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.total
 }
 
 // Close closes the port, and the listeners of both the API and consensus. It closes all three even if one fails, and
@@ -174,43 +178,12 @@ func (l *Listener) accept(tcp net.Listener) {
 			}
 			continue
 		}
-		from := remote(conn)
-		if !l.beginHandshake(from) {
-			_ = conn.Close() // too many handshakes are in progress
-			continue
-		}
+		counted := l.conns.Add(conn)
+		l.handshakes.Add(1)
 		l.wg.Go(func() {
-			defer l.finishHandshake(from)
-			l.handshake(conn)
+			defer l.handshakes.Add(-1)
+			l.handshake(counted)
 		})
-	}
-}
-
-func remote(conn net.Conn) netip.Addr {
-	if a, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
-		return a.AddrPort().Addr().Unmap()
-	}
-	return netip.Addr{}
-}
-
-func (l *Listener) beginHandshake(from netip.Addr) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.total == maxHandshakes || l.handshakesByAddress[from] == maxHandshakesPerAddress {
-		return false
-	}
-	l.total++
-	l.handshakesByAddress[from]++
-	return true
-}
-
-func (l *Listener) finishHandshake(from netip.Addr) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.total--
-	l.handshakesByAddress[from]--
-	if l.handshakesByAddress[from] == 0 {
-		delete(l.handshakesByAddress, from)
 	}
 }
 
@@ -231,6 +204,9 @@ func (l *Listener) handshake(raw net.Conn) {
 			l.log.Warn("rejected a Raft connection: the peer is not a server of this cluster", "from", raw.RemoteAddr())
 			_ = raw.Close() // the peer only sees the connection close
 			return
+		}
+		if counted, ok := connlimit.Of(conn); ok {
+			counted.Exempt() // no load on the API may interrupt Raft
 		}
 		to = l.consensus
 	}

@@ -78,7 +78,7 @@ func TestBothSides(t *testing.T) {
 	served := make(chan error, 1)
 	go func() { served <- web.Serve(a.API()) }()
 
-	var silent []net.Conn // more than one address may have under way
+	var silent []net.Conn
 	for range 600 {
 		c, err := net.Dial("tcp", address)
 		if err != nil {
