@@ -8,6 +8,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/bench/figures"
 	"github.com/holt-project/holt/e2e/bench/peers/work"
+	"github.com/holt-project/holt/e2e/harness"
 )
 
 const (
@@ -20,6 +21,7 @@ const (
 var (
 	allPods  = work.InNamespace(podSpace, "pods", "pod-")
 	working  = work.InNamespace(workSpace, "configmaps", "work-")
+	byToken  = work.InNamespace(workSpace, "configmaps", "token-")
 	changing = work.InNamespace(watchSpace, "configmaps", "change-")
 )
 
@@ -90,7 +92,7 @@ func (v *visit) addRate(what string, r work.Rate) {
 	v.table.Add(what+": CPU time for each", v.side, figures.Seconds, r.Each(r.CPU))
 }
 
-// write creates ConfigMaps, and then gets, updates and patches them.
+// write creates ConfigMaps, and then gets, updates and patches them. It then writes with a token instead of a certificate.
 func (v *visit) write(ctx context.Context) error {
 	created, err := v.rate(ctx, "creates", working.CreateConfigMap)
 	if err != nil {
@@ -103,7 +105,39 @@ func (v *visit) write(ctx context.Context) error {
 	if _, err := v.rate(ctx, "updates", func(n int64) work.Request { return working.UpdateConfigMap(n%created, 1+n) }); err != nil {
 		return err
 	}
-	_, err = v.rate(ctx, "patches", func(n int64) work.Request { return working.PatchConfigMap(n%created, -1-n) })
+	if _, err := v.rate(ctx, "patches", func(n int64) work.Request { return working.PatchConfigMap(n%created, -1-n) }); err != nil {
+		return err
+	}
+	return v.writeWithToken(ctx)
+}
+
+// writeWithToken creates and patches ConfigMaps as a pod would. Holt serves such clients with another HTTP/2 server.
+func (v *visit) writeWithToken(ctx context.Context) error {
+	token, err := v.load.Clients[0].NewToken(ctx, workSpace)
+	if err != nil {
+		return err
+	}
+	pod := *v
+	pod.load.Clients = nil
+	for _, c := range v.load.Clients {
+		pod.load.Clients = append(pod.load.Clients, c.WithToken(token))
+	}
+	defer pod.disconnect()
+	for _, c := range pod.load.Clients {
+		// A server may need a moment to see the new account and its RoleBinding.
+		err := harness.Await(ctx, "the token is accepted", func(ctx context.Context) error {
+			_, err := c.Do(ctx, working.Get(0))
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	created, err := pod.rate(ctx, "creates with a token", byToken.CreateConfigMap)
+	if err != nil {
+		return err
+	}
+	_, err = pod.rate(ctx, "patches with a token", func(n int64) work.Request { return byToken.PatchConfigMap(n%created, -1-n) })
 	return err
 }
 

@@ -31,8 +31,9 @@ type Request struct {
 
 // Client sends requests to one server.
 type Client struct {
-	base      url.URL
-	transport *http.Transport
+	base          url.URL
+	transport     *http.Transport
+	authorization []string // nil for a client with a certificate
 }
 
 // NewClient makes a client of the server at a base URL. Its caller calls Close.
@@ -41,7 +42,8 @@ func NewClient(base string, c *tls.Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{*u, &http.Transport{TLSClientConfig: c.Clone(), ForceAttemptHTTP2: true, DisableCompression: true}}, nil
+	transport := &http.Transport{TLSClientConfig: c.Clone(), ForceAttemptHTTP2: true, DisableCompression: true}
+	return &Client{base: *u, transport: transport}, nil
 }
 
 // Base is the base URL that the client was made with.
@@ -58,6 +60,9 @@ func (c *Client) Open(ctx context.Context, r Request) (io.ReadCloser, error) {
 	header := http.Header{"Accept": {JSON}, "User-Agent": {"bench"}}
 	if r.Accept != "" {
 		header["Accept"][0] = r.Accept
+	}
+	if c.authorization != nil {
+		header["Authorization"] = c.authorization
 	}
 	if r.Node != "" {
 		header["Impersonate-User"] = []string{"system:node:" + r.Node}
