@@ -16,7 +16,8 @@ import (
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
-// podStatus returns the status subresource. A write of the status cannot change the pod's ownerReferences.
+// podStatus returns the status subresource. A write of the status cannot change the pod's ownerReferences, or the
+// annotations that an update of the pod cannot change either.
 func podStatus(gvk schema.GroupVersionKind, newBody func() fsm.Value) Subresource {
 	sub := statusSubresource(gvk, newBody, takePodStatus)
 	sub.Meta = func(obj fsm.Value, body metav1.Object) {
@@ -25,6 +26,9 @@ func podStatus(gvk schema.GroupVersionKind, newBody func() fsm.Value) Subresourc
 		copyMeta(pod, body)
 		pod.OwnerReferences = old.OwnerReferences
 		fence.KeepUnfenced(pod, &old)
+	}
+	sub.Validate = func(obj, old fsm.Value) field.ErrorList {
+		return podspec.ValidateAnnotationsUpdate(obj.GetAnnotations(), old.GetAnnotations(), field.NewPath("metadata", "annotations"))
 	}
 	return sub
 }

@@ -99,9 +99,10 @@ func ValidateProfiles(annotations map[string]string, spec *corev1.PodSpec, path 
 	return errs
 }
 
-// ValidateAnnotationsUpdate rejects adding, changing or removing the AppArmor annotations of a pod.
+// ValidateAnnotationsUpdate rejects adding, changing or removing the mirror annotation and the AppArmor annotations of a
+// pod. They decide what a node may read and how it confines the pod, and admission checks them only in a new pod.
 func ValidateAnnotationsUpdate(annotations, old map[string]string, path *field.Path) field.ErrorList {
-	var errs field.ErrorList
+	errs := validateMirrorUpdate(annotations, old, path.Key(corev1.MirrorPodAnnotationKey))
 	for key, was := range old {
 		if value, kept := annotations[key]; strings.HasPrefix(key, ContainerAppArmor) && (!kept || value != was) {
 			errs = append(errs, field.Forbidden(path.Key(key), "may not remove or update AppArmor annotations"))
@@ -113,6 +114,18 @@ func ValidateAnnotationsUpdate(annotations, old map[string]string, path *field.P
 		}
 	}
 	return errs
+}
+
+func validateMirrorUpdate(annotations, old map[string]string, path *field.Path) field.ErrorList {
+	value, isMirror := annotations[corev1.MirrorPodAnnotationKey]
+	oldValue, wasMirror := old[corev1.MirrorPodAnnotationKey]
+	switch {
+	case isMirror && !wasMirror:
+		return field.ErrorList{field.Forbidden(path, "may not add mirror pod annotation")}
+	case wasMirror && (!isMirror || value != oldValue):
+		return field.ErrorList{field.Forbidden(path, "may not remove or update mirror pod annotation")}
+	}
+	return nil
 }
 
 // ApplyAppArmor copies the AppArmor annotations of a new pod to the containers that have no profile. It returns the keys
