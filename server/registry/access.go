@@ -2,16 +2,21 @@ package registry
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/kinds"
 )
+
+// Endpoints lists the methods and endpoints of a repository, such as "GET manifests". Each of them is authorized by admit.
+func Endpoints() []string { return slices.Sorted(maps.Keys(routes)) }
 
 // admit authorizes the call against a view that has every committed write, and looks up its namespace.
 func (g *Registry) admit(ctx context.Context, c *call) error {
@@ -58,7 +63,7 @@ func nodeNeeds(v fsm.View, node string, requested images.Reference) bool {
 	seen := map[string]bool{}
 	for o := range v.ByIndex("pods", kinds.ByNode, node) {
 		pod := o.Value.(*corev1.Pod)
-		if _, mirror := pod.Annotations[corev1.MirrorPodAnnotationKey]; mirror || pod.Namespace != requested.Namespace {
+		if pod.Namespace != requested.Namespace || isMirror(pod) {
 			continue
 		}
 		for _, image := range imagesOf(&pod.Spec) {
@@ -75,6 +80,14 @@ func nodeNeeds(v fsm.View, node string, requested images.Reference) bool {
 		}
 	}
 	return false
+}
+
+// isMirror reports whether a node can have created the pod. A leader up to v0.3.0 lets a node remove the annotation, but
+// no node can change its pod's owner or give the pod a service account.
+func isMirror(pod *corev1.Pod) bool {
+	owner := metav1.GetControllerOfNoCopy(pod)
+	createdByNode := owner != nil && owner.Kind == "Node" && pod.Spec.ServiceAccountName == ""
+	return createdByNode || metav1.HasAnnotation(pod.ObjectMeta, corev1.MirrorPodAnnotationKey)
 }
 
 func imagesOf(spec *corev1.PodSpec) (names []string) {
