@@ -34,7 +34,7 @@ type health struct {
 func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Manager, drivers *drivers, images *image.Store,
 	traffic *traffic, logs *logstore.Store) (*health, error) {
 	meter := stats.New(stats.Config{
-		Node: cfg.Name, Data: cfg.DataDir, Images: cfg.data("images"), Pods: cluster.Pods,
+		Node: cfg.Name, Data: cfg.DataDir, Images: cfg.data("images"), Pods: desired.static.WithoutForeignMirrors,
 		// Servers know static pods by their mirrors.
 		Group:            func(pod *corev1.Pod) string { return oci.Group(cfg.CgroupRoot, static.Original(pod)) },
 		Places:           func(pod *corev1.Pod) stats.Places { return stats.Places(manager.Places(static.Original(pod))) },
@@ -42,7 +42,8 @@ func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Ma
 		NetworkNamespace: func(pod *corev1.Pod) string { return manager.NetworkNamespace(static.Original(pod).UID) },
 	}, cfg.Log)
 	evictor, err := eviction.New(cfg.Eviction, eviction.Parts{
-		Meter: meter, Pods: manager, List: cluster.Pods, Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
+		Meter: meter, Pods: manager, List: desired.static.WithoutForeignMirrors,
+		Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
 		DropLogs: logs.Clear,
 		EmptyTrash: func(ctx context.Context, signal eviction.Signal, enough func() bool) {
 			dir := cfg.DataDir

@@ -14,6 +14,7 @@
 //   - A pod whose file has changed or gone gets its grace period before another pod of its name starts.
 //   - A static pod starts, stops and is replaced even while no server answers.
 //   - The Manager knows a static pod by its own UID. The API knows it by the mirror's UID.
+//   - A mirror counts only if its namespace, name and annotation match a static pod, because users can create mirrors too.
 //
 // Any goroutine may call the methods of Pods.
 package static

@@ -1,6 +1,7 @@
 package static
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -122,8 +123,24 @@ func IsMirror(pod *corev1.Pod) bool {
 	return mirror
 }
 
+// WithoutForeignMirrors returns the pods of the API, except for mirrors that stand for none of this node's static pods.
+// Any user who may create pods can create a mirror, and put the UID of another pod into its annotation.
+func (p *Pods) WithoutForeignMirrors() []*corev1.Pod {
+	all := slices.Clone(p.api.Pods())
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.DeleteFunc(all, func(pod *corev1.Pod) bool {
+		if !IsMirror(pod) {
+			return false
+		}
+		uid := Original(pod).UID
+		own := cmp.Or(p.wanted[uid], p.ending[uid])
+		return own == nil || fullName(own) != fullName(pod)
+	})
+}
+
 // Original returns a copy of a mirror pod with the UID by which the node knows the static pod. Other pods are returned as
-// they are.
+// they are. It trusts the annotation, so the pod must come from WithoutForeignMirrors.
 func Original(pod *corev1.Pod) *corev1.Pod {
 	if !IsMirror(pod) {
 		return pod
