@@ -138,7 +138,11 @@ func (s *Service) checkUnused(ctx context.Context, name string) error {
 			if err := s.API.Get(ctx, claims, pod.Namespace, claimName, &claim); err != nil && !apierrors.IsNotFound(err) {
 				return err
 			}
-			if claim.Spec.VolumeName == name {
+			isBound, err := s.isBoundTo(ctx, &claim, name)
+			if err != nil {
+				return err
+			}
+			if isBound {
 				return transfer.Conflictf("pod %s/%s uses the volume; stop it first", pod.Namespace, pod.Name)
 			}
 		}
@@ -154,8 +158,35 @@ func (s *Service) checkUnused(ctx context.Context, name string) error {
 	return nil
 }
 
-// mountPoints returns the paths in PodsDir that match */volume*/*/NAME. Unlike filepath.Glob, it fails if a directory cannot
-// be read, because overlooking a mount would let an import overwrite a volume that is in use.
+// isBoundTo reports whether the claim has the volume. The author of a claim can name any volume, so the volume's claimRef
+// decides, as it does when a pod mounts the claim.
+func (s *Service) isBoundTo(ctx context.Context, claim *corev1.PersistentVolumeClaim, name string) (bool, error) {
+	if claim.Spec.VolumeName != name {
+		return false, nil
+	}
+	pv, err := s.volume(ctx, name)
+	switch {
+	case apierrors.IsNotFound(err):
+		return false, nil
+	case apierrors.IsForbidden(err):
+		// A node may read a disk image's PersistentVolume only if one of its pods uses the claim in claimRef. The server
+		// may not have seen that pod yet, so a bound claim still counts.
+		return claim.Status.Phase == corev1.ClaimBound, nil
+	case err != nil:
+		return false, fmt.Errorf("check which PVC has the volume: %w", err)
+	}
+	return pv.Spec.ClaimRef != nil && pv.Spec.ClaimRef.UID == claim.UID, nil
+}
+
+// otherPlugins are the directories of the volume types that never hold a local volume or a disk image. A pod's author
+// chooses the names in them, and can choose the name of another namespace's PersistentVolume.
+var otherPlugins = []string{
+	"kubernetes.io~configmap", "kubernetes.io~downward-api", "kubernetes.io~empty-dir", "kubernetes.io~host-path",
+	"kubernetes.io~image", "kubernetes.io~nfs", "kubernetes.io~projected", "kubernetes.io~secret", "kubernetes.io~unsupported",
+}
+
+// mountPoints returns the paths in PodsDir that match */volume*/*/NAME, except in otherPlugins. Unlike filepath.Glob, it fails
+// if a directory cannot be read, because overlooking a mount would let an import overwrite a volume that is in use.
 func (s *Service) mountPoints(name string) ([]string, error) {
 	paths := []string{s.PodsDir}
 	for _, pattern := range []string{"*", "volume*", "*", name} {
@@ -170,7 +201,7 @@ func (s *Service) mountPoints(name string) ([]string, error) {
 			}
 			for _, e := range entries {
 				// Match fails only on a malformed pattern, and a volume's name has no special characters.
-				if ok, _ := filepath.Match(pattern, e.Name()); ok {
+				if ok, _ := filepath.Match(pattern, e.Name()); ok && !slices.Contains(otherPlugins, e.Name()) {
 					matches = append(matches, filepath.Join(dir, e.Name()))
 				}
 			}
