@@ -43,6 +43,8 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		return true, "" // the handler checks the connection's certificate
 	case !a.ResourceRequest && a.Path == feed.Path && a.Verb == "get" && a.User.In(NodesGroup):
 		return true, "" // the feed is empty for a node that serves no sites
+	case !a.ResourceRequest && a.User.In(NodesGroup) && derivesRights(a.Verb, a.Path):
+		return false, "nodes cannot use the history, the console, holt why or holt plan; use the kubeconfig of a user"
 	case !a.ResourceRequest && authorizesItself(a.Verb, a.Path):
 		return a.User.Name != Anonymous && !a.User.In(UnauthenticatedGroup), ""
 	case !a.ResourceRequest && a.Path == "/holt/v1/overview" && a.Verb == "get": // the report quotes objects of many kinds
@@ -92,14 +94,22 @@ func asksForProtected(a Attributes) bool {
 const holtPathPrefix = "/holt/"
 
 // authorizesItself reports whether the path's handler authorizes each object itself, or shows no objects. Every
-// authenticated user may call such a path.
+// authenticated user may call such a path, unless derivesRights closes it to nodes.
 func authorizesItself(verb, path string) bool {
+	asksForLeader := path == "/holt/v1/leader" && verb == "get"
+	return asksForLeader || strings.HasPrefix(path, images.Path) || derivesRights(verb, path)
+}
+
+// derivesRights reports whether the path's handler takes the right to read an object for the right to read more, such as
+// the object's past. That is wrong for a node, which may get any pod or volume that does not exist, so that it receives a
+// 404, and which gains the right to an object by creating a mirror pod with that name.
+func derivesRights(verb, path string) bool {
 	switch {
 	case path == "/holt/v1/plan":
 		return verb == "post"
-	case strings.HasPrefix(path, "/holt/v1/console/"), strings.HasPrefix(path, images.Path):
+	case strings.HasPrefix(path, "/holt/v1/console/"):
 		return true
-	case path == "/holt/v1/diagnosis", path == "/holt/v1/leader", strings.HasPrefix(path, "/holt/v1/history/"):
+	case path == "/holt/v1/diagnosis", strings.HasPrefix(path, "/holt/v1/history/"):
 		return verb == "get"
 	}
 	return false
