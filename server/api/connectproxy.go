@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -183,10 +184,26 @@ func (c *connects) proxyNode(w http.ResponseWriter, r *request) error {
 		return badRequest("node %s can only be proxied on its agent's HTTPS port, %s", name, to.URL.Port())
 	}
 	to.URL = to.URL.JoinPath(r.info.proxyPath())
+	// JoinPath has decoded the path once more, so check what the agent will get instead of what the client has sent.
+	if r.info.Verb == "get" && !onlyReadsNode(to.URL.Path) {
+		if err := c.mayCreate(r); err != nil {
+			return err
+		}
+	}
 	// The request goes out with this server's certificate, and a Node's status can name a server's port. That server must
 	// not run a client's request with a server's rights.
 	relay.Proxy(w, r.http, to, http.Header{headerUser: {auth.Anonymous}}, c.out.fail)
 	return nil
+}
+
+// nodeReadRoots are the first segments of the paths on an agent's port that the verb get is enough for. An agent also
+// answers a GET by exporting a volume, running a command or opening a tunnel, so all other paths need create as well.
+var nodeReadRoots = []string{"", "healthz", "metrics", "stats", "configz", "pods", "runningpods", "logs", "containerLogs"}
+
+// onlyReadsNode reports whether a path on an agent's port serves nothing but the node's state, metrics or logs.
+func onlyReadsNode(path string) bool {
+	segments := strings.Split(strings.TrimLeft(path, "/"), "/")
+	return slices.Contains(nodeReadRoots, segments[0]) && !slices.Contains(segments, "..")
 }
 
 // proxyPath returns the path for the proxy's target. It is empty or begins with a slash.
