@@ -96,7 +96,7 @@ type routes struct {
 	streams map[string]func(http.ResponseWriter, *http.Request, auth.User)
 }
 
-// newRoutes lists Holt's own paths.
+// newRoutes lists Holt's own paths. Each path needs a row in routerights_test.go, which says who may call it.
 func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed, reporter *status.Reporter,
 	plans *plan.Handler, upgrader, scrapes http.Handler, users access, c *clients) routes {
 	diagnoses := diagnosis.Config{PodRanges: cfg.clusterCIDRs(),
@@ -139,6 +139,9 @@ var earlyPaths = []string{join.PathCA, join.PathJoin, join.PathRenew, join.PathM
 // newAPI wires the API, and registers the metrics that are read at each scrape.
 func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Chain, fields *managedfields.Tracker, own routes,
 	observed *observability) (http.Handler, error) {
+	if cfg.onRoutes != nil {
+		cfg.onRoutes(own)
+	}
 	apis := catalogSource(m.state(), c.apiServers)
 	docs, err := openapi.New(m.kinds, apis)
 	if err != nil {

@@ -105,6 +105,9 @@ type Config struct {
 	Ready func()
 	// Upgrades lets holt upgrade replace the binary of the process. It may be nil.
 	Upgrades *upgrade.Process
+
+	// onRoutes receives the routes that the API is built with, so that a test can check each of them. It may be nil.
+	onRoutes func(routes)
 }
 
 // Defaults of Config.

@@ -117,13 +117,22 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		writeError(w, apierrors.NewGenericServerResponse(http.StatusNotFound, r.Method, nodeProxyResource, r.URL.Path, "", 0, false), log)
 	})
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := authorize(cfg, r); err != nil {
-			writeError(w, err, log)
-			return
-		}
-		mux.ServeHTTP(w, r)
-	})
+	return &guardedMux{cfg: cfg, mux: mux, log: log}
+}
+
+// guardedMux authorizes each request before it routes it.
+type guardedMux struct {
+	cfg Config
+	mux *http.ServeMux
+	log *slog.Logger
+}
+
+func (g *guardedMux) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if err := authorize(g.cfg, r); err != nil {
+		writeError(w, err, g.log)
+		return
+	}
+	g.mux.ServeHTTP(w, r)
 }
 
 // writeError answers with a Status object.
