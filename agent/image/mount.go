@@ -14,6 +14,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/linux/dirtree"
 	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/linux/thread"
 )
@@ -64,7 +65,7 @@ func (s *Store) Mount(ctx context.Context, img Image, dir string, options ...Mou
 		return rootfs, nil
 	}
 	// The kernel rejects a work directory that a volatile mount has used.
-	if err := os.RemoveAll(filepath.Join(dir, "work", "work")); err != nil {
+	if err := dirtree.RemoveAll(filepath.Join(dir, "work", "work")); err != nil {
 		return "", fmt.Errorf("mount image %s: %w", img.ID, err)
 	}
 	if err := o.mount(dir, len(lowers)); err != nil {
@@ -199,7 +200,7 @@ func (s *Store) Unmount(dir string) error {
 	if err := mounts.DetachAll(context.Background(), dir); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(dir); err != nil {
+	if err := dirtree.RemoveAll(dir); err != nil {
 		return fmt.Errorf("unmount %s: %w", dir, err)
 	}
 	if err := s.catalog.release(dir); err != nil {

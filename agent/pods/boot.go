@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/dirtree"
 )
 
 // forgetLastBoot removes the pods' files from the run directory if the machine has rebooted since they were written. This
@@ -25,7 +26,7 @@ func forgetLastBoot(runDir string) error {
 		return nil // without a write, because the disk may be full
 	}
 	if err == nil {
-		if err := os.RemoveAll(filepath.Join(runDir, "pods")); err != nil {
+		if err := dirtree.RemoveAll(filepath.Join(runDir, "pods")); err != nil {
 			return err
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/linux/dirtree"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -257,7 +257,7 @@ func (box *sandbox) cleanUpDeadShim(ctx context.Context) error {
 		}
 	}
 	for _, f := range box.state.rec.Facts.Containers {
-		if err := os.RemoveAll(box.state.declaredDir(f.ID)); err != nil { // a power cut may have torn the copies
+		if err := dirtree.RemoveAll(box.state.declaredDir(f.ID)); err != nil { // a power cut may have torn the copies
 			return err
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/linux/dirtree"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -371,7 +372,7 @@ func (t *terminator) releaseDisk(ctx context.Context) error {
 	if err := t.releaseSandboxFiles(ctx); err != nil {
 		return err
 	}
-	return os.RemoveAll(t.box.files.volumes())
+	return dirtree.RemoveAll(t.box.files.volumes())
 }
 
 // releaseSandboxFiles unmounts everything but the CSI volumes, and removes the files that a new sandbox creates again.
@@ -389,7 +390,7 @@ func (t *terminator) releaseSandboxFiles(ctx context.Context) error {
 		return err
 	}
 	for _, name := range []string{"c", "etc", "message"} {
-		if err := os.RemoveAll(filepath.Join(t.state.dataDir, name)); err != nil {
+		if err := dirtree.RemoveAll(filepath.Join(t.state.dataDir, name)); err != nil {
 			return err
 		}
 	}
@@ -451,7 +452,7 @@ func (t *terminator) forget() error {
 		}
 	}
 	for _, dir := range []string{t.state.runDir, t.state.dataDir} {
-		if err := os.RemoveAll(dir); err != nil {
+		if err := dirtree.RemoveAll(dir); err != nil {
 			return err
 		}
 		failpoint.Here(failpoint.RunRemoved)

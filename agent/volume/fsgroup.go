@@ -5,11 +5,13 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
+	"strconv"
 	"syscall"
 
+	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/linux/dirtree"
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
@@ -39,34 +41,31 @@ func changePolicy(pod *corev1.Pod) corev1.PodFSGroupChangePolicy {
 // inherit the group. With OnRootMismatch it checks only dir itself, and does nothing if that is already correct. That is
 // why dir is changed last: after an interruption, it must not look finished. Symbolic links are not followed.
 func setGroup(ctx context.Context, dir string, group int64, policy corev1.PodFSGroupChangePolicy) error {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	top, err := root.Stat(".")
+	top, err := os.Stat(dir)
 	if err != nil {
 		return err
 	}
 	if policy == corev1.FSGroupChangeOnRootMismatch && hasGroup(top, group) {
 		return nil
 	}
-	err = fs.WalkDir(root.FS(), ".", func(path string, _ fs.DirEntry, err error) error {
-		if ctx.Err() != nil {
-			return ctx.Err()
+	enter := func(e dirtree.Entry) (isDir bool, err error) {
+		if e.Name == "." {
+			return true, nil
 		}
-		if err == nil && path != "." {
-			err = setGroupOfEntry(root, path, group)
-		}
+		isDir, err = setGroupOfEntry(e, group)
 		if errors.Is(err, fs.ErrNotExist) { // the entry was deleted during the walk; continue with the others
+			return false, nil
+		}
+		return isDir, e.Wrap(err)
+	}
+	leave := func(e dirtree.Entry) error {
+		if e.Name != "." {
 			return nil
 		}
-		return err
-	})
-	if err != nil {
-		return err
+		_, err := setGroupOfEntry(e, group)
+		return e.Wrap(err)
 	}
-	return setGroupOfEntry(root, ".", group)
+	return dirtree.Walk(ctx, dir, dirtree.Visitor{Enter: enter, Leave: leave})
 }
 
 func hasGroup(info fs.FileInfo, group int64) bool {
@@ -74,22 +73,30 @@ func hasGroup(info fs.FileInfo, group int64) bool {
 	return ok && int64(stat.Gid) == group && info.Mode()&os.ModeSetgid != 0 && info.Mode()&groupDirBits == groupDirBits
 }
 
-func setGroupOfEntry(root *os.Root, path string, group int64) error {
-	info, err := root.Lstat(path)
+// setGroupOfEntry works on a descriptor, because another pod may replace the entry with a link, which chmod would follow.
+func setGroupOfEntry(e dirtree.Entry, group int64) (isDir bool, err error) {
+	fd, err := unix.Openat(int(e.Dir.Fd()), e.Name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return err
+		return false, os.NewSyscallError("open", err)
 	}
-	if err := root.Lchown(path, -1, int(group)); err != nil {
-		return err
+	defer unix.Close(fd)
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return false, os.NewSyscallError("stat", err)
 	}
-	mode := info.Mode().Perm() | info.Mode()&(os.ModeSetuid|os.ModeSticky|os.ModeSetgid)
-	switch {
-	case info.IsDir():
-		mode |= groupDirBits | os.ModeSetgid
-	case info.Mode().IsRegular():
+	if err := unix.Fchownat(fd, "", -1, int(group), unix.AT_EMPTY_PATH|unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		return false, os.NewSyscallError("chown", err)
+	}
+	mode := st.Mode & 0o7777
+	switch st.Mode & unix.S_IFMT {
+	case unix.S_IFDIR:
+		isDir = true
+		mode |= groupDirBits | unix.S_ISGID
+	case unix.S_IFREG:
 		mode |= groupFileBits
 	default:
-		return nil
+		return false, nil
 	}
-	return root.Chmod(filepath.Clean(path), mode)
+	// fchmod does not accept a descriptor that was opened with O_PATH.
+	return isDir, os.NewSyscallError("chmod", unix.Chmod("/proc/self/fd/"+strconv.Itoa(fd), mode))
 }

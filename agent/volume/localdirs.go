@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/dirtree"
 )
 
 // LocalDirs creates and removes the directories of the local volumes on this node. It is safe for concurrent use.
@@ -91,7 +92,7 @@ func (f LocalDirs) Remove(name string) error {
 	if err := datadir.Sync(f.Dir); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(removed); err != nil {
+	if err := dirtree.RemoveAll(removed); err != nil {
 		return err
 	}
 	return datadir.Sync(f.Dir)
@@ -119,7 +120,7 @@ func removeUnmounted(dir string) error {
 	if err != nil {
 		return err
 	}
-	return os.RemoveAll(dir)
+	return dirtree.RemoveAll(dir)
 }
 
 // ErrMountInside is wrapped by the error of CheckNoMount.
