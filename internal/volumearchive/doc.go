@@ -13,6 +13,8 @@
 //
 //   - Links are never followed, either on disk or in the archive. Each system call gets a descriptor and one name.
 //   - A reader reports success only after it has read the archive's end, and compared the hash if the archive has one.
-//   - Memory use does not depend on the amount of data. The writer keeps only the names in the open directories, and those
-//     of files with hard links.
+//   - Memory use does not depend on the amount of data. The writer keeps only the names in the directories on the current
+//     path, and those of files with hard links.
+//   - Time is proportional to the data. Holes are skipped, and the writer rejects what the format could only store out of
+//     proportion: a path of more than 4,096 bytes, and a file with little data between very many holes. The reader accepts both.
 package volumearchive

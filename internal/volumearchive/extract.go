@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"os"
 	"slices"
@@ -33,7 +32,7 @@ func (r *Reader) ExtractDir(ctx context.Context, dir string) error {
 	}
 	defer root.Close()
 	x := &extractor{root: root, sent: newDigest()}
-	err = r.each(func(h *tar.Header, content io.Reader) error { return x.entry(ctx, h, content) })
+	err = r.each(func(h *tar.Header, content *content) error { return x.entry(ctx, h, content) })
 	// leave closes the last open directory, so it must run after an error too.
 	if err := errors.Join(err, x.leave()); err != nil {
 		return err
@@ -45,7 +44,8 @@ func (r *Reader) ExtractDir(ctx context.Context, dir string) error {
 		return nil
 	}
 	stored := newDigest()
-	err = walk(dir, func(h *tar.Header, content *os.File) error {
+	// There is no limit on paths here, because the archive may come from a version of Holt that had none.
+	err = walk(ctx, dir, math.MaxInt, func(h *tar.Header, content *os.File) error {
 		// This only adds the header to a hash, and cannot fail.
 		stored.header(h)
 		return stored.readBack(ctx, content, h.Size)
@@ -133,7 +133,7 @@ func (x *extractor) leave() error {
 	return setTime(parent, ".", x.parentTime)
 }
 
-func (x *extractor) entry(ctx context.Context, h *tar.Header, content io.Reader) error {
+func (x *extractor) entry(ctx context.Context, h *tar.Header, content *content) error {
 	dirs, name, err := split(h.Name)
 	if err != nil {
 		return err
@@ -172,7 +172,7 @@ func (x *extractor) entry(ctx context.Context, h *tar.Header, content io.Reader)
 	return ctx.Err()
 }
 
-func (x *extractor) create(ctx context.Context, h *tar.Header, name string, content io.Reader) error {
+func (x *extractor) create(ctx context.Context, h *tar.Header, name string, content *content) error {
 	parent := int(x.parent.Fd())
 	device := int(unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor)))
 	switch h.Typeflag {
@@ -214,16 +214,16 @@ func (x *extractor) link(target, name string) error {
 }
 
 // file extracts a regular file. It leaves holes only in a sparse file, because databases write zeros to reserve space.
-func (x *extractor) file(ctx context.Context, h *tar.Header, name string, content io.Reader) error {
+func (x *extractor) file(ctx context.Context, h *tar.Header, name string, content *content) error {
 	f, err := openAt(x.parent, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL)
 	if err != nil {
 		return err
 	}
-	sparse := h.Typeflag == tar.TypeGNUSparse || h.PAXRecords["GNU.sparse.major"] != "" || h.PAXRecords["GNU.sparse.size"] != ""
+	sparse := content.sparse
 	if err := f.Truncate(h.Size); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	err = x.sent.content(ctx, content, h.Size, func(chunk []byte, offset int64) error {
+	err = x.sent.content(ctx, content, h.Size, content.extents, func(chunk []byte, offset int64) error {
 		unit := len(chunk)
 		if sparse && !isZero(chunk) {
 			unit = pageSize

@@ -16,6 +16,8 @@ const (
 	hashPrefix   = formatPrefix + "sha256:"
 	// maxExtents keeps a sparse file's map below the 1 MiB that archive/tar reads.
 	maxExtents = 20000
+	// maxGrowth is how many times larger than its data a file may become, when it has too many holes to list them all.
+	maxGrowth = 100
 )
 
 func hashBlock(sum hash.Hash) []byte {

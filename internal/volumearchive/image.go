@@ -5,11 +5,13 @@ package volumearchive
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -51,7 +53,7 @@ func (r *Reader) ExtractImage(ctx context.Context, image *os.File) error {
 		return err
 	}
 	entries := 0
-	err = r.each(func(h *tar.Header, content io.Reader) error {
+	err = r.each(func(h *tar.Header, content *content) error {
 		entries++
 		if entries > 1 {
 			return damaged(errors.New("it has more than one image"))
@@ -59,7 +61,14 @@ func (r *Reader) ExtractImage(ctx context.Context, image *os.File) error {
 		if h.Size > room {
 			return fmt.Errorf("it has %d bytes, but the volume has only %d; %w", h.Size, room, ErrTooLarge)
 		}
-		return sent.content(ctx, io.MultiReader(content, zeros{}), room, store)
+		// Visit the old data too, because it must be zeroed where the archive has holes.
+		oldExtents, _, err := dataExtents(image, room, maxReadExtents)
+		if err != nil {
+			return err
+		}
+		extents := slices.Concat(oldExtents, content.extents)
+		slices.SortFunc(extents, func(a, b extent) int { return cmp.Compare(a.offset, b.offset) })
+		return sent.content(ctx, content, room, extents, store)
 	})
 	if err != nil {
 		return err
@@ -83,7 +92,7 @@ func Blank(ctx context.Context, image *os.File) (bool, error) {
 		return false, err
 	}
 	hasData := errors.New("data")
-	err = newDigest().content(ctx, io.NewSectionReader(image, 0, size), size, func(chunk []byte, _ int64) error {
+	err = newDigest().file(ctx, image, size, func(chunk []byte, _ int64) error {
 		if !isZero(chunk) {
 			return hasData
 		}
@@ -93,11 +102,4 @@ func Blank(ctx context.Context, image *os.File) (bool, error) {
 		return false, nil
 	}
 	return err == nil, err
-}
-
-type zeros struct{}
-
-func (zeros) Read(p []byte) (int, error) {
-	clear(p)
-	return len(p), nil
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"slices"
 	"strings"
 )
 
@@ -23,8 +24,37 @@ var ErrWrongMode = errors.New("import it into a PVC with volumeMode")
 type Reader struct {
 	format string // empty for a plain tar file
 	in     *hashingReader
-	tar    *tar.Reader
-	first  *tar.Header // read ahead by NewReader
+	// header and content are those of the current entry. NewReader reads the first.
+	header  *tar.Header
+	content *content
+}
+
+// maxHeaderBytes bounds all the headers of one entry. archive/tar accepts any number of them, each of up to 1 MiB.
+const maxHeaderBytes = 8 << 20
+
+// headerRecorder keeps the bytes that are read through it, until stop is called.
+type headerRecorder struct {
+	in      io.Reader
+	bytes   []byte
+	stopped bool
+}
+
+func (r *headerRecorder) Read(p []byte) (int, error) {
+	if len(r.bytes) > maxHeaderBytes {
+		return 0, errors.New("the headers of an entry are too long")
+	}
+	n, err := r.in.Read(p)
+	if !r.stopped {
+		r.bytes = append(r.bytes, p[:n]...)
+	}
+	return n, err
+}
+
+func (r *headerRecorder) stop() []byte {
+	recorded := r.bytes
+	r.bytes = nil
+	r.stopped = true
+	return recorded
 }
 
 type hashingReader struct {
@@ -47,20 +77,43 @@ func NewReader(in io.Reader) (*Reader, error) {
 		return nil, err
 	}
 	r := &Reader{in: &hashingReader{Reader: plain, hash: sha256.New()}}
-	r.tar = tar.NewReader(r.in)
-	r.first, err = r.tar.Next()
-	if err == io.EOF {
+	err = r.next()
+	switch {
+	case err == io.EOF:
 		return nil, errors.New("the archive is empty")
-	} else if err != nil {
+	case errors.Is(err, io.ErrUnexpectedEOF) && r.in.offset >= blockSize: // the first block was a valid header
+		return nil, damaged(err)
+	case err != nil:
 		return nil, fmt.Errorf("the input is not a tar archive: %w", err)
 	}
-	if comment := r.first.PAXRecords["comment"]; r.first.Typeflag == tar.TypeXGlobalHeader && strings.HasPrefix(comment, formatPrefix) {
+	if comment := r.header.PAXRecords["comment"]; r.header.Typeflag == tar.TypeXGlobalHeader && strings.HasPrefix(comment, formatPrefix) {
 		r.format = comment
 		if comment != dirFormat && comment != imageFormat {
 			return nil, fmt.Errorf("the archive has the format %q, which needs a newer version of Holt", comment)
 		}
 	}
 	return r, nil
+}
+
+// next reads the headers of an entry. Each entry gets its own tar.Reader, because the data of a sparse file is read past it.
+func (r *Reader) next() (err error) {
+	recorder := &headerRecorder{in: r.in}
+	entry := tar.NewReader(recorder)
+	if r.header, err = entry.Next(); err != nil {
+		return err
+	}
+	c := &content{data: entry}
+	if c.extents, c.sparse, err = sparseExtents(r.header, recorder.stop()); err != nil {
+		return err
+	}
+	if c.sparse {
+		c.data = io.LimitReader(r.in, totalLength(c.extents))
+	} else if r.header.Size > 0 {
+		c.extents = []extent{{0, r.header.Size}}
+	}
+	c.unread = slices.Clone(c.extents)
+	r.content = c
+	return nil
 }
 
 func uncompressed(in *bufio.Reader) (io.Reader, error) {
@@ -99,26 +152,28 @@ func (r *Reader) Hashed() bool { return r.format != "" }
 
 // Verify reads the archive to its end, and writes nothing.
 func (r *Reader) Verify() error {
-	return r.each(func(*tar.Header, io.Reader) error { return nil })
+	return r.each(func(*tar.Header, *content) error { return nil })
 }
 
 // each visits the entries, and checks the archive's end.
-func (r *Reader) each(visit func(*tar.Header, io.Reader) error) error {
-	h := r.first
+func (r *Reader) each(visit func(*tar.Header, *content) error) error {
 	for {
-		if h.Typeflag != tar.TypeXGlobalHeader {
-			if err := visit(h, content{r.tar}); err != nil {
-				return fmt.Errorf("%q: %w", h.Name, err)
+		if r.header.Typeflag != tar.TypeXGlobalHeader {
+			if err := visit(r.header, r.content); err != nil {
+				return fmt.Errorf("%.300q: %w", r.header.Name, err)
 			}
 		}
-		_, err := io.Copy(io.Discard, content{r.tar})
-		if err != nil {
-			return err
+		// If the archive ends within this entry, it has no end, which checkEnd notices.
+		if _, err := io.Copy(io.Discard, r.content.data); err != nil {
+			return damaged(err)
 		}
-		before := r.in.offset
-		h, err = r.tar.Next()
+		if _, err := io.CopyN(io.Discard, r.in, padding(r.in.offset)); err != nil {
+			return damaged(err)
+		}
+		endOfEntry := r.in.offset
+		err := r.next()
 		if err == io.EOF {
-			return r.checkEnd(before)
+			return r.checkEnd(endOfEntry)
 		} else if err != nil {
 			return damaged(err)
 		}
@@ -126,8 +181,8 @@ func (r *Reader) each(visit func(*tar.Header, io.Reader) error) error {
 }
 
 // checkEnd is stricter than archive/tar, which accepts a file that was truncated between two entries.
-func (r *Reader) checkEnd(lastEntry int64) error {
-	if r.in.offset != lastEntry+padding(lastEntry)+2*blockSize {
+func (r *Reader) checkEnd(endOfEntry int64) error {
+	if r.in.offset != endOfEntry+2*blockSize {
 		return damaged(io.ErrUnexpectedEOF)
 	}
 	want := hashBlock(r.in.hash)
@@ -155,20 +210,12 @@ func (r *Reader) checkEnd(lastEntry int64) error {
 	}
 }
 
-// content wraps read errors in ErrDamaged, so that they can be told apart from errors in storing an entry.
-type content struct{ io.Reader }
-
-func (c content) Read(p []byte) (int, error) {
-	n, err := c.Reader.Read(p)
-	if err != io.EOF {
-		err = damaged(err)
-	}
-	return n, err
-}
-
 func damaged(cause error) error {
 	if cause == nil {
 		return nil
+	}
+	if cause == io.EOF {
+		cause = io.ErrUnexpectedEOF
 	}
 	return fmt.Errorf("%w: %w", ErrDamaged, cause)
 }

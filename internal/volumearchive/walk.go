@@ -4,17 +4,22 @@ package volumearchive
 
 import (
 	"archive/tar"
+	"context"
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/linux/dirtree"
 )
 
 const (
+	// maxPath is Linux's PATH_MAX. Each entry of an archive has its whole path, so without a limit the size of an archive
+	// would grow with the square of the depth.
+	maxPath     = 4096
 	xattrRecord = "SCHILY.xattr."
 	// maxXattr is Linux's limit of a value, and of the list of names.
 	maxXattr = 64 << 10
@@ -25,56 +30,51 @@ const (
 var fileTypes = map[uint32]byte{unix.S_IFREG: tar.TypeReg, unix.S_IFDIR: tar.TypeDir, unix.S_IFLNK: tar.TypeSymlink,
 	unix.S_IFCHR: tar.TypeChar, unix.S_IFBLK: tar.TypeBlock, unix.S_IFIFO: tar.TypeFifo}
 
+// ErrPathTooLong is wrapped by the error for a directory whose paths are too long to archive.
+var ErrPathTooLong = fmt.Errorf("the path is longer than %d bytes, which is the limit for exports and moves; "+
+	"shorten it from a pod, or pack that directory into a tar file", maxPath)
+
+// CheckDir fails with ErrPathTooLong if WriteDir would. It reads only the names, so it is quick.
+func CheckDir(ctx context.Context, dir string) error {
+	return dirtree.Walk(ctx, dir, dirtree.Visitor{Enter: func(e dirtree.Entry) (bool, error) {
+		if e.PathLen() > maxPath {
+			return false, e.Wrap(ErrPathTooLong)
+		}
+		return true, nil
+	}})
+}
+
 type walker struct {
-	visit  func(*tar.Header, *os.File) error
-	linked map[[2]uint64]string // the first name of each file that has several, by device and inode
-	buf    []byte
+	visit   func(*tar.Header, *os.File) error
+	maxPath int
+	linked  map[[2]uint64]string // the first name of each file that has several, by device and inode
+	buf     []byte
 }
 
-// walk visits a directory and its content in the order of the names. Only a regular file comes with its content.
-func walk(dir string, visit func(*tar.Header, *os.File) error) error {
-	root, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	w := walker{visit, map[[2]uint64]string{}, make([]byte, maxXattr)}
-	return w.entry(root, ".", ".")
+// walk visits a directory and its content in the order of the names. Only a regular file comes with its content. A path of
+// more than maxPath bytes is an error.
+func walk(ctx context.Context, dir string, maxPath int, visit func(*tar.Header, *os.File) error) error {
+	w := walker{visit, maxPath, map[[2]uint64]string{}, make([]byte, maxXattr)}
+	return dirtree.Walk(ctx, dir, dirtree.Visitor{Enter: w.entry})
 }
 
-func (w walker) entry(parent *os.File, name, path string) error {
-	h, err := w.header(parent, name, path)
+func (w walker) entry(e dirtree.Entry) (isDir bool, err error) {
+	if e.PathLen() > w.maxPath {
+		return false, e.Wrap(ErrPathTooLong)
+	}
+	h, err := w.header(e.Dir, e.Name, e.Path())
+	if err != nil || h == nil {
+		return false, e.Wrap(err)
+	}
+	if h.Typeflag != tar.TypeReg {
+		return h.Typeflag == tar.TypeDir, w.visit(h, nil)
+	}
+	f, err := openAt(e.Dir, e.Name, unix.O_RDONLY|unix.O_NONBLOCK)
 	if err != nil {
-		return fmt.Errorf("%q: %w", path, err)
-	}
-	if h == nil {
-		return nil
-	}
-	if h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeDir {
-		return w.visit(h, nil)
-	}
-	f, err := openAt(parent, name, unix.O_RDONLY|unix.O_NONBLOCK)
-	if err != nil {
-		return fmt.Errorf("%q: %w", path, err)
+		return false, e.Wrap(err)
 	}
 	defer f.Close()
-	if h.Typeflag == tar.TypeReg {
-		return w.visit(h, f)
-	}
-	if err := w.visit(h, nil); err != nil {
-		return err
-	}
-	names, err := f.Readdirnames(0)
-	if err != nil {
-		return fmt.Errorf("%q: %w", path, err)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		if err := w.entry(f, name, path+"/"+name); err != nil {
-			return err
-		}
-	}
-	return nil
+	return false, w.visit(h, f)
 }
 
 // header returns nil for a socket.

@@ -5,8 +5,8 @@ package volumearchive
 import (
 	"archive/tar"
 	"bufio"
+	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"hash"
 	"io"
@@ -14,14 +14,12 @@ import (
 	"os"
 	"slices"
 	"strconv"
-
-	"golang.org/x/sys/unix"
 )
 
 // WriteDir writes the archive of a directory that nothing changes meanwhile.
 func WriteDir(w io.Writer, dir string) error {
 	out := newWriter(w, dirFormat)
-	if err := walk(dir, out.entry); err != nil {
+	if err := walk(context.Background(), dir, maxPath, out.entry); err != nil {
 		return err
 	}
 	return out.close()
@@ -29,13 +27,14 @@ func WriteDir(w io.Writer, dir string) error {
 
 // writer encodes the headers itself, because archive/tar cannot write sparse files.
 type writer struct {
-	buf  *bufio.Writer // keeps the first error
-	hash hash.Hash
+	buf    *bufio.Writer // keeps the first error
+	hash   hash.Hash
+	format string
 }
 
 func newWriter(w io.Writer, format string) writer {
 	sum := sha256.New()
-	out := writer{bufio.NewWriterSize(io.MultiWriter(sum, w), bufferSize), sum}
+	out := writer{bufio.NewWriterSize(io.MultiWriter(sum, w), bufferSize), sum, format}
 	out.records(tar.TypeXGlobalHeader, map[string]string{"comment": format})
 	return out
 }
@@ -57,13 +56,15 @@ func (w writer) entry(h *tar.Header, content *os.File) error {
 	if h.Linkname != "" {
 		records["linkpath"] = h.Linkname
 	}
-	extents, err := dataExtents(content, h.Size)
+	extents, dataBytes, err := dataExtents(content, h.Size, maxExtents)
 	if err != nil {
 		return err
 	}
-	var size int64
-	for _, e := range extents {
-		size += e.length
+	size := totalLength(extents)
+	// An image is exempt, because its whole size is reserved on the disk.
+	if w.format == dirFormat && size/maxGrowth > dataBytes {
+		return fmt.Errorf("%q has %d MiB of data between more than %d holes, and would take %d MiB in an archive; "+
+			"pack it from a pod with tar --sparse, or remove it", h.Name, dataBytes>>20, maxExtents, size>>20)
 	}
 	var sparseMap []byte
 	if size < h.Size {
@@ -145,27 +146,4 @@ func ustar(h *tar.Header, size int64) []byte {
 	}
 	copy(block[148:], fmt.Sprintf("%06o\x00", sum))
 	return block
-}
-
-type extent struct{ offset, length int64 }
-
-// dataExtents returns the parts of a file that are not holes. The last of maxExtents covers the whole rest.
-func dataExtents(f *os.File, size int64) (extents []extent, err error) {
-	for at := int64(0); at < size; {
-		start, err := f.Seek(at, unix.SEEK_DATA)
-		switch {
-		// ENXIO means that the rest of the file is a hole.
-		case errors.Is(err, unix.ENXIO):
-			return extents, nil
-		case errors.Is(err, unix.EINVAL), len(extents) == maxExtents: // a block device does not know its holes
-			return append(extents, extent{at, size - at}), nil
-		case err != nil:
-			return nil, err
-		}
-		if at, err = f.Seek(start, unix.SEEK_HOLE); err != nil {
-			return nil, err
-		}
-		extents = append(extents, extent{start, at - start})
-	}
-	return extents, nil
 }

@@ -10,10 +10,12 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/dirtree"
 	"github.com/holt-project/holt/internal/volumearchive"
 )
 
@@ -23,6 +25,9 @@ func (s *Service) export(w http.ResponseWriter, r *http.Request, v subject) erro
 	c, err := s.open(r.Context(), v, false)
 	if err != nil {
 		return err
+	}
+	if err := c.checkPaths(r.Context()); err != nil {
+		return errors.Join(err, c.release())
 	}
 	// out is usable even after an error. Each failure from here on is passed to End, and the volume is always released.
 	// c.bytes is only an estimate, and leaves out the files that it cannot examine.
@@ -91,7 +96,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 func (c content) fill(ctx context.Context, archive io.Reader) error {
 	in, err := volumearchive.NewReader(archive)
 	if err != nil {
-		return transfer.Conflictf("%v", err)
+		return transfer.Conflictf("%s", explainArchiveError(err))
 	}
 	if c.block {
 		f, err := os.OpenFile(c.path, os.O_RDWR, 0)
@@ -101,17 +106,20 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 		extractErr := in.ExtractImage(ctx, f)
 		if errors.Is(extractErr, volumearchive.ErrTooLarge) || errors.Is(extractErr, volumearchive.ErrWrongMode) {
 			extractErr = transfer.Conflictf("%v", extractErr)
+		} else if errors.Is(extractErr, volumearchive.ErrDamaged) {
+			// This is not a Conflict, which would tell the command that the volume is unchanged.
+			extractErr = apierrors.NewBadRequest(explainArchiveError(extractErr))
 		}
 		return errors.Join(extractErr, f.Close())
 	}
 	next := filepath.Join(c.staging, "content")
-	if err := os.RemoveAll(c.staging); err != nil {
+	if err := dirtree.RemoveAll(c.staging); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(next, 0o700); err != nil {
 		return err
 	}
-	defer os.RemoveAll(c.staging) // if this fails, settle removes it later
+	defer dirtree.RemoveAll(c.staging) // if this fails, settle removes it later
 	// A plain tar file may have no entry for the root. If Stat fails, the directory is taken to be missing. Should it exist
 	// after all, RENAME_NOREPLACE makes the rename fail.
 	var old unix.Stat_t
@@ -128,7 +136,7 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 	if err := in.ExtractDir(ctx, next); errors.Is(err, unix.ENOSPC) {
 		return transfer.Conflictf("%v; the old and new data must both fit during an import, so free up space or use a larger PVC", err)
 	} else if err != nil {
-		return transfer.Conflictf("%v", err)
+		return transfer.Conflictf("%s", explainArchiveError(err))
 	}
 	if err := unix.Renameat2(unix.AT_FDCWD, next, unix.AT_FDCWD, c.path, renameFlags); err != nil {
 		return fmt.Errorf("rename %s to %s: %w", next, c.path, err)
@@ -137,6 +145,14 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 		return err
 	}
 	return datadir.Sync(c.staging)
+}
+
+// explainArchiveError adds the next step to the error of a damaged archive.
+func explainArchiveError(err error) string {
+	if errors.Is(err, volumearchive.ErrDamaged) {
+		return err.Error() + "; copy or export the archive again, and repeat the command"
+	}
+	return err.Error()
 }
 
 // checkNoMount is volume.CheckNoMount with an error that tells the command that nothing was changed.

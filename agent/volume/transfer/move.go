@@ -32,6 +32,9 @@ func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error 
 	if v.kind == transfer.Image {
 		err = s.prepareImage(ctx, v)
 	} else {
+		if err := source.checkPaths(ctx); err != nil {
+			return err
+		}
 		// The size is only an estimate, and leaves out the files that cannot be examined.
 		info = transfer.Info{Move: rand.Text(), Bytes: source.bytes(ctx)}
 		err = s.announce(ctx, v, localvolume.Move{ID: info.Move, From: s.Node, To: to, Active: true})

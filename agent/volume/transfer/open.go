@@ -120,6 +120,18 @@ func (c content) writeArchive(w io.Writer) error {
 	return volumearchive.WriteImage(w, f)
 }
 
+// checkPaths rejects a directory whose paths are too long for an archive, before any data is sent.
+func (c content) checkPaths(ctx context.Context) error {
+	if c.block {
+		return nil
+	}
+	err := volumearchive.CheckDir(ctx, c.path)
+	if errors.Is(err, volumearchive.ErrPathTooLong) {
+		return transfer.Conflictf("%v", err)
+	}
+	return nil // writeArchive runs into any other error too, and reports it
+}
+
 // bytes estimates the disk space that a directory takes. It returns zero for a block volume.
 func (c content) bytes(ctx context.Context) int64 {
 	if c.block {

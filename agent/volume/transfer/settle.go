@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/dirtree"
 )
 
 // Settle cleans up after transfers whose requests are gone, for example after a restart. own and records list the node's
@@ -77,7 +78,7 @@ func (s *Service) settle(ctx context.Context, v subject) (err error) {
 	if !exists(s.workDir(v)) {
 		return nil
 	}
-	if err := os.RemoveAll(s.workDir(v)); err != nil {
+	if err := dirtree.RemoveAll(s.workDir(v)); err != nil {
 		return err
 	}
 	return datadir.Sync(filepath.Join(s.Dir, WorkDir))
@@ -87,7 +88,7 @@ func (s *Service) settle(ctx context.Context, v subject) (err error) {
 // a directory that a move has made redundant. done is false while this node is the target of an active move.
 // If it returns an error, done is meaningless.
 func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err error) {
-	if err := os.RemoveAll(s.stagingOf(v)); err != nil {
+	if err := dirtree.RemoveAll(s.stagingOf(v)); err != nil {
 		return false, err
 	}
 	begun, err := s.begunMove(v)
@@ -146,6 +147,6 @@ func (s *Service) settleImage(ctx context.Context, v subject) error {
 	if err != nil {
 		return err
 	}
-	removeErr := os.RemoveAll(stagingBeside(dir))
+	removeErr := dirtree.RemoveAll(stagingBeside(dir))
 	return errors.Join(removeErr, release())
 }
