@@ -17,11 +17,12 @@ func (e Event) retainedBytes() int64 {
 
 // eventLog is the bounded history of one resource, in order of revision.
 type eventLog struct {
-	cap     int
-	events  []Event
-	topics  []topicMask // one for each event; unlike events, it is read only under the lock
-	bytes   int64       // the sum of the events' retainedBytes
-	evicted uint64      // the revision of the newest evicted event
+	resource string
+	cap      int
+	events   []Event
+	topics   []topicMask // one for each event; unlike events, it is read only under the lock
+	bytes    int64       // the sum of the events' retainedBytes
+	evicted  uint64      // the revision of the newest evicted event
 }
 
 // append adds e, and returns the events that were evicted to make room for it.

@@ -159,7 +159,7 @@ func (s *Store) replace(index uint64, c Replace) Result {
 	current := s.state.Load()
 	next, summary, err := s.stateAfterReplace(current, index, c)
 	if err == nil {
-		s.reset(next)
+		s.reset(next, byRestore)
 		return Result{Replaced: summary}
 	}
 	unchanged := *current
@@ -282,7 +282,7 @@ func (s *Store) rewriteAll(floor uint64, visit func(t *txn, old *Object) error) 
 		}
 	}
 	next, _ := t.commit() // the second result is the dropped outcomes, not an error
-	s.reset(next)
+	s.reset(next, byRestore)
 	return nil
 }
 

@@ -139,7 +139,7 @@ func (s *Store) Restore(r io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
-	s.reset(next)
+	s.reset(next, bySnapshot)
 	return nil
 }
 

@@ -29,6 +29,7 @@ type Store struct {
 	floor          uint64               // events up to this revision were never in logs; guarded by mu
 	changed        chan struct{}        // closed and replaced at each publication; guarded by mu
 	sleepers       sleepers             // guarded by mu
+	feeds          []*Feed              // guarded by mu
 
 	known map[RequestID]Outcome // the state's outcomes by request ID; used only by the consensus loop
 }
@@ -97,7 +98,7 @@ func (s *Store) record(resource string, e Event) {
 	log := s.log(resource)
 	topics := s.sleepers.wakeFor(resource, e)
 	evicted := log.append(e, topics)
-	s.discard(evicted)
+	s.discard(log, evicted)
 }
 
 // Forget drops the events up to a revision, and the encodings that nobody has used since the last call.
@@ -107,7 +108,7 @@ func (s *Store) Forget(revision uint64) {
 	defer s.mu.Unlock()
 	for _, l := range s.logs {
 		if n := l.upTo(revision); n > 0 {
-			s.discard(l.evict(n))
+			s.discard(l, l.evict(n))
 		}
 	}
 }
@@ -121,12 +122,15 @@ func (s *Store) trimEvents() {
 				largest = l
 			}
 		}
-		s.discard(largest.shrink())
+		s.discard(largest, largest.shrink())
 	}
 }
 
 // discard releases the memory and cached encodings of events that no watcher can get any more. The caller holds mu.
-func (s *Store) discard(events []Event) {
+func (s *Store) discard(from *eventLog, events []Event) {
+	for _, f := range s.feeds {
+		f.keep(from.resource, events)
+	}
 	for _, e := range events {
 		s.usedEventBytes -= e.retainedBytes()
 		if e.Prev != nil {
@@ -138,8 +142,16 @@ func (s *Store) discard(events []Event) {
 	}
 }
 
+// resetCause is why the whole state is exchanged.
+type resetCause int
+
+const (
+	bySnapshot resetCause = iota
+	byRestore
+)
+
 // reset makes next the current state and ends every watch, because the events between the two states are unknown.
-func (s *Store) reset(next *state) {
+func (s *Store) reset(next *state, cause resetCause) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cache.reset()
@@ -150,6 +162,9 @@ func (s *Store) reset(next *state) {
 	}
 	if !seededbugs.On(seededbugs.UncutWatch) {
 		s.dropAllEvents(next.revision)
+	}
+	for _, f := range s.feeds {
+		f.interrupt(cause)
 	}
 	s.sleepers.wakeAll()
 	close(s.changed)
@@ -169,7 +184,7 @@ func (s *Store) dropAllEvents(revision uint64) {
 func (s *Store) log(resource string) *eventLog {
 	l, ok := s.logs[resource]
 	if !ok {
-		l = &eventLog{cap: s.eventCap, evicted: s.floor}
+		l = &eventLog{resource: resource, cap: s.eventCap, evicted: s.floor}
 		s.logs[resource] = l
 	}
 	return l

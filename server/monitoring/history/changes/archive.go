@@ -28,6 +28,7 @@ type archive struct {
 	log  *slog.Logger
 
 	lastNumber  uint64
+	unlisted    bool   // whether the directory may have files above lastNumber, because it could not be listed
 	progressKey string // the ID of the key that encrypts progressFile; empty until this process has saved that file
 	failing     bool   // whether the last operation on the disk failed
 }
@@ -81,22 +82,29 @@ func (a *archive) load(ring encryption.Ring) {
 	entries, err := os.ReadDir(a.dir)
 	if !os.IsNotExist(err) {
 		a.report(err)
+		a.unlisted = err != nil
 	}
 	slices.SortStableFunc(entries, func(x, y os.DirEntry) int { return len(x.Name()) - len(y.Name()) }) // by number
-	var damage error
+	var damage, unreadable error
 	for _, e := range entries { // progressFile is first
 		if number, err := strconv.ParseUint(e.Name(), 10, 63); err == nil {
 			a.lastNumber = max(a.lastNumber, number)
 			// A damaged file must not keep the others from loading, so only remember the first error.
 			loadErr := a.loadFile(ring, number)
-			if damage == nil {
+			if errors.Is(loadErr, errUnreadable) {
+				unreadable = loadErr
+			} else if damage == nil {
 				damage = loadErr
 			}
 		} else if strings.HasSuffix(e.Name(), datadir.HalfSuffix) {
 			a.report(os.Remove(filepath.Join(a.dir, e.Name())))
 		}
 	}
-	if p := a.progress; damage == nil && p.Stopped && a.size() < p.Bytes {
+	p := a.progress
+	if unreadable != nil {
+		a.log.Warn("skipping a part of the history of changes; check the disk, and restart the server", "error", unreadable)
+		a.addGap(gap{From: p.Begins, Until: time.Now(), Reason: reasonDisk})
+	} else if damage == nil && p.Stopped && a.size() < p.Bytes {
 		damage = errors.New("a file is missing or truncated")
 		a.addGap(gap{From: p.Begins, Until: p.Seen, Reason: reasonDamage})
 	}
@@ -121,11 +129,14 @@ func (a *archive) resume() {
 }
 
 // loadFile indexes a file, and returns the first error. If the file is damaged, it keeps the readable part and records a
-// gap for the rest. Any read error counts as damage, so a file that cannot be read at all is removed. progressFile is the
-// exception: its error is only returned, and the file stays.
+// gap for the rest. A file that cannot be read is not indexed, and stays on the disk for the next start. The same goes
+// for a damaged progressFile, until the next flush replaces it.
 func (a *archive) loadFile(ring encryption.Ring, number uint64) error {
 	// Decode the first frame even if reading failed, because the damage may be further on.
 	c, err := a.read(ring, number, time.Time{})
+	if errors.Is(err, errUnreadable) {
+		return err
+	}
 	if number == progressFile {
 		decodeErr := json.Unmarshal(c.head, &a.progress)
 		if err != nil {
@@ -266,6 +277,9 @@ func (a *archive) open(ring encryption.Ring, of stream, room int) segment {
 		break
 	}
 	a.lastNumber++
+	for a.unlisted && a.exists(a.lastNumber) {
+		a.lastNumber++
+	}
 	return segment{stream: of, number: a.lastNumber, ring: ring}
 }
 

@@ -26,15 +26,16 @@ type batch struct {
 	skipped map[stream]string
 }
 
-func (b *batch) record() {
+func (b *batch) record(taken fsm.Batch) {
 	b.budget.renew(b.now)
-	all, complete := b.eventsUpTo(b.view.Revision())
-	if !complete {
-		b.skipped[stream{}] = reasonReplaced
+	all := taken.Events
+	_, droppedNamespaces := taken.Dropped[fsm.Source{Resource: namespaces}]
+	if droppedNamespaces || taken.Incomplete[namespaces] {
+		all = nil // any event may belong to the predecessor of its namespace
+	}
+	if droppedNamespaces || len(taken.Incomplete) > 0 {
+		b.skipped[stream{}] = b.reasonForLoss(taken)
 		b.checkDue = b.now
-		if b.late {
-			b.skipped[stream{}] = reasonAbsent
-		}
 	}
 	b.deletedNamespaces = map[string][]*fsm.Object{}
 	for _, e := range all {
@@ -46,6 +47,12 @@ func (b *batch) record() {
 			b.departed.add(o.Value.GetUID(), b.appOf(o))
 		}
 	}
+	for source, revision := range taken.Dropped {
+		for _, class := range []typeSet{writes, failures, routine} {
+			b.skipped[b.streamAt(source.Namespace, revision, class)] = reasonStorm
+		}
+		b.checkDue = b.now
+	}
 	for _, e := range all {
 		b.event(e)
 	}
@@ -53,6 +60,19 @@ func (b *batch) record() {
 	if !b.checkDue.IsZero() && !b.now.Before(later(b.checkDue, b.checkAllowed)) {
 		b.checkHealth()
 	}
+}
+
+// reasonForLoss explains a gap that concerns all namespaces.
+func (b *batch) reasonForLoss(taken fsm.Batch) string {
+	switch {
+	case b.late:
+		return reasonAbsent
+	case taken.Restored:
+		return reasonReplaced
+	case len(taken.Incomplete) > 0:
+		return reasonBehind
+	}
+	return reasonStorm
 }
 
 func (b *batch) event(e fsm.Event) {
@@ -89,13 +109,18 @@ func (b *batch) streamOf(o *fsm.Object, class typeSet) stream {
 	if o.Resource == namespaces {
 		return stream{o.Name, string(o.Value.GetUID()), class}
 	}
-	for _, namespace := range b.deletedNamespaces[o.Namespace] {
-		if namespace.Revision > o.Revision {
+	return b.streamAt(o.Namespace, o.Revision, class)
+}
+
+// streamAt returns the stream of the namespace that had this name at a revision.
+func (b *batch) streamAt(name string, revision uint64, class typeSet) stream {
+	for _, namespace := range b.deletedNamespaces[name] {
+		if namespace.Revision > revision {
 			return b.streamOf(namespace, class)
 		}
 	}
-	uid, _ := namespaceUID(b.view, o.Namespace)
-	return stream{o.Namespace, uid, class}
+	uid, _ := namespaceUID(b.view, name)
+	return stream{name, uid, class}
 }
 
 func (b *batch) appOf(o *fsm.Object) string {

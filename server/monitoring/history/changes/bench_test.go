@@ -41,13 +41,14 @@ func BenchmarkRecorder(b *testing.B) {
 			r := newRecorder(Config{Kinds: c.Kinds, Store: c.Store}, nil)
 			for b.Loop() {
 				r.journal = newJournal()
-				r.revision = 1
+				r.feed = c.Store.Follow(r.resources, 1)
 				r.seen = time.Now()
 				r.budget = budget{}
 				if name == "skipped" {
 					r.budget.ends = r.seen.Add(time.Hour)
 				}
 				r.step()
+				r.feed.Close()
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*batchSize), "ns/write")
 		})

@@ -11,6 +11,7 @@
 //   - Each server records by itself. The history never proposes, never calls fsync, and never makes Apply wait.
 //   - No revision is recorded twice. A record has the time at which a current server saw it, or the time that its object states.
 //   - A change that is skipped, evicted or damaged lies within a gap, which queries report.
+//   - A namespace that exceeds a limit loses its own changes first. A file is never removed because reading it failed.
 //   - No record holds a value of a Secret, or names a protected object.
 //   - The history never keeps a key from being dropped. A segment keeps its key in memory until it is encrypted again.
 //

@@ -33,11 +33,20 @@ const (
 
 var errTorn = errors.New("the file ends in the middle of a frame")
 
+// errUnreadable is wrapped by an error that says nothing about a file's content, such as an I/O error or a lack of descriptors.
+var errUnreadable = errors.New("the file cannot be read")
+
 // directory reads and writes the numbered files.
 type directory struct{ dir, cluster string }
 
 func (d directory) path(number uint64) string {
 	return filepath.Join(d.dir, strconv.FormatUint(number, 10))
+}
+
+// exists reports whether a file is known to exist.
+func (d directory) exists(number uint64) bool {
+	_, err := os.Lstat(d.path(number))
+	return err == nil
 }
 
 // context binds a frame to its cluster, file and header.
@@ -97,6 +106,9 @@ type contents struct {
 // with the frames before the damage.
 func (d directory) read(ring encryption.Ring, number uint64, since time.Time) (c contents, err error) {
 	data, err := d.bytes(number)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return contents{}, fmt.Errorf("%w: %w", errUnreadable, err)
+	}
 	c.size = len(data)
 	for err == nil && len(data) > 0 {
 		var header, sealed, content []byte

@@ -14,6 +14,7 @@ const (
 	reasonAbsent   = "this server was stopped or cut off"
 	reasonCrash    = "this server stopped without saving its history"
 	reasonReplaced = "the state was restored, or this server fell behind"
+	reasonBehind   = "this server fell behind"
 	reasonStorm    = "the changes came faster than the history records them"
 	reasonEvicted  = "the history was full, and this part was its largest"
 	reasonDisk     = "the disk was full or failed"
@@ -29,7 +30,7 @@ type gap struct {
 	Reason string    `json:"reason"`
 }
 
-// withGap adds g, or extends a gap that g continues. A full list merges its two oldest gaps.
+// withGap adds g, or extends a gap that g continues. If the list is full, it first merges two gaps.
 func withGap(gaps []gap, g gap) []gap {
 	for i, old := range slices.Backward(gaps) {
 		continues := g.Reason == reasonEvicted || g.From.Sub(old.Until) <= flushInterval
@@ -40,11 +41,31 @@ func withGap(gaps []gap, g gap) []gap {
 		}
 	}
 	if len(gaps) >= maxGaps {
-		a := gaps[0]
-		b := gaps[1]
-		gaps = slices.Replace(gaps, 0, 2, gap{From: earlier(a.From, b.From), Until: later(a.Until, b.Until), Reason: reasonMany})
+		gaps = withOneGapFewer(gaps)
 	}
 	return append(gaps, g)
+}
+
+// withOneGapFewer merges the two oldest gaps of the stream that has the most for one reason, so that a busy namespace does
+// not cause gaps for the others. If no two gaps are alike, the two oldest become one gap of all streams.
+func withOneGapFewer(gaps []gap) []gap {
+	alike := map[gap][]int{}
+	for i, g := range gaps {
+		kind := gap{stream: g.stream, Reason: g.Reason}
+		alike[kind] = append(alike[kind], i)
+	}
+	merged := largest(alike, func(indexes []int) int { return len(indexes) })
+	indexes := alike[merged]
+	if len(indexes) < 2 {
+		merged = gap{Reason: reasonMany}
+		indexes = []int{0, 1}
+	}
+	first := indexes[0]
+	second := indexes[1]
+	merged.From = earlier(gaps[first].From, gaps[second].From)
+	merged.Until = later(gaps[first].Until, gaps[second].Until)
+	gaps[first] = merged
+	return slices.Delete(gaps, second, second+1)
 }
 
 // gapOf returns the gap that losing these lines leaves.

@@ -1,7 +1,6 @@
 package changes
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -39,6 +38,7 @@ type recorder struct {
 	Config
 	journal   *journal
 	resources []string
+	feed      *fsm.Feed
 	budget    budget
 	departed  departed
 	// servers has the time from which each server's silence counts.
@@ -77,6 +77,8 @@ func (r *recorder) run(ctx context.Context) {
 		r.revision = min(p.Revision, r.revision)
 		r.seen = later(p.Seen, p.Begins)
 	}
+	r.feed = r.Store.Follow(r.resources, r.revision)
+	defer r.feed.Close()
 	r.step()
 	for r.await(ctx) {
 		r.step()
@@ -118,8 +120,9 @@ func (r *recorder) catchUp(ctx context.Context) bool {
 
 // step records the changes since the last step.
 func (r *recorder) step() {
-	b := &batch{recorder: r, view: r.Store.View(), now: time.Now(), late: r.isLate(), skipped: map[stream]string{}}
-	b.record()
+	taken := r.feed.Take()
+	b := &batch{recorder: r, view: taken.View, now: time.Now(), late: r.isLate(), skipped: map[stream]string{}}
+	b.record(taken)
 	for s, reason := range b.skipped {
 		r.journal.addGap(gap{s, r.seen, b.now, reason})
 	}
@@ -129,29 +132,4 @@ func (r *recorder) step() {
 		r.journal.progress.Revision = r.revision
 		r.journal.progress.Seen = r.seen
 	})
-}
-
-// eventsUpTo returns the new events in their order, and whether the store still had all of them. If the events of
-// namespaces are lost, it returns no events at all.
-func (r *recorder) eventsUpTo(revision uint64) (all []fsm.Event, complete bool) {
-	if revision == r.revision {
-		return nil, true
-	}
-	complete = true
-	for _, resource := range r.resources {
-		var some []fsm.Event
-		// If either call fails, the result is marked as incomplete, and the other resources are still read.
-		watch, err := r.Store.Watch(resource, "", r.revision)
-		if err == nil {
-			some, err = watch.Poll()
-		}
-		if err != nil && resource == namespaces { // any other event may belong to the predecessor of its namespace
-			return nil, false
-		}
-		all = append(all, some...)
-		complete = complete && err == nil
-	}
-	all = slices.DeleteFunc(all, func(e fsm.Event) bool { return e.Object.Revision > revision })
-	slices.SortFunc(all, func(a, b fsm.Event) int { return cmp.Compare(a.Object.Revision, b.Object.Revision) })
-	return all, complete
 }

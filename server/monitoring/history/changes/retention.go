@@ -1,6 +1,7 @@
 package changes
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -99,9 +100,12 @@ func (a *archive) tidy(shouldYield func() bool) error {
 }
 
 // rewrite writes a file again without its expired records. If the file is damaged, it keeps the readable part and returns
-// the read error.
+// the error. A file that cannot be read stays as it is, so the next call tries again.
 func (a *archive) rewrite(s *segment, expiry time.Time) error {
 	c, damage := a.read(s.ring, s.number, expiry)
+	if errors.Is(damage, errUnreadable) {
+		return damage
+	}
 	if damage != nil && !s.closed {
 		a.addGap(gap{s.stream, s.oldest, s.newest, reasonDamage})
 	}
