@@ -33,8 +33,8 @@ func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *size
 	s = &sizedVolumes{records: records}
 	s.records.Optional = true
 	s.mirror, err = replicated.Open(replicated.Config{Node: cfg.Name, Address: address, Dir: filepath.Join(cfg.RunDir, "drbd", "devices"),
-		Engine: &drbd.Engine{Handler: cfg.data(drbd.HandlerName), CallDir: filepath.Join(cfg.RunDir, "drbd", "calls")},
-		API:    recordsAPI{cluster.api, cfg.Name}, Log: cfg.Log})
+		Engine:       &drbd.Engine{Handler: cfg.data(drbd.HandlerName), CallDir: filepath.Join(cfg.RunDir, "drbd", "calls")},
+		CheckHandler: drbd.CheckSELinux, API: recordsAPI{cluster.api, cfg.Name}, Log: cfg.Log})
 	if err != nil {
 		return nil, err
 	}

@@ -88,6 +88,17 @@ func TestARaspberryPiIsToldWhichFileToEdit(t *testing.T) {
 	}
 }
 
+func TestSELinuxWarnsAboutExistingReplicatedCopies(t *testing.T) {
+	for file, want := range map[string]string{"drbd": "may overwrite newer data", "image": "sets no labels"} {
+		c := &checker{files: fstest.MapFS{"sys/fs/selinux/enforce": {Data: []byte("1")}, "data/diskimages/pvc-1/" + file: {}}}
+		c.machine.Agent.Settings = map[string]string{"data-dir": "/data"}
+		selinux(c)
+		if len(c.findings) == 0 || !strings.Contains(c.findings[0].Message, want) {
+			t.Errorf("with the file %s: %+v", file, c.findings)
+		}
+	}
+}
+
 func TestNetworkIsReadAndNotChanged(t *testing.T) {
 	ns := nstest.New(t)
 	dir := t.TempDir()

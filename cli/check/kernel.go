@@ -2,11 +2,15 @@ package check
 
 import (
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/holt-project/holt/agent/volume/drbd"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/linux/kernel"
 )
 
@@ -103,7 +107,22 @@ func limits(c *checker) {
 }
 
 func selinux(c *checker) {
-	if c.read("/sys/fs/selinux/enforce") == "1" {
-		c.add(Warning, "SELinux is enforcing, but Holt sets no labels, so SELinux does not confine pods", "if pods fail, look for denials with ausearch -m avc")
+	if c.read("/sys/fs/selinux/enforce") != "1" {
+		return
 	}
+	if hasReplicatedCopies(c) {
+		c.add(Warning, "SELinux is enforcing, so the replicated volumes on this machine cannot fail over, and a resync may overwrite newer data",
+			"run setenforce 0, and set SELINUX=permissive in /etc/selinux/config")
+	}
+	c.add(Warning, "SELinux is enforcing, but Holt sets no labels, so SELinux does not confine pods, and replicated volumes do not work",
+		"if pods fail, look for denials with ausearch -m avc")
+}
+
+// hasReplicatedCopies reports whether the agent's data directory is known to contain DRBD's metadata.
+func hasReplicatedCopies(c *checker) bool {
+	dir := c.machine.Agent.Path(copies.DirName)
+	volumes, _ := fs.ReadDir(c.files, strings.TrimPrefix(dir, "/")) // the general warning covers a directory that cannot be read
+	return slices.ContainsFunc(volumes, func(volume fs.DirEntry) bool {
+		return c.has(filepath.Join(dir, volume.Name(), drbd.MetadataName))
+	})
 }

@@ -87,6 +87,12 @@ var (
 
 // Do runs a command. It may wait for a disk, for the peer, or for the answer to a Call.
 func (e *Engine) Do(command Command, r Resource) error {
+	// Both commands can lead to a resync, which only the handler guards. SELinux's mode can change at any time.
+	if command == Attach || command == Connect {
+		if err := CheckSELinux(); err != nil {
+			return err
+		}
+	}
 	minor := strconv.Itoa(r.Minor)
 	switch command {
 	case Attach:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +23,9 @@ const (
 	// firstNamespaceOnly is a file that only the first network namespace has.
 	firstNamespaceOnly = "/proc/sys/net/core/netdev_max_backlog"
 )
+
+// selinuxMode contains 1 while SELinux is enforcing. It is a variable for tests.
+var selinuxMode = "/sys/fs/selinux/enforce"
 
 // Check returns an error that includes the next step if this machine cannot run DRBD for Holt. It changes nothing.
 func Check() error {
@@ -46,7 +50,27 @@ func Check() error {
 		return problem.WithNextStep(fmt.Errorf("the drbd module is version %q, but Holt is tested only with 8.4", bytes.TrimSpace(version)),
 			"use the kernel's own module")
 	}
+	if err := CheckSELinux(); err != nil {
+		return err
+	}
 	return checkOtherUsers()
+}
+
+// CheckSELinux fails unless the kernel is free to run the handler. An enforcing policy forbids that, and DRBD takes a handler
+// that cannot be started for one that has agreed to overwrite the disk. Running the handler from the agent proves nothing,
+// because the agent has another SELinux domain.
+func CheckSELinux() error {
+	mode, err := os.ReadFile(selinuxMode)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return problem.WithNextStep(fmt.Errorf("cannot tell whether SELinux is enforcing: %w", err), "run Holt as root")
+	case strings.TrimSpace(string(mode)) != "0":
+		return problem.WithNextStep(errors.New("SELinux is enforcing, so DRBD cannot ask Holt before it fails over or overwrites a copy"),
+			"run setenforce 0, and set SELINUX=permissive in /etc/selinux/config")
+	}
+	return nil
 }
 
 func checkOtherUsers() error {

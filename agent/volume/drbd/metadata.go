@@ -17,6 +17,9 @@ import (
 // MaxSize is the size of the largest image.
 const MaxSize = 16 << 40
 
+// MetadataName is the name of the file beside a copy's image that holds its metadata.
+const MetadataName = "drbd"
+
 // Seed is the initial metadata of a copy. The zero value describes a copy that needs a full resync from its peer.
 type Seed struct {
 	// Generation identifies the content. Two copies that start with the same number must start with the same bytes.
@@ -32,10 +35,21 @@ const (
 	flagPeerOutdated = 1 << 5
 )
 
-func (r Resource) metadata() string { return filepath.Join(filepath.Dir(r.Image), "drbd") }
+func (r Resource) metadata() string { return filepath.Join(filepath.Dir(r.Image), MetadataName) }
 
 func drbdmeta(r Resource, path string, command ...string) error {
 	return diskimage.Run("drbdmeta", append([]string{"--force", strconv.Itoa(r.Minor), "v08", path, "flex-external"}, command...)...)
+}
+
+// createMetadata formats a new file, whose bitmap is already zeros. Unless it is told to skip the bitmap, drbd-utils 9.29 or
+// newer writes those zeros, and so allocates the whole file.
+func createMetadata(r Resource, path string) error {
+	const skipBitmap = "--initialize-bitmap=skip"
+	if drbdmeta(r, path, "create-md", skipBitmap) == nil {
+		return nil
+	}
+	// The versions that lack the option leave the bitmap alone. Any other failure happens again, and is then returned.
+	return drbdmeta(r, path, "create-md")
 }
 
 // metadataSize returns the size of an image's metadata: 36 KiB for the header and the activity log, plus one bit for each 4
@@ -77,7 +91,7 @@ func prepareMetadata(r Resource) error {
 		if err := reserveMetadata(f.Name(), r.Size); err != nil {
 			return err
 		}
-		if err := drbdmeta(r, f.Name(), "create-md"); err != nil {
+		if err := createMetadata(r, f.Name()); err != nil {
 			return err
 		}
 		if r.Seed.Generation == 0 {

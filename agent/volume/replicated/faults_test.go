@@ -143,8 +143,9 @@ type machine struct {
 	id  int64  // of the copy on the disk
 	dir string // empty without power
 	// kill ends the agent. It is nil without one.
-	kill     func()
-	isolated bool
+	kill           func()
+	isolated       bool
+	handlerFailure error
 	// A pod waits for the volume, or has it open.
 	waits, open          bool
 	writes, failedCloses int
@@ -351,7 +352,7 @@ func (m *machine) start() {
 	ctx, kill := context.WithCancel(m.t.Context())
 	agent := &process{machine: m, side: &side{m.standIn, ctx, m.i, int(m.record.Spec.Mirror.Port)}}
 	manager, err := Open(Config{Node: nodes[m.i], Address: netip.AddrFrom4([4]byte{10, 0, 0, byte(1 + m.i)}), Dir: m.dir,
-		Engine: agent, API: agent, Log: slog.New(slog.DiscardHandler)})
+		Engine: agent, CheckHandler: m.checkHandler, API: agent, Log: slog.New(slog.DiscardHandler)})
 	testkit.Must(m.t, err)
 	m.kill = kill
 	manager.Images = agent

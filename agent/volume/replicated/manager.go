@@ -55,8 +55,10 @@ type Config struct {
 	// Dir holds a note file for each DRBD device. The notes do not have to survive a reboot.
 	Dir    string
 	Engine Engine
-	API    API
-	Log    *slog.Logger
+	// CheckHandler fails while the kernel cannot ask its questions. It may be nil.
+	CheckHandler func() error
+	API          API
+	Log          *slog.Logger
 }
 
 // Manager manages the replicated volumes of one node. It implements sized.Mirror.

@@ -56,6 +56,7 @@ type volume struct {
 	extendedTo, resizedTo int64     // the sizes of the last Extend and Resize
 	unaskedSince          time.Time // when the device was first seen frozen without an open question
 	podsKilled            bool
+	handlerFailure        error // the last result of Config.CheckHandler
 }
 
 // attempt holds the backoff of a command that has failed, or whose effect does not last.
@@ -170,6 +171,7 @@ func (v *volume) reconcile(ctx context.Context, s situation) error {
 	if err := v.killPodsIfLost(s); err != nil {
 		return err
 	}
+	v.checkHandler()
 	actErr := v.act(s)
 	if s.spec == nil {
 		return actErr
@@ -185,6 +187,19 @@ func (v *volume) reconcile(ctx context.Context, s situation) error {
 		return actErr
 	}
 	return growErr
+}
+
+// checkHandler notes for report whether the kernel can ask its questions. A device that is already running is left alone,
+// because stopping it would take the volume from its pod.
+func (v *volume) checkHandler() {
+	if v.m.cfg.CheckHandler == nil {
+		return
+	}
+	err := v.m.cfg.CheckHandler()
+	if err != nil && v.handlerFailure == nil {
+		v.log.Error("a replicated volume is not safe on this node", "error", err)
+	}
+	v.handlerFailure = err
 }
 
 // killPodsIfLost kills the volume's pods if this node can no longer be its primary. It does so once for each loss.
@@ -383,6 +398,8 @@ func (v *volume) problem(s situation, own *copies.Copy) string {
 		return v.failure.Error()
 	case conflict != "":
 		return conflict
+	case v.handlerFailure != nil:
+		return v.handlerFailure.Error()
 	case own.Waiting:
 		return s.waitsForPeer()
 	case v.attempts[drbd.Connect].count > 4:
