@@ -26,7 +26,11 @@ func Fail(errno unix.Errno) bpf.Instruction {
 }
 
 // Load adds a filter to the calling thread, which needs no_new_privs or CAP_SYS_ADMIN. The flags are those of seccomp(2).
+//
+// Like runc, it always adds SPEC_ALLOW. Without that flag, x86 kernels before 5.16 force the slow mitigations SSBD and STIBP
+// on the thread and all its children, and no later filter can undo that.
 func Load(program []bpf.Instruction, flags uintptr) error {
+	flags |= unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW
 	code, err := bpf.Assemble(program)
 	if err != nil {
 		return err
