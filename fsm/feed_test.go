@@ -10,7 +10,7 @@ import (
 )
 
 func followConfigMaps(t *testing.T, s *fsm.Store) *fsm.Feed {
-	f := s.Follow([]string{cm("", "", "").resource}, 0)
+	f := s.Follow([]string{"configmaps"}, 0)
 	t.Cleanup(f.Close)
 	return f
 }
