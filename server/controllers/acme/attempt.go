@@ -40,6 +40,8 @@ type attempt struct {
 	reply   reply
 	// failed are the hosts whose validation has failed.
 	failed []string
+	// hidden has the names that a host's TXT record would take off the DNS, for the hosts that avoid DNS-01 for that reason.
+	hidden map[string][]string
 }
 
 // run makes the attempt and stores its outcome in the record. A failed attempt is an outcome too, so run only returns an

@@ -10,6 +10,7 @@ import (
 	acmez "github.com/mholt/acmez/v3/acme"
 
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
+	"github.com/holt-project/holt/server/controllers/acme/dns01"
 	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
@@ -29,6 +30,7 @@ func (a *attempt) answerChallenges(ctx context.Context, order acmez.Order) (open
 	var answers []acmechallenge.Challenge
 	var proofs []txtProof
 	var pending []acmez.Challenge
+	wildcards := a.txt.client().Wildcards()
 	for _, url := range order.Authorizations {
 		authz, err := a.issuer.client.GetAuthorization(ctx, a.account, url)
 		if err != nil {
@@ -38,14 +40,24 @@ func (a *attempt) answerChallenges(ctx context.Context, order acmez.Order) (open
 			continue
 		}
 		host := authz.IdentifierValue()
-		c, ok := a.choose(host, authz.Challenges)
+		kinds := a.wanted.challenges
+		if a.wanted.byDNS[host] {
+			kinds = []string{acmez.ChallengeTypeDNS01}
+		}
+		c, ok := a.choose(kinds, authz.Challenges)
 		if !ok || !slices.Contains(a.hosts, host) {
 			a.failed = append(a.failed, host)
 			return open, lostOrder{obstacle{"Refused", fmt.Sprintf("The CA did not offer a challenge that Holt can use for %s.", shorten(host))}}
 		}
+		var record dns01.Record
+		if c.Type == acmez.ChallengeTypeDNS01 {
+			if c, record, err = a.prepareDNS01(ctx, wildcards, authz, c); err != nil {
+				return open, err
+			}
+		}
 		open.types[url] = c.Type
 		if c.Type == acmez.ChallengeTypeDNS01 {
-			proofs = append(proofs, txtProof{host, authz.Identifier.Value, c.DNS01KeyAuthorization()})
+			proofs = append(proofs, txtProof{host, record})
 		} else {
 			answers = append(answers, acmechallenge.Challenge{Type: c.Type, Host: host, KeyAuthorization: c.KeyAuthorization})
 		}
@@ -99,24 +111,26 @@ func (a *attempt) checkChallenges(ctx context.Context, open *openChallenges) (fa
 // validationFailed describes a failed validation. It also remembers the host and the type of the challenge, so that the
 // next order prefers another type.
 func (a *attempt) validationFailed(authz acmez.Authorization, c acmez.Challenge) obstacle {
-	a.failed = append(a.failed, authz.IdentifierValue())
+	host := authz.IdentifierValue()
+	a.failed = append(a.failed, host)
+	reason := "ValidationFailed"
 	advice := "Check that the DNS name points to the Ingress or Gateway, and that the CA can reach port 80 or 443."
 	if c.Type == acmez.ChallengeTypeDNS01 {
 		advice = "Check that the CA can query the DNS zone that Holt updates, and that it sees the same _acme-challenge CNAME as Holt."
 	} else {
 		a.record.FailedChallenge = c.Type
+		if a.wanted.byDNS[host] {
+			reason = reasonHidesHost
+			advice = a.explainHiding(host)
+		}
 	}
-	subject := shorten(authz.IdentifierValue() + " using " + c.Type)
-	return obstacle{"ValidationFailed", fmt.Sprintf("The CA could not validate %s: %s. %s", subject, describe(*c.Error), advice)}
+	subject := shorten(host + " using " + c.Type)
+	return obstacle{reason, fmt.Sprintf("The CA could not validate %s: %s. %s", subject, describe(*c.Error), advice)}
 }
 
-// choose picks one of the offered challenges. It prefers one that the CA is already validating, and then a type other
-// than the one that failed last.
-func (a *attempt) choose(host string, offered []acmez.Challenge) (best acmez.Challenge, ok bool) {
-	kinds := a.wanted.challenges
-	if a.wanted.byDNS[host] {
-		kinds = []string{acmez.ChallengeTypeDNS01}
-	}
+// choose picks an offered challenge of one of the kinds. It prefers one that the CA is already validating, and then a type
+// other than the one that failed last.
+func (a *attempt) choose(kinds []string, offered []acmez.Challenge) (best acmez.Challenge, ok bool) {
 	for _, kind := range kinds {
 		for _, c := range offered {
 			if c.Type == kind && c.Status == acmez.StatusProcessing && c.Error == nil {

@@ -70,6 +70,9 @@ func plan(w *wanted, secret *fsm.Object, r acmestate.Record, s acmestate.Setting
 	if c.leaf == nil {
 		next = latest(next, nextDuplicate(r, w, s))
 	}
+	if f := r.Failure; renew && f.Reason == reasonHidesHost && f.At.Before(lastResortAt(c.leaf)) {
+		next = earliest(next, lastResortAt(c.leaf)) // the backoff could outlast a short-lived certificate
+	}
 	switch {
 	case !needed:
 		r.Order = acmestate.Order{}

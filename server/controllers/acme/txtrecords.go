@@ -47,8 +47,11 @@ func roundOf(r acmestate.Record) string {
 	return acmestate.Hash(r.Order.URL, r.Failure.At.UTC().Format(time.RFC3339Nano))
 }
 
-// txtProof is the value that validates a host. The host may be a wildcard, and domain is its name without the *.
-type txtProof struct{ host, domain, value string }
+// txtProof is the record that validates a host. The host may be a wildcard.
+type txtProof struct {
+	host   string
+	record dns01.Record
+}
 
 // hostError is a failure that concerns one host of an order.
 type hostError struct {
@@ -58,23 +61,28 @@ type hostError struct {
 
 func (e hostError) Unwrap() error { return e.obstacle }
 
+// txtError describes why a host's TXT record could not be published.
+func txtError(host, reason string, err error) error {
+	message := fmt.Sprintf("The TXT record for %s could not be published: %s. Check the settings in the Secret kube-system/%s.",
+		host, describe(err), acmestate.DNSName)
+	return hostError{obstacle{reason, message}, host}
+}
+
+// client returns a client with the current settings. Invalid settings have no zone, so all its calls fail.
+func (t *txtRecords) client() *dns01.Client {
+	settings, _ := acmestate.LoadDNS(t.secrets.view())
+	return dns01.New(settings)
+}
+
 // publish writes the TXT records, and waits until the authoritative servers have them. After an error, the records that it
 // has added stay in the list, so that clean can remove them.
-func (t *txtRecords) publish(ctx context.Context, owner acmestate.Record, proofs []txtProof) (err error) {
-	settings, _ := acmestate.LoadDNS(t.secrets.view()) // invalid settings have no zone, so the attempt fails
-	client := dns01.New(settings)
-	fail := func(host, reason string, err error) error {
-		message := fmt.Sprintf("The TXT record for %s could not be published: %s. Check the settings in the Secret kube-system/%s.",
-			host, describe(err), acmestate.DNSName)
-		return hostError{obstacle{reason, message}, host}
-	}
+func (t *txtRecords) publish(ctx context.Context, owner acmestate.Record, proofs []txtProof) error {
+	client := t.client()
 	records := make([]dns01.Record, len(proofs))
 	hosts := map[dns01.Record]string{}
 	for i, p := range proofs {
-		if records[i], err = client.Locate(ctx, p.domain, p.value); err != nil {
-			return fail(p.host, "DNSLookupFailed", err)
-		}
-		hosts[records[i]] = p.host
+		records[i] = p.record
+		hosts[p.record] = p.host
 	}
 	// List and add the records one at a time, so that a provider that rejects them leaves only one entry to clean up.
 	for _, r := range records {
@@ -82,11 +90,11 @@ func (t *txtRecords) publish(ctx context.Context, owner acmestate.Record, proofs
 			return err
 		}
 		if err := client.Add(ctx, r); err != nil {
-			return fail(hosts[r], "DNSUpdateFailed", err)
+			return txtError(hosts[r], "DNSUpdateFailed", err)
 		}
 	}
 	if late, err := client.Await(ctx, records); err != nil {
-		return fail(hosts[late], "DNSNotPropagated", err)
+		return txtError(hosts[late], "DNSNotPropagated", err)
 	}
 	return nil
 }
@@ -160,8 +168,7 @@ func (t *txtRecords) remove(ctx context.Context, key string, data []byte, e txtE
 	if !bytes.Equal(s.Data[key], data) { // an attempt needs the record again
 		return nil
 	}
-	settings, _ := acmestate.LoadDNS(t.secrets.view()) // invalid settings have no zone
-	if err := dns01.New(settings).Remove(ctx, e.Record); err != nil {
+	if err := t.client().Remove(ctx, e.Record); err != nil {
 		if time.Since(e.Since) < abandonAfter || ctx.Err() != nil {
 			return err
 		}

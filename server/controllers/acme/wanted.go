@@ -34,6 +34,8 @@ type wanted struct {
 	// byDNS has the hosts that DNS-01 validates. challenges are the types that work for all other hosts.
 	byDNS      map[string]bool
 	challenges []string
+	// fallbacks has the types that work for a host in byDNS if its TXT record would hide names. A wildcard has no fallback.
+	fallbacks map[string][]string
 	// excluded says why the first host that is not in hosts gets no certificate.
 	excluded obstacle
 	retry    string
@@ -69,7 +71,7 @@ func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) ma
 			}
 			if all[key] == nil {
 				all[key] = &wanted{secret: fsm.Key{Resource: "secrets", Namespace: r.Owner.Namespace, Name: r.Secret},
-					byDNS: map[string]bool{}, challenges: []string{acmechallenge.HTTP, acmechallenge.ALPN}}
+					byDNS: map[string]bool{}, fallbacks: map[string][]string{}, challenges: []string{acmechallenge.HTTP, acmechallenge.ALPN}}
 			}
 			taken := func(host string) bool { return claimedByOther(claims, arbitrated, r.Owner.Namespace, host) }
 			all[key].add(r, s, dns.Domains, taken)
@@ -123,6 +125,9 @@ func (w *wanted) add(r acmestate.Request, s acmestate.Settings, domains map[stri
 		case byDNS:
 			w.hosts = slices.Insert(w.hosts, at, host)
 			w.byDNS[host] = true
+			if !strings.HasPrefix(host, "*") {
+				w.fallbacks[host] = challenges
+			}
 		default:
 			w.hosts = slices.Insert(w.hosts, at, host)
 			w.challenges = challenges

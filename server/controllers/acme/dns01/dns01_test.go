@@ -103,3 +103,24 @@ func TestAZoneWithoutNameServers(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestSilenceDoesNotMeanThatNoWildcardExists(t *testing.T) {
+	silentQueries := 0
+	c := offline(func(question string) (string, error) {
+		if strings.HasPrefix(question, "silent") {
+			silentQueries++
+			return "", errors.New("timeout")
+		}
+		return map[string]string{"up A x.*.shop.a.test.": "192.0.2.1"}[question], nil
+	})
+	record := Record{"a.test", "_acme-challenge.shop.a.test", "v"}
+	c.settings.Zones["a.test"] = acmestate.Zone{Nameservers: []string{"silent", "up"}}
+	hidden, err := c.Wildcards().HiddenBy(t.Context(), record)
+	if err != nil || len(hidden) != 1 || silentQueries != 2 { // one over UDP, and one over TCP
+		t.Errorf("got %v, %v after %d queries to the silent server", hidden, err, silentQueries)
+	}
+	c.settings.Zones["a.test"] = acmestate.Zone{Nameservers: []string{"silent"}}
+	if _, err := c.Wildcards().HiddenBy(t.Context(), record); !strings.Contains(fmt.Sprint(err), "did not answer") {
+		t.Errorf("got %v", err)
+	}
+}
