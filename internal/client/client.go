@@ -35,6 +35,7 @@ type Client struct {
 	// upgrades speaks only HTTP/1.1, which WebSockets need. It is nil in a client of NewFollowing.
 	upgrades *http.Client
 	tls      *tls.Config // nil in a client of NewFollowing
+	proxy    *Proxy      // may be nil
 	agent    string
 	timeout  time.Duration // see NewWithTimeout; 0 in other clients
 	// reached says that the client has had a connection to a server.
@@ -57,17 +58,24 @@ func New(servers []string, tls *tls.Config, userAgent string) (*Client, error) {
 // NewWithTimeout is like New, for callers that do not retry. A read moves on quickly from a silent server, but a write that has
 // been sent waits for its server until the timeout. Requests that are safe to repeat keep trying all servers for that long.
 func NewWithTimeout(servers []string, tls *tls.Config, userAgent string, timeout time.Duration) (*Client, error) {
+	return NewWithProxy(servers, tls, userAgent, timeout, nil)
+}
+
+// NewWithProxy is like NewWithTimeout, with a proxy that may be nil. It is for commands, because servers and agents always
+// connect to the cluster directly.
+func NewWithProxy(servers []string, tls *tls.Config, userAgent string, timeout time.Duration, proxy *Proxy) (*Client, error) {
 	least := minTimeout
 	if len(servers) == 1 { // giving up early helps only if there is another server to ask
 		least = max(least, timeout)
 	}
-	c, err := newClient(servers, NewTransport(tls, least), userAgent)
+	c, err := newClient(servers, newTransport(tls, least, proxy), userAgent)
 	if err != nil {
 		return nil, err
 	}
 	c.tls = tls
+	c.proxy = proxy
 	c.timeout = timeout
-	c.upgrades = &http.Client{Transport: newUpgradeTransport(tls, least), CheckRedirect: noRedirect}
+	c.upgrades = &http.Client{Transport: newUpgradeTransport(tls, least, proxy), CheckRedirect: noRedirect}
 	return c, nil
 }
 

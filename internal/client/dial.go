@@ -31,10 +31,15 @@ const (
 
 // NewTransport creates a transport whose timeouts adapt to the speed of each server. The shortest timeout is least.
 func NewTransport(config *tls.Config, least time.Duration) *http.Transport {
+	return newTransport(config, least, nil)
+}
+
+// newTransport is like NewTransport, with a proxy that may be nil.
+func newTransport(config *tls.Config, least time.Duration, proxy *Proxy) *http.Transport {
 	return &http.Transport{
 		TLSClientConfig:   config.Clone(), // for proxies that dial by themselves
 		DialContext:       (&net.Dialer{Timeout: maxConnect}).DialContext,
-		DialTLSContext:    newDialer(config, least).dial,
+		DialTLSContext:    proxy.wrap(newDialer(config, least)),
 		ForceAttemptHTTP2: true,
 		// The transport's ping timeout cannot change, so watchedConn enforces the current one.
 		HTTP2:           &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: 2 * maxReply},
@@ -43,10 +48,10 @@ func NewTransport(config *tls.Config, least time.Duration) *http.Transport {
 }
 
 // newUpgradeTransport keeps no idle connections, because HTTP/1.1 has no pings that would notice a dead server.
-func newUpgradeTransport(config *tls.Config, least time.Duration) *http.Transport {
+func newUpgradeTransport(config *tls.Config, least time.Duration, proxy *Proxy) *http.Transport {
 	d := newDialer(config, least)
 	d.noHTTP2 = true
-	return &http.Transport{DialTLSContext: d.dial, DisableKeepAlives: true}
+	return &http.Transport{DialTLSContext: proxy.wrap(d), DisableKeepAlives: true}
 }
 
 func newDialer(config *tls.Config, least time.Duration) *dialer {
@@ -59,12 +64,15 @@ func newDialer(config *tls.Config, least time.Duration) *dialer {
 	return &dialer{tls: config, least: least, connect: tcp.DialContext, peers: map[string]*peer{}}
 }
 
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
 // dialer opens TLS connections.
 type dialer struct {
 	tls     *tls.Config // may be nil
 	least   time.Duration
 	noHTTP2 bool
-	connect func(ctx context.Context, network, address string) (net.Conn, error)
+	connect dialFunc
+	proxy   *Proxy // if set, it has a URL for every address that is dialed
 
 	mu    sync.Mutex
 	peers map[string]*peer // by address; guarded by mu
@@ -124,14 +132,15 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	if config.ServerName == "" {
 		config.ServerName, _, _ = net.SplitHostPort(address) // a malformed address fails to connect
 	}
-	raw := &watchedConn{}
-	err := runWithTimeout(ctx, &p.connect, func(ctx context.Context) (err error) {
-		raw.Conn, err = d.connectInAttempts(ctx, network, address)
-		return err
-	})
+	open := d.open
+	if d.proxy != nil {
+		open = d.openTunnel
+	}
+	stream, err := open(ctx, p, network, address)
 	if err != nil {
 		return nil, err
 	}
+	raw := &watchedConn{Conn: stream}
 	conn := tls.Client(raw, config)
 	if err := p.handshake(ctx, conn); err != nil {
 		_ = raw.Close() // the handshake's error is the one to report
@@ -141,6 +150,15 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 		raw.reply = &p.reply
 	}
 	return conn, nil
+}
+
+// open connects to an address within the peer's timeout.
+func (d *dialer) open(ctx context.Context, p *peer, network, address string) (conn net.Conn, err error) {
+	err = runWithTimeout(ctx, &p.connect, func(ctx context.Context) (err error) {
+		conn, err = d.connectInAttempts(ctx, network, address)
+		return err
+	})
+	return conn, err
 }
 
 // connectInAttempts starts over every maxConnect until ctx ends. Within one attempt, the kernel doubles the pause between its SYNs,

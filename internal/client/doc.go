@@ -9,6 +9,8 @@
 // Agents repeat a failed request themselves. Commands do not, so they use NewWithTimeout, which also outlasts a stalled
 // server and a move of the virtual IP.
 //
+// Only a client of NewWithProxy uses a proxy. TLS runs from end to end, so the proxy sees neither credentials nor data.
+//
 // A Cache keeps a local copy of a collection by list and watch. After the loss of a server it resumes at its last
 // revision, and never goes back in time.
 //

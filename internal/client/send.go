@@ -168,7 +168,7 @@ func (c *Client) classifyFailure(err error, sent bool) prospect {
 		return hopeless
 	case sent, errors.Is(err, errHandshake) && isBrokenConnection(err):
 		return disconnected
-	case c.reached.Load() && (errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH)):
+	case c.reached.Load() && (errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, errTunnel)):
 		return disconnected // without an earlier connection, the cluster is probably stopped, and the user should hear that at once
 	}
 	return hopeless

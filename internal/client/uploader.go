@@ -40,8 +40,8 @@ func (c *Client) Uploaders() []*Uploader {
 		all = append(all, &Uploader{
 			Server: server,
 			client: c,
-			small:  NewTransport(c.tls, uploadTimeout),
-			large:  newUpgradeTransport(c.tls, uploadTimeout),
+			small:  newTransport(c.tls, uploadTimeout, c.proxy),
+			large:  newUpgradeTransport(c.tls, uploadTimeout, c.proxy),
 		})
 	}
 	return all

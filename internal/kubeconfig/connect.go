@@ -38,6 +38,12 @@ func (c *Context) connect(ctx context.Context, servers []string, userAgent strin
 	if err != nil {
 		return nil, fmt.Errorf("kubeconfig %s: %w", c.paths, err)
 	}
+	proxy := client.ProxyFromEnvironment()
+	if c.cluster.ProxyURL != "" {
+		if proxy, err = client.ParseProxy(c.cluster.ProxyURL); err != nil {
+			return nil, fmt.Errorf("kubeconfig %s: invalid proxy-url: %w", c.paths, err)
+		}
+	}
 
 	// Get the credential before the first request, because logging in with a browser takes longer than a request may.
 	userLogin := &login{cluster: c.cluster, user: c.user, unattended: c.Unattended}
@@ -46,7 +52,7 @@ func (c *Context) connect(ctx context.Context, servers []string, userAgent strin
 	}
 	config.GetClientCertificate = userLogin.certificate
 
-	api, err := client.NewWithTimeout(servers, config, userAgent, client.CommandTimeout)
+	api, err := client.NewWithProxy(servers, config, userAgent, client.CommandTimeout, proxy)
 	if err != nil {
 		return nil, err
 	}
@@ -62,8 +68,6 @@ func tlsConfig(c v1.Cluster) (*tls.Config, error) {
 		return nil, errors.New("the server's address must begin with https://")
 	case c.InsecureSkipTLSVerify:
 		return nil, errors.New("holt always verifies the server; replace insecure-skip-tls-verify with certificate-authority")
-	case c.ProxyURL != "":
-		return nil, errors.New("holt does not support proxy-url; forward a port to a server instead")
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS13, ServerName: c.TLSServerName}
 	authority, err := inlineOrFile(c.CertificateAuthorityData, c.CertificateAuthority)

@@ -161,12 +161,19 @@ func TestOnlyAVerifiedServerGetsTheToken(t *testing.T) {
 		{"certificate-authority: ca.pem, tls-server-name: other.test", "other.test"},
 		{"certificate-authority: /dev/null", "contains no PEM certificate"},
 		{"insecure-skip-tls-verify: true", "always verifies"},
-		{"proxy-url: '" + f.url + "'", "does not support proxy-url"},
+		{"proxy-url: 'ftp://proxy.test'", "invalid proxy-url"},
 	} {
 		f.want(f.config(c[0], "token: t"), c[1])
 	}
 	f.url = strings.Replace(f.url, "https", "http", 1)
 	f.want(f.config("", "token: t"), "must begin with https")
+}
+
+func TestProxyURL(t *testing.T) {
+	f := newFixture(t, pki.ServersGroup)
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	defer proxy.Close()
+	f.want(f.config("certificate-authority: ca.pem, proxy-url: '"+proxy.URL+"'", "token: t"), "through the proxy "+proxy.URL)
 }
 
 func TestFiles(t *testing.T) {

@@ -76,6 +76,9 @@ func pluginInput(p *v1.ExecConfig, cluster v1.Cluster, interactive bool) ([]byte
 			return nil, err
 		}
 		info := map[string]any{"server": cluster.Server, "tls-server-name": cluster.TLSServerName, "certificate-authority-data": authority}
+		if cluster.ProxyURL != "" {
+			info["proxy-url"] = cluster.ProxyURL
+		}
 		for _, e := range cluster.Extensions {
 			if e.Name == pluginGroup+"/exec" {
 				info["config"] = e.Extension
