@@ -50,6 +50,8 @@ type Attempt struct {
 	Redirect string `json:"redirect"`
 	Verifier string `json:"verifier"`
 	Nonce    string `json:"nonce"`
+	// WithoutGroups leaves groups out of the default scopes, because the issuer has rejected them.
+	WithoutGroups bool `json:"withoutGroups,omitempty"`
 }
 
 // CodeFlow gets ID tokens by the authorization code flow with PKCE.
@@ -99,7 +101,11 @@ func (f *CodeFlow) config(ctx context.Context, a Attempt) (*oauth2.Config, keySo
 	// A malformed list counts as empty, so no optional scopes are requested by default.
 	supported, _ := stringList(d.Scopes)
 	if len(scopes) == 0 {
-		scopes = slices.DeleteFunc([]string{"email", "profile", "groups"}, func(s string) bool { return !slices.Contains(supported, s) })
+		scopes = []string{"email", "profile"}
+		if !a.WithoutGroups {
+			scopes = append(scopes, "groups")
+		}
+		scopes = slices.DeleteFunc(scopes, func(s string) bool { return !slices.Contains(supported, s) })
 	}
 	config := &oauth2.Config{
 		ClientID:    cmp.Or(f.client.ID, tokenIssuer.audiences[0]),
@@ -117,6 +123,28 @@ func (f *CodeFlow) URL(ctx context.Context, a Attempt, state string) (string, er
 		return "", err
 	}
 	return config.AuthCodeURL(state, oauth2.S256ChallengeOption(a.Verifier), oauth2.SetAuthURLParam("nonce", a.Nonce)), nil
+}
+
+// Rejected handles the error that the issuer sent instead of a code. It returns an attempt with which the login should start
+// over, or the error to show.
+//
+// An issuer may list a scope that this client is not allowed to request. Keycloak lists those of all clients in the realm,
+// and groups is not among a new client's scopes. So a login with the default scopes is tried once more without groups.
+func (f *CodeFlow) Rejected(ctx context.Context, a Attempt, code, description string) (Attempt, error) {
+	rejection := fmt.Errorf("the OIDC provider rejected the login: %s %.200s", code, description)
+	if code != "invalid_scope" {
+		return Attempt{}, rejection
+	}
+	config, _, err := f.config(ctx, a)
+	if err != nil {
+		return Attempt{}, err
+	}
+	if len(f.client.Scopes) == 0 && slices.Contains(config.Scopes, "groups") {
+		a.WithoutGroups = true
+		return a, nil
+	}
+	return Attempt{}, fmt.Errorf("%w; allow the scopes %q for the client %s at the provider, or set other scopes with --console-oidc-scopes on every server",
+		rejection, strings.Join(config.Scopes, " "), config.ClientID)
 }
 
 // Exchange returns the verified ID token for the issuer's code, and its user.
