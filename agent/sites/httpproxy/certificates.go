@@ -124,6 +124,9 @@ func (s slowSigner) Sign(random io.Reader, digest []byte, opts crypto.SignerOpts
 // backendTLS returns a client's configuration, and an ID that differs whenever the specs differ.
 func backendTLS(spec *routing.BackendTLS, certs *certificates) (*tls.Config, string) {
 	config := &tls.Config{ServerName: spec.ServerName, InsecureSkipVerify: spec.SkipVerify}
+	if spec.SkipVerify {
+		config.CipherSuites = unverifiedBackendSuites()
+	}
 	if spec.CAs != "" {
 		config.RootCAs = certs.pool(spec.CAs)
 	}

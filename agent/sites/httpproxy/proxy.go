@@ -80,6 +80,9 @@ type settings struct {
 
 // New returns a proxy with an empty table. Drain releases it.
 func New(config Config) (*Proxy, error) {
+	if err := acceptNegativeSerials(); err != nil {
+		return nil, err
+	}
 	config.Log = cmp.Or(config.Log, slog.Default())
 	config.ackTimeout = cmp.Or(config.ackTimeout, ackTimeout)
 	config.freshFor = cmp.Or(config.freshFor, freshFor)
