@@ -1,7 +1,7 @@
 # Each entry is one host. Holt serves it from an Ingress, and nginx from the configuration that ingress-nginx's template
 # stands for. TestAnswersEqualThoseOfNginx sends the requests to both, and compares status, headers, and what the pod got.
 #
-#   paths, annotations   of the Ingress; the default is "Prefix / app"
+#   paths, annotations   of the Ingress; the default is "Prefix / app", and "host " is a rule without paths
 #   otherPaths           of a second Ingress without annotations
 #   location             nginx's directives for the path /
 #   server               nginx's locations, if there are several. SNIPPET is the configuration-snippet.
@@ -30,6 +30,45 @@
     location /c { HEADERS proxy_pass http://other; }
     location / { return 404; }
   requests: [200 /a, 200 /a/, 404 /ab, 200 /a/b, 200 /a/b/, 200 /a/%62, 200 /cd, 404 /A]
+- name: paths that end with a slash
+  paths: [ImplementationSpecific /shop/ app, ImplementationSpecific /both/ app, ImplementationSpecific /exact/ app]
+  otherPaths: [Prefix / other, ImplementationSpecific /both other, Exact /exact other]
+  server: |
+    location /shop/ { HEADERS proxy_pass http://app; }
+    location /both/ { HEADERS proxy_pass http://app; }
+    location /exact/ { HEADERS proxy_pass http://app; }
+    location /both { HEADERS proxy_pass http://other; }
+    location = /exact { HEADERS proxy_pass http://other; }
+    location / { HEADERS proxy_pass http://other; }
+  requests: [301 /shop, "301 /shop?q=1", 200 /shop/, 200 /shopping, 200 /both, 200 /exact]
+- name: a final slash beside a regular expression
+  paths: ["ImplementationSpecific /api/(.*) app"]
+  annotations: {use-regex: "true"}
+  otherPaths: [ImplementationSpecific /shop/ other]
+  server: |
+    location ~* "^/api/(.*)" { HEADERS proxy_pass http://app; }
+    location ~* "^/shop/" { HEADERS proxy_pass http://other; }
+    location ~* "^/" { return 404; }
+  requests: [404 /shop, 200 /shop/]
+
+- name: permanent-redirect on a rule without paths
+  paths: ["host "]
+  otherPaths: [ImplementationSpecific /kept other]
+  annotations: {permanent-redirect: "https://new.test$request_uri"}
+  server: |
+    location / { return 301 https://new.test$request_uri; }
+    location /kept { HEADERS proxy_pass http://other; }
+  requests: [301 /, "301 /a?b", 200 /kept]
+- name: rewrite-target on a rule without paths
+  paths: ["host "]
+  annotations: {rewrite-target: "https://new.test/"}
+  location: rewrite "(?i)/" https://new.test/ break;
+  requests: ["302 /a?b"]
+- name: a snippet on a rule without paths
+  paths: ["host "]
+  annotations: {configuration-snippet: "if ($uri = /old) { return 308 https://new.test/; }"}
+  server: location / { SNIPPET return 404; }
+  requests: [308 /old, 404 /]
 
 - name: rewrite-target with groups
   paths: ["ImplementationSpecific /app(/|$)(.*) app"]

@@ -6,6 +6,8 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
+const maxWeight = 1_000_000
+
 // canary says which requests of another Ingress's path go to this Ingress's backend.
 type canary struct {
 	header, value, pattern, cookie string
@@ -18,9 +20,10 @@ func readCanary(a *annotations) *canary {
 		value:   a.text("canary-by-header-value"),
 		pattern: a.text("canary-by-header-pattern"),
 		cookie:  a.text("canary-by-cookie"),
-		total:   a.number("canary-weight-total", 100, 1, 1_000_000),
+		total:   a.number("canary-weight-total", 100, 1, maxWeight),
 	}
-	c.weight = a.number("canary-weight", 0, 0, c.total)
+	// As in ingress-nginx, a weight above the total sends all requests to the canary.
+	c.weight = min(a.number("canary-weight", 0, 0, maxWeight), c.total)
 	if !a.boolean("canary", false) {
 		return nil
 	}

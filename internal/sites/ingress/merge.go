@@ -175,10 +175,13 @@ func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, ca
 		}
 		canaries[p.key()] = p
 	}
-	if s := fallbackOf(host, m.sites); s != nil {
-		paths = append(paths, path{rule: s.fallback, site: s})
+	if p, ok := catchAll(host, m.sites); ok {
+		paths = append(paths, p)
 	}
 	regex := slices.ContainsFunc(paths, func(p path) bool { return !p.location && p.rule.Match.PathType == routing.PathRegex })
+	if !regex {
+		paths = append(paths, slashRedirects(paths)...)
+	}
 	slices.SortStableFunc(paths, func(a, b path) int { return cmp.Compare(b.rank(regex), a.rank(regex)) })
 	return paths, canaries
 }

@@ -34,6 +34,8 @@ type site struct {
 
 	paths              map[string][]path // by host; a host may have no paths
 	fallback           *routing.Rule     // of the default backend
+	pathless           *routing.Rule     // for pathlessHosts; may be nil
+	pathlessHosts      map[string]bool   // the hosts of rules without paths
 	claims             []*Claim
 	cas                map[string]string // the CA certificates that the translation used, by Secret name
 	authServiceProblem string
@@ -70,6 +72,12 @@ func newSite(in *networkingv1.Ingress, lookup Lookup) *site {
 	}
 	for alias, host := range aliases(in) {
 		s.paths[alias] = s.paths[host]
+		if s.pathlessHosts[host] {
+			s.pathlessHosts[alias] = true
+		}
+	}
+	if s.pathlessHosts != nil {
+		s.pathless = s.ruleWithoutPaths()
 	}
 	for from, to := range wwwRedirects(in) {
 		s.paths[from] = []path{s.redirect(routing.Match{Path: "/"}, &routing.Redirect{Status: http.StatusPermanentRedirect, Hostname: to})}
@@ -88,6 +96,12 @@ func (s *site) outdated(lookup Lookup) bool {
 }
 
 func (s *site) addRule(rule networkingv1.IngressRule) {
+	if rule.HTTP == nil && rule.Host != "" {
+		if s.pathlessHosts == nil {
+			s.pathlessHosts = map[string]bool{}
+		}
+		s.pathlessHosts[rule.Host] = true
+	}
 	paths, seen := s.paths[rule.Host]
 	if s.appRoot != "" && !seen {
 		paths = append(paths, s.redirect(routing.Match{PathType: routing.PathExact, Path: "/"},
@@ -142,14 +156,19 @@ func (s *site) path(p networkingv1.HTTPIngressPath) path {
 		rule.SatisfyAny = false
 		rule.RedirectToHTTPS = false
 	}
-	if rewrites && isURL(s.rewrite) && rule.Status == 0 { // in nginx, a rewrite to a URL is a redirect
-		location, dropsQuery := strings.CutSuffix(s.rewrite, "?")
-		answer := &routing.Answer{Status: http.StatusFound, Location: routing.Template(location), KeepQuery: !dropsQuery}
-		rule.Snippets = append(slices.Clip(rule.Snippets), &routing.Snippet{Steps: []routing.Step{{Answer: answer}}})
+	if rewrites && isURL(s.rewrite) && rule.Status == 0 {
+		s.redirectToTarget(rule)
 	} else if rewrites {
 		rule.Filters.RewritePath = &routing.PathRewrite{Type: routing.ReplaceTemplate, Value: s.rewrite}
 	}
 	return path{text: text, rule: rule, site: s}
+}
+
+// redirectToTarget applies a rewrite-target that is a URL, which nginx treats as a redirect.
+func (s *site) redirectToTarget(rule *routing.Rule) {
+	location, dropsQuery := strings.CutSuffix(s.rewrite, "?")
+	answer := &routing.Answer{Status: http.StatusFound, Location: routing.Template(location), KeepQuery: !dropsQuery}
+	rule.Snippets = append(slices.Clip(rule.Snippets), &routing.Snippet{Steps: []routing.Step{{Answer: answer}}})
 }
 
 // literalPrefix returns the text before the first special character of a regular expression. If that character makes the

@@ -101,6 +101,9 @@ func Rules(in *networkingv1.Ingress, lookup Lookup) (rules []*routing.Rule) {
 	if s.fallback != nil {
 		rules = append(rules, s.fallback)
 	}
+	if s.pathless != nil {
+		rules = append(rules, s.pathless)
+	}
 	return rules
 }
 

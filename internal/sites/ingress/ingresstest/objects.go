@@ -20,6 +20,7 @@ import (
 // New builds the Ingress NAME or NAMESPACE/NAME from lines of these forms:
 //
 //	Prefix HOST/PATH SERVICE    also Exact and ImplementationSpecific; the host may be empty, and the port is 80
+//	host HOST                   a rule without paths
 //	default SERVICE
 //	tls SECRET HOST...
 //	class NAME
@@ -39,6 +40,8 @@ func New(name string, lines ...string) *networkingv1.Ingress {
 			in.Spec.DefaultBackend = backend(words[1])
 		case "tls":
 			in.Spec.TLS = append(in.Spec.TLS, networkingv1.IngressTLS{SecretName: words[1], Hosts: words[2:]})
+		case "host":
+			in.Spec.Rules = append(in.Spec.Rules, networkingv1.IngressRule{Host: words[1]})
 		case "class":
 			in.Spec.IngressClassName = &words[1]
 		case "Prefix", "Exact", "ImplementationSpecific":
