@@ -63,6 +63,9 @@ type Config struct {
 	Discovery, OpenAPI http.Handler
 	// Aggregator finds the other API servers. It may be nil.
 	Aggregator Aggregator
+	// Roles finds the administrators outside of system:masters, who also get the reserved seats. It may be nil. Unlike
+	// Authz, it does not decide whether a request is allowed.
+	Roles auth.Rules
 	// Extra holds handlers by path prefix, such as "/holt/v1/". They run after authentication, and after their path has
 	// been authorized as a non-resource URL. Each must limit the size of the bodies that it reads.
 	Extra map[string]http.Handler

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"net/http"
 	"sync/atomic"
 	"time"
 
@@ -60,7 +59,7 @@ func (s *Server) deferWatch(w *responseWriter, r *request, serve func()) {
 
 // watchWhileConnected serves a watch. For an agent, it replaces r.http with a request that is canceled when the server is
 // cut off.
-func (s *Server) watchWhileConnected(w http.ResponseWriter, r *request, serve func()) {
+func (s *Server) watchWhileConnected(w *responseWriter, r *request, serve func()) {
 	connected := s.cfg.CutOff.connected.Load()
 	if _, agent := r.user.NodeName(); agent && connected != nil {
 		if (*connected).Err() != nil {

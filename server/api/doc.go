@@ -20,6 +20,7 @@
 //   - A write that may have been applied is repeated under its ID, which fsm applies once (repeat.go). The client gets
 //     504 only if no leader can report the outcome in time. It has no Retry-After, because a repetition could apply twice.
 //   - Limits bounds what clients can make a server hold. A request over a limit gets 429 with Retry-After.
+//   - A response is cut off when its client stops reading (package stall).
 //   - Meter counts every request once. The server that received a request records it in the audit log.
 //   - Package storage defines resource versions, limits and selectors. This package only parses them.
 //   - Stored objects are shared, so handlers change deep copies. JSON is encoded once for each revision, and protobuf

@@ -23,6 +23,7 @@ import (
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/transport/fairness"
 )
 
 // The headers between servers. The identity headers are trusted only if the peer has a server's certificate (fromServer).
@@ -98,7 +99,7 @@ type forwarder struct {
 	leadership Leadership
 	writer     *writer
 	transport  http.RoundTripper // to the other servers; if nil, writes fail on a follower
-	bodies     *quota
+	bodies     split[*fairness.Quota]
 	out        *responder
 	timeout    requestTimeout
 	log        *slog.Logger
@@ -159,16 +160,16 @@ func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
 // body reads the body of a write, within the request's timeout. The caller must call release when it is done with the
 // body. After an error, there is nothing to release.
 func (f *forwarder) body(w http.ResponseWriter, r *request, forwarded bool) (body []byte, release func(), err error) {
-	bodies := f.bodies
+	bodies := f.bodies.of(r.user)
 	if forwarded { // the forwarding server has counted the body already
-		bodies = newQuota(maxBody+bodyStep, maxBody+bodyStep)
+		bodies = fairness.NewQuota(fairness.Limits{Seats: maxBody + bodyStep, Share: maxBody + bodyStep})
 	}
 	control := http.NewResponseController(w)
 	deadline := time.Now().Add(f.timeout.of(r.query)) // deadlines use the real clock, not Config.Now
 	if err := control.SetReadDeadline(deadline); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return nil, nil, err
 	}
-	body, release, err = bodies.readBody(r.http, r.user.Name)
+	body, release, err = readBody(r.http, bodies, fairness.FlowOf(r.http.Context(), r.user))
 	if err == nil {
 		_ = control.SetReadDeadline(time.Time{}) // can only fail in the way that was ignored above
 	}

@@ -28,8 +28,7 @@ type frameWriter struct {
 	sentColumns bool
 	gzip        bool          // compress the events, which must be JSON
 	pending     *bytes.Buffer // from the pool buffers; nil while no event is buffered
-	timer       *writeTimer
-	// socket, unless nil, takes each event as one message. Then w, control and timer are nil.
+	// socket, unless nil, takes each event as one message. Then w and control are nil.
 	socket *webSocket
 }
 
@@ -46,15 +45,12 @@ func (f *frameWriter) respond(w http.ResponseWriter) {
 	w.WriteHeader(http.StatusOK)
 	f.w = w
 	f.control = http.NewResponseController(w)
-	f.timer = newWriteTimer(f.control)
 }
 
 // close ends the stream. It discards events that were not flushed.
 func (f *frameWriter) close() {
 	if f.socket != nil {
 		f.socket.close(websocket.CloseNormalClosure)
-	} else {
-		f.timer.close()
 	}
 	f.release()
 }
@@ -64,8 +60,6 @@ func (f *frameWriter) flush() error {
 	if f.socket != nil {
 		return f.sendMessage()
 	}
-	f.timer.start()
-	defer f.timer.stop()
 	if f.pending != nil {
 		if _, err := f.w.Write(f.pending.Bytes()); err != nil {
 			return err

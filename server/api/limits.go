@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"math"
 	"net/http"
-	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -16,33 +14,41 @@ import (
 )
 
 // Limits bound how many requests a server works on, and the memory that they hold. A forwarded request counts only at the
-// server that received it. No user is exempt.
+// server that received it. No user is exempt. Package fairness shares each limit among namespaces and users. On top of each
+// limit, it has a reserve of an eighth for namespaces and users that hold little, and another for administrators.
 type Limits struct {
 	// Reads and Writes are the numbers of concurrent requests, without watches and logs. The defaults are 512 and 1024.
-	// Another quarter of each is reserved for nodes, servers and leader election. One user gets at most half of each.
-	// Further requests wait, and are admitted fairly (package fairness).
+	// Nodes and servers have another quarter of each, and so has leader election. One user gets at most half of each.
+	// Further requests wait.
 	Reads, Writes int64
 	// Queue is how many reads, and how many writes, may wait. The default is four times the concurrent requests.
 	Queue int64
 	// Wait is how long a request waits for a seat before it is rejected with 429. The default is 15 s.
 	Wait time.Duration
 	// BodyBytes bounds the total size of all request bodies. The default is 256 MiB. One user gets at most half. A request
-	// that would exceed the bound gets 429.
+	// that would exceed the bound gets 429. Nodes and servers have another quarter.
 	BodyBytes int64
+	// Streams is the number of open watches, logs and other streams. The default is 32,768. One user gets at most an eighth.
+	// Nodes and servers have a separate, larger limit.
+	Streams int64
 }
 
 const (
 	defaultReads     = 512
 	defaultWrites    = 1024
 	defaultBodyBytes = 256 << 20
+	defaultStreams   = 32768
 	defaultWait      = 15 * time.Second
 	// queueFactor is how many requests may wait for each seat.
 	queueFactor = 4
-	// systemSeatsDivisor sizes the additional gate for the cluster's own requests, which has a quarter as many seats.
-	systemSeatsDivisor = 4
-	// maxStreams bounds the watches and logs that one user has open on one server. It is enough for any
-	// well-behaved client, but too few to exhaust the server's memory.
-	maxStreams = 4096
+	// systemDivisor sizes the additional limits for the cluster's own requests, which are a quarter as large.
+	systemDivisor = 4
+	// reserveDivisor sizes the reserves of each limit.
+	reserveDivisor = 8
+	// streamShareDivisor gives one user 4,096 streams by default, which is enough for any well-behaved client.
+	streamShareDivisor = 8
+	// machineStreamsFactor leaves room for the watches of thousands of nodes.
+	machineStreamsFactor = 16
 )
 
 func (l Limits) withDefaults() Limits {
@@ -55,6 +61,9 @@ func (l Limits) withDefaults() Limits {
 	if l.BodyBytes <= 0 {
 		l.BodyBytes = defaultBodyBytes
 	}
+	if l.Streams <= 0 {
+		l.Streams = defaultStreams
+	}
 	if l.Wait <= 0 {
 		l.Wait = defaultWait
 	}
@@ -63,23 +72,49 @@ func (l Limits) withDefaults() Limits {
 
 // bounds holds the gates and quotas that all clients of one server share.
 type bounds struct {
-	reads, writes   lane
-	bodies, streams *quota
-	reports         reportPacer
+	reads, writes lane
+	bodies        split[*fairness.Quota]
+	streams       split[*fairness.Streams]
+	reports       reportPacer
 }
 
-// lane holds the two gates of reads or of writes. system is for nodes, servers and leader election, and all for other
-// requests.
-type lane struct{ all, system *fairness.Gate }
+// split holds one limit for nodes and servers, and one for all other clients, so that neither can use up the other's.
+type split[T any] struct{ machines, clients T }
+
+func (s split[T]) of(u auth.User) T {
+	if fairness.IsMachine(u) {
+		return s.machines
+	}
+	return s.clients
+}
+
+// lane holds the gates of reads or of writes.
+type lane struct {
+	gates  split[*fairness.Gate]
+	leases *fairness.Gate
+}
 
 func newBounds(l Limits) bounds {
+	streams := func(total int64) *fairness.Streams {
+		limits := sharesOf(total)
+		limits.Share = int(max(1, l.Streams/streamShareDivisor))
+		return fairness.NewStreams(limits)
+	}
 	return bounds{
-		reads:   l.lane(l.Reads),
-		writes:  l.lane(l.Writes),
-		bodies:  newQuota(l.BodyBytes, max(1, l.BodyBytes/2)),
-		streams: newQuota(math.MaxInt64, maxStreams),
+		reads:  l.lane(l.Reads),
+		writes: l.lane(l.Writes),
+		bodies: split[*fairness.Quota]{
+			machines: fairness.NewQuota(sharesOf(l.BodyBytes / systemDivisor)),
+			clients:  fairness.NewQuota(sharesOf(l.BodyBytes)),
+		},
+		streams: split[*fairness.Streams]{machines: streams(l.Streams * machineStreamsFactor), clients: streams(l.Streams)},
 		reports: newReportPacer(),
 	}
+}
+
+// sharesOf returns the limits for a total of which one user gets half.
+func sharesOf(total int64) fairness.Limits {
+	return fairness.Limits{Seats: int(total), Share: int(max(1, total/2)), Reserve: int(total / reserveDivisor)}
 }
 
 func (l Limits) lane(seats int64) lane {
@@ -88,25 +123,24 @@ func (l Limits) lane(seats int64) lane {
 		if queue <= 0 {
 			queue = queueFactor * seats
 		}
-		return fairness.New(fairness.Limits{
-			Seats:      int(seats),
-			Share:      int(max(1, seats/2)),
-			Queue:      int(queue),
-			QueueShare: int(max(1, queue/2)),
-			Wait:       l.Wait,
-		})
+		limits := sharesOf(seats)
+		limits.Queue = int(queue)
+		limits.QueueShare = int(max(1, queue/2))
+		limits.Wait = l.Wait
+		return fairness.New(limits)
 	}
-	return lane{all: gate(seats), system: gate(max(1, seats/systemSeatsDivisor))}
+	systemSeats := max(1, seats/systemDivisor)
+	return lane{gates: split[*fairness.Gate]{machines: gate(systemSeats), clients: gate(seats)}, leases: gate(systemSeats)}
 }
 
-// of returns the gate of a request. The leader election of every client uses the system's gate, because nothing works
-// without a leader. Each user gets only a fair share there too.
+// of returns the gate of a request. Leader election has its own gate, because an operator does nothing without its Lease.
+// Any namespace can fill that gate, so nodes and servers do not use it.
 func (l lane) of(u auth.User, i RequestInfo) *fairness.Gate {
-	leases := i.Group == "coordination.k8s.io" && i.Resource == "leases" && i.Name != ""
-	if leases || u.In(auth.NodesGroup) || u.In(auth.ServersGroup) {
-		return l.system
+	lease := i.Group == "coordination.k8s.io" && i.Resource == "leases" && i.Name != ""
+	if lease && !fairness.IsMachine(u) {
+		return l.leases
 	}
-	return l.all
+	return l.gates.of(u)
 }
 
 // Load is how many requests a server works on, and how many wait.
@@ -121,53 +155,34 @@ func (s *Server) Load() Load {
 }
 
 func (l lane) load() (in, waiting int) {
-	in, waiting = l.all.Load()
-	systemIn, systemWaiting := l.system.Load()
-	return in + systemIn, waiting + systemWaiting
-}
-
-// quota bounds the total and each user's share of an amount, such as bytes or streams.
-type quota struct {
-	total, perUser int64
-
-	mu     sync.Mutex
-	held   int64            // guarded by mu
-	heldBy map[string]int64 // guarded by mu; users at 0 have no entry
-}
-
-func newQuota(total, perUser int64) *quota {
-	return &quota{total: total, perUser: perUser, heldBy: map[string]int64{}}
-}
-
-// take reserves n for user. It returns false, and reserves nothing, if that would exceed a limit.
-func (q *quota) take(user string, n int64) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.held+n > q.total || q.heldBy[user]+n > q.perUser {
-		return false
+	for _, gate := range []*fairness.Gate{l.gates.clients, l.gates.machines, l.leases} {
+		gateIn, gateWaiting := gate.Load()
+		in += gateIn
+		waiting += gateWaiting
 	}
-	q.held += n
-	q.heldBy[user] += n
-	return true
+	return in, waiting
 }
 
-func (q *quota) giveBack(user string, n int64) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.held -= n
-	q.heldBy[user] -= n
-	if q.heldBy[user] <= 0 {
-		delete(q.heldBy, user)
+// markAdministrator returns a request that all limits count as an administrator's, if the user's roles allow everything.
+// Otherwise it returns r.
+func (s *Server) markAdministrator(r *http.Request, user auth.User) *http.Request {
+	if s.cfg.Roles == nil {
+		return r
 	}
+	ctx := fairness.WithAdministrator(r.Context(), s.cfg.Roles, user)
+	if ctx == r.Context() {
+		return r
+	}
+	return r.WithContext(ctx)
 }
 
 func errBusy(what string) error { return apierrors.NewTooManyRequests(what, retrySeconds) }
 
 // withSeat waits for a seat in the lane, and then serves the request.
 func (s *Server) withSeat(l lane, w *responseWriter, r *http.Request, user auth.User, i RequestInfo, serve func()) {
-	seat, err := l.of(user, i).Enter(r.Context(), user.Name)
+	seat, err := l.of(user, i).Enter(r.Context(), fairness.FlowOf(r.Context(), user))
 	if errors.Is(err, fairness.ErrBusy) {
-		err = errBusy("too many requests are under way for this user or on this server; try again later")
+		err = errBusy("too many requests are under way for this user or namespace, or on this server; try again later")
 	}
 	if err != nil {
 		s.out.fail(w, r, err)
@@ -186,13 +201,18 @@ func (x *responseWriter) leaveSeat() {
 	}
 }
 
-// serveCountedStream serves a watch or a log, and counts it against the user's limit for as long as it is open.
-func (s *Server) serveCountedStream(w http.ResponseWriter, r *request, serve func()) {
-	if !s.bounds.streams.take(r.user.Name, 1) {
-		s.out.fail(w, r.http, errBusy("this user has too many open watches and log streams; try again later"))
+// serveCountedStream serves a watch or a log, and counts it against the user's limit for as long as it is open. It replaces
+// r.http with a request that is canceled if the stream is evicted.
+func (s *Server) serveCountedStream(w *responseWriter, r *request, serve func()) {
+	ctx := r.http.Context()
+	ctx, stream, err := s.bounds.streams.of(r.user).Open(ctx, fairness.FlowOf(ctx, r.user))
+	if err != nil {
+		s.out.fail(w, r.http, errBusy("this user or namespace has too many open watches and log streams; try again later"))
 		return
 	}
-	defer s.bounds.streams.giveBack(r.user.Name, 1)
+	defer stream.Close()
+	r.http = r.http.WithContext(ctx)
+	w.stream = ctx
 	serve()
 }
 
@@ -201,17 +221,17 @@ const bodyStep = 64 << 10
 
 // readBody reads the whole body of a write. Its bytes count against the user's quota until release is called. After an
 // error, they have already been released.
-func (q *quota) readBody(r *http.Request, user string) (body []byte, release func(), err error) {
+func readBody(r *http.Request, q *fairness.Quota, flow fairness.Flow) (body []byte, release func(), err error) {
 	if e := r.Header.Get("Content-Encoding"); e != "" && e != "identity" {
 		return nil, nil, errMediaType(acceptedTypes + " (not compressed)")
 	}
 	var buf bytes.Buffer
-	counted := int64(0)
-	release = func() { q.giveBack(user, counted) }
+	counted := 0
+	release = func() { q.GiveBack(flow, counted) }
 	for {
-		if !q.take(user, bodyStep) {
+		if !q.Take(flow, bodyStep) {
 			release()
-			return nil, nil, errBusy("this user or this server has reached the memory limit for request bodies; try again later")
+			return nil, nil, errBusy("this user, namespace or server has reached the memory limit for request bodies; try again later")
 		}
 		if counted == 0 {
 			buf.Grow(int(min(max(r.ContentLength, 0), bodyStep)) + bytes.MinRead)
@@ -220,8 +240,8 @@ func (q *quota) readBody(r *http.Request, user string) (body []byte, release fun
 		_, err := io.CopyN(&buf, r.Body, bodyStep)
 		switch {
 		case errors.Is(err, io.EOF):
-			spare := counted - int64(buf.Len())
-			q.giveBack(user, spare)
+			spare := counted - buf.Len()
+			q.GiveBack(flow, spare)
 			counted -= spare
 			return buf.Bytes(), release, nil
 		case err != nil:

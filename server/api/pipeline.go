@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/impersonation"
+	"github.com/holt-project/holt/server/transport/stall"
 )
 
 // ServeHTTP serves every request of the API.
@@ -20,6 +21,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet {
 		growStack()
 	}
+	w, finish := stall.Guard(w)
+	defer finish()
 	x := begin(w, r)
 	defer x.end(s.cfg.Meter)
 	defer s.recovered(x, r)
@@ -76,6 +79,7 @@ func (s *Server) serveProtected(x *responseWriter, r *http.Request) {
 		return
 	}
 
+	r = s.markAdministrator(r, user)
 	s.log.Debug("request", "id", x.id, "user", user.Name, "verb", info.Verb, "path", info.Path)
 	// Each handler below sends its own error responses.
 	if open := s.open.handler(r.URL.Path); open != nil {

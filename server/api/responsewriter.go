@@ -2,6 +2,7 @@ package api
 
 import (
 	"bufio"
+	"context"
 	"net"
 	"net/http"
 	"sync/atomic"
@@ -42,6 +43,8 @@ type responseWriter struct {
 	// seat is the request's place in its gate, while seated is true.
 	seat   fairness.Seat
 	seated atomic.Bool
+	// stream is the context of a counted stream, and nil for other requests.
+	stream context.Context
 	// watch, unless nil, serves the request once the functions that have checked and routed it have returned.
 	watch func()
 }
@@ -100,10 +103,19 @@ func (x *responseWriter) Write(p []byte) (int, error) {
 // Unwrap is for http.ResponseController.
 func (x *responseWriter) Unwrap() http.ResponseWriter { return x.ResponseWriter }
 
-// Hijack serves handlers that take over the connection without a ResponseController.
+// Hijack serves handlers that take over the connection without a ResponseController. The relay of an exec or a
+// port-forward ignores its context, so an eviction closes the connection.
 func (x *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	x.code = http.StatusSwitchingProtocols
-	return http.NewResponseController(x.ResponseWriter).Hijack()
+	conn, buffered, err := http.NewResponseController(x.ResponseWriter).Hijack()
+	if err == nil && x.stream != nil {
+		context.AfterFunc(x.stream, func() {
+			if fairness.Evicted(x.stream) {
+				_ = conn.Close() // fails only if the handler has closed it already
+			}
+		})
+	}
+	return conn, buffered, err
 }
 
 // Flush implements http.Flusher. FlushError also returns the error.

@@ -20,10 +20,14 @@ type slowReader struct {
 	once  sync.Once
 	past  chan struct{} // closed when a write has no more time
 	calls int           // of SetWriteDeadline
+	first time.Time     // of the first call
 }
 
 func (r *slowReader) SetWriteDeadline(t time.Time) error {
 	r.calls++
+	if r.calls == 1 {
+		r.first = time.Now()
+	}
 	if !t.After(time.Now()) {
 		r.once.Do(func() { close(r.past) })
 	}
@@ -63,8 +67,9 @@ func TestAClientThatDoesNotReadIsCutOff(t *testing.T) {
 func TestAQuietWatchHasNoDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begin := time.Now()
-		if w := watchWith(t, newClusterOf(t, fsm.New(kinds.Builtin().Schema(), 0)), false); w.calls != 0 {
-			t.Errorf("%d deadlines were set", w.calls)
+		w := watchWith(t, newClusterOf(t, fsm.New(kinds.Builtin().Schema(), 0)), false)
+		if w.calls != 1 || w.first.Sub(begin) < time.Hour {
+			t.Errorf("%d deadlines were set, the first after %s; want only the one for the end of the response", w.calls, w.first.Sub(begin))
 		}
 		if time.Since(begin) < time.Hour {
 			t.Errorf("the watch ended after %s", time.Since(begin))

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/gorilla/websocket"
+
+	"github.com/holt-project/holt/server/transport/stall"
 )
 
 const (
@@ -30,7 +32,7 @@ type webSocket struct {
 // returns nil, and the error response has already been sent.
 func acceptWebSocket(w http.ResponseWriter, r *http.Request, protocols []string, cancel func()) *webSocket {
 	// Kubernetes checks no origin either, and its clients send arbitrary origins.
-	upgrader := websocket.Upgrader{Subprotocols: protocols, HandshakeTimeout: writeTimeout, CheckOrigin: func(*http.Request) bool { return true }}
+	upgrader := websocket.Upgrader{Subprotocols: protocols, HandshakeTimeout: stall.Timeout, CheckOrigin: func(*http.Request) bool { return true }}
 	conn, err := upgrader.Upgrade(w, r, http.Header{headerAuditID: w.Header().Values(headerAuditID)})
 	if err != nil {
 		return nil
@@ -50,7 +52,7 @@ func acceptWebSocket(w http.ResponseWriter, r *http.Request, protocols []string,
 }
 
 func (s *webSocket) send(kind int, data []byte) error {
-	if err := s.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+	if err := s.conn.SetWriteDeadline(time.Now().Add(stall.Timeout)); err != nil {
 		return err
 	}
 	return s.conn.WriteMessage(kind, data)
@@ -81,7 +83,7 @@ func (s *webSocket) sendLog(log io.Reader) {
 
 // close sends a close message and waits briefly for the client to leave. It closes the connection even if that fails.
 func (s *webSocket) close(code int) {
-	if s.conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(code, ""), time.Now().Add(writeTimeout)) == nil {
+	if s.conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(code, ""), time.Now().Add(stall.Timeout)) == nil {
 		select {
 		case <-s.gone:
 		case <-time.After(closeTimeout):

@@ -18,6 +18,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/plaintext"
+	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/transport/fairness"
 	"github.com/holt-project/holt/server/transport/serviceclient"
@@ -31,7 +32,7 @@ const (
 )
 
 // callLimits bound the calls to one webhook, and share them between users.
-var callLimits = fairness.Limits{Seats: 256, Share: 128, Queue: 4096, QueueShare: 2048, Wait: 15 * time.Second}
+var callLimits = fairness.Limits{Seats: 256, Share: 128, Reserve: 32, Queue: 4096, QueueShare: 2048, Wait: 15 * time.Second}
 
 // send makes the calls concurrently, and returns when all have finished. A call that fails keeps its error, and call.result
 // applies the webhook's failure policy to it.
@@ -58,7 +59,8 @@ func (t *attempt) send(ctx context.Context, calls ...*call) {
 
 // review sends an AdmissionReview and checks the response. v1 and v1beta1 have the same fields.
 func (h *webhook) review(ctx context.Context, clients *serviceclient.Pool, v *version) (*admissionv1.AdmissionResponse, error) {
-	seat, err := h.gate.Enter(ctx, v.request.UserInfo.Username)
+	user := auth.User{Name: v.request.UserInfo.Username, Groups: v.request.UserInfo.Groups}
+	seat, err := h.gate.Enter(ctx, fairness.FlowOf(ctx, user))
 	if err != nil {
 		return nil, err
 	}

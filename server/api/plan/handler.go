@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -13,16 +12,19 @@ import (
 	"github.com/holt-project/holt/internal/holtapi/planapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/fairness"
 )
 
 // The bounds of plans.
 const (
 	maxObjects = 5000
-	maxPlans   = 2 // at once on a server, and one for each user
 	maxWrites  = 50_000
 	maxBytes   = 64 << 20 // of new objects, of events, and of the objects that a report compares
 	timeLimit  = time.Minute
 )
+
+// limits bound the plans that run at once on a server. Further requests do not wait.
+var limits = fairness.Limits{Seats: 2, Share: 1, Reserve: 1}
 
 var (
 	errTooLarge = fmt.Errorf("the plan stopped at %d writes or %d MiB; try again with fewer objects or replicas", maxWrites, maxBytes>>20)
@@ -36,8 +38,8 @@ type Handler struct {
 	// Wire creates a separate set of a server's parts for a fork.
 	Wire func(*fsm.Store, *Log) (Parts, error)
 
-	mu    sync.Mutex
-	users []string // with a plan in progress; guarded by mu
+	createGate sync.Once
+	gate       *fairness.Gate
 }
 
 // Serve answers the request of an authenticated user.
@@ -46,12 +48,13 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only POST is allowed here")
 		return
 	}
-	if !h.enter(user.Name) {
-		w.Header().Set("Retry-After", "1")
-		admin.WriteStatus(w, http.StatusTooManyRequests, "other plans are in progress; try again in a moment")
+	h.createGate.Do(func() { h.gate = fairness.New(limits) })
+	seat, err := h.gate.Enter(r.Context(), fairness.FlowOf(r.Context(), user))
+	if err != nil {
+		admin.WriteBusy(w, "other plans are in progress; try again in a moment")
 		return
 	}
-	defer h.leave(user.Name)
+	defer seat.Leave()
 	ctx, cancel := context.WithTimeoutCause(r.Context(), timeLimit, errTooSlow)
 	defer cancel()
 	// A slow client must not keep its place. Both calls fail only on a closed connection.
@@ -88,22 +91,6 @@ func readRequest(w http.ResponseWriter, r *http.Request) (planapi.Request, error
 		err = fmt.Errorf("it has more than %d objects; split them into several plans", maxObjects)
 	}
 	return req, err
-}
-
-func (h *Handler) enter(user string) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.users) == maxPlans || slices.Contains(h.users, user) {
-		return false
-	}
-	h.users = append(h.users, user)
-	return true
-}
-
-func (h *Handler) leave(user string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.users = slices.DeleteFunc(h.users, func(name string) bool { return name == user })
 }
 
 func (h *Handler) plan(ctx context.Context, req planapi.Request, user auth.User) (*planapi.Report, error) {

@@ -30,7 +30,7 @@ import (
 const Path = "/holt/v1/console/live"
 
 // limits bound the streams of one server. A share is that of one user.
-var limits = fairness.Limits{Seats: 256, Share: 64}
+var limits = fairness.Limits{Seats: 256, Share: 64, Reserve: 16}
 
 // Config has the parts of a server that the hub reads. All are required.
 type Config struct {
@@ -63,8 +63,8 @@ type Member struct {
 
 // Hub serves Path.
 type Hub struct {
-	cfg  Config
-	gate *fairness.Gate
+	cfg     Config
+	streams *fairness.Streams
 
 	mu      sync.Mutex
 	viewers int
@@ -72,7 +72,7 @@ type Hub struct {
 }
 
 // New creates a Hub. It does no work until the first viewer connects.
-func New(cfg Config) *Hub { return &Hub{cfg: cfg, gate: fairness.New(limits)} }
+func New(cfg Config) *Hub { return &Hub{cfg: cfg, streams: fairness.NewStreams(limits)} }
 
 // Serve answers the request of an authenticated user.
 func (h *Hub) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
@@ -81,12 +81,14 @@ func (h *Hub) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
 		admin.WriteStatus(w, http.StatusBadRequest, "the namespace parameter is invalid: specify one namespace, or leave it out")
 		return
 	}
-	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many consoles are open on this server: close some browser tabs, or use another server")
+	const busy = "too many consoles are open on this server: close some browser tabs, or use another server"
+	seated, leave, ok := admin.StreamOfGet(w, r, h.streams, user, busy)
 	if !ok {
 		return
 	}
 	defer leave()
-	jsonstream.Serve(w, r, func(ctx context.Context, send jsonstream.Send) {
+	// An evicted stream just ends. The console then reconnects, and shows the message above until there is room.
+	jsonstream.Serve(w, r.WithContext(seated), func(ctx context.Context, send jsonstream.Send) {
 		running := h.join()
 		defer h.leave()
 		select {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/diagnosis/summary"
+	"github.com/holt-project/holt/server/transport/admin"
 	"github.com/holt-project/holt/server/transport/jsonstream"
 )
 
@@ -38,10 +39,11 @@ type viewer struct {
 	described        summary.Viewer
 }
 
-// stream sends Updates until ctx ends or the client goes away. If nothing changes, it sends an empty Update every maxGap.
+// stream sends Updates until ctx ends, the client goes away or its service account is deleted. If nothing changes, it sends an
+// empty Update every maxGap.
 func (v *viewer) stream(ctx context.Context, send jsonstream.Send) {
 	var lastSent time.Time
-	for ctx.Err() == nil {
+	for ctx.Err() == nil && !admin.AccountDeleted(v.cfg.Store.View(), v.user) {
 		now := time.Now()
 		m := v.update(now)
 		if !m.empty() || now.Sub(lastSent) >= maxGap {

@@ -27,7 +27,7 @@ const (
 )
 
 // limits bound the requests of one server. A share is that of one user.
-var limits = fairness.Limits{Seats: 8, Share: 4, Queue: 256, QueueShare: 64, Wait: 10 * time.Second}
+var limits = fairness.Limits{Seats: 8, Share: 4, Reserve: 2, Queue: 256, QueueShare: 64, Wait: 10 * time.Second}
 
 // Config has the parts of a server that the handler reads.
 type Config struct {
@@ -58,7 +58,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 		admin.WriteStatus(w, http.StatusForbidden, fmt.Sprintf("user %q is not allowed to get %s in %s; ask for the view role in that namespace",
 			user.Name, diagnosis.Label(key), key.Namespace))
 	default:
-		leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many requests for app details are in progress; try again in a moment")
+		leave, ok := admin.SeatOfGet(w, r, h.gate, user, "too many requests for app details are in progress; try again in a moment")
 		if !ok {
 			return
 		}

@@ -27,7 +27,7 @@ const (
 )
 
 // limits bound the examinations of one server. A share is that of one user.
-var limits = fairness.Limits{Seats: 8, Share: 4, Queue: 256, QueueShare: 64, Wait: 15 * time.Second}
+var limits = fairness.Limits{Seats: 8, Share: 4, Reserve: 2, Queue: 256, QueueShare: 64, Wait: 15 * time.Second}
 
 // Diagnoses serves whyapi.Path.
 type Diagnoses struct {
@@ -44,7 +44,7 @@ func NewDiagnoses(state raftlog.State, cfg diagnosis.Config, authz admission.Aut
 
 // Serve answers the request of an authenticated user.
 func (h *Diagnoses) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
-	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many \"holt why\" requests are in progress; try again in a moment")
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user, "too many \"holt why\" requests are in progress; try again in a moment")
 	if !ok {
 		return
 	}

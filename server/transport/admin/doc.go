@@ -9,5 +9,7 @@
 // Writes of objects have their own forwarder in package api. They carry a request ID, so they can be repeated even when
 // their outcome is unknown.
 //
+// Holt's own routes also use this package to take a seat (seat.go), and to end the stream of a deleted account (account.go).
+//
 // Any goroutine may use a Forwarder.
 package admin

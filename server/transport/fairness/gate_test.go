@@ -42,7 +42,7 @@ func (c *client) run(ctx context.Context, g *fairness.Gate, wg *sync.WaitGroup) 
 
 func (c *client) once(ctx context.Context, g *fairness.Gate) {
 	began := time.Now()
-	seat, err := g.Enter(ctx, c.name)
+	seat, err := g.Enter(ctx, named(c.name))
 	waited := time.Since(began)
 	if err == nil {
 		time.Sleep(c.takes)
@@ -132,7 +132,7 @@ func TestSlowRequestsCountForAsLongAsTheyTake(t *testing.T) {
 func TestBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := fairness.New(fairness.Limits{Seats: 1, Share: 1, Queue: 3, QueueShare: 2, Wait: time.Second})
-		seat, err := g.Enter(t.Context(), "a")
+		seat, err := g.Enter(t.Context(), named("a"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,7 +140,7 @@ func TestBounds(t *testing.T) {
 		results := make(chan error, 3)
 		enter := func(ctx context.Context, name string) {
 			go func() {
-				_, err := g.Enter(ctx, name)
+				_, err := g.Enter(ctx, named(name))
 				results <- err
 			}()
 			synctest.Wait()
@@ -148,11 +148,11 @@ func TestBounds(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		enter(t.Context(), "a")
 		enter(ctx, "a")
-		if _, err := g.Enter(t.Context(), "a"); !errors.Is(err, fairness.ErrBusy) || time.Since(began) > 0 {
+		if _, err := g.Enter(t.Context(), named("a")); !errors.Is(err, fairness.ErrBusy) || time.Since(began) > 0 {
 			t.Errorf("over the flow's queue: %v", err)
 		}
 		enter(t.Context(), "b")
-		if _, err := g.Enter(t.Context(), "c"); !errors.Is(err, fairness.ErrBusy) {
+		if _, err := g.Enter(t.Context(), named("b")); !errors.Is(err, fairness.ErrBusy) {
 			t.Errorf("over all queues: %v", err)
 		}
 		cancel()
@@ -165,7 +165,7 @@ func TestBounds(t *testing.T) {
 			}
 		}
 		seat.Leave()
-		if seat, err = g.Enter(t.Context(), "c"); err != nil {
+		if seat, err = g.Enter(t.Context(), named("c")); err != nil {
 			t.Error(err)
 		}
 		seat.Leave()
@@ -204,7 +204,7 @@ func TestGateProperties(t *testing.T) {
 					time.Sleep(v.at)
 					ctx, cancel := context.WithTimeout(context.Background(), v.by)
 					defer cancel()
-					seat, err := g.Enter(ctx, fmt.Sprint(v.flow))
+					seat, err := g.Enter(ctx, named(fmt.Sprint(v.flow)))
 					if err != nil {
 						return
 					}
@@ -236,7 +236,7 @@ func BenchmarkEnter(b *testing.B) {
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
-			seat, err := g.Enter(context.Background(), "user")
+			seat, err := g.Enter(context.Background(), named("user"))
 			if err != nil {
 				b.Fatal(err)
 			}

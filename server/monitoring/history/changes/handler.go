@@ -17,7 +17,7 @@ import (
 const queryTimeout = 20 * time.Second
 
 // queryLimits limit the concurrent queries on one server. The shares apply to each user.
-var queryLimits = fairness.Limits{Seats: 4, Share: 2, Queue: 256, QueueShare: 64, Wait: 15 * time.Second}
+var queryLimits = fairness.Limits{Seats: 4, Share: 2, Reserve: 1, Queue: 256, QueueShare: 64, Wait: 15 * time.Second}
 
 // Serve handles the request of an authenticated user. It works without a leader. Every 403 and 404 must contain the words
 // "the history", because that is how holt history tells them from the errors of a server without this route.
@@ -41,7 +41,7 @@ func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 // answer runs the search and writes the response. The search fails only when ctx ends, so its error is reported as a slow
 // disk. An unreadable file shows up as a gap instead.
 func (h *History) answer(w http.ResponseWriter, r *http.Request, user auth.User, s *search) {
-	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many history queries are in progress: try again in a moment")
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user, "too many history queries are in progress: try again in a moment")
 	if !ok {
 		return
 	}

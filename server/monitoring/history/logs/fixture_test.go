@@ -67,7 +67,7 @@ func inCluster(t *testing.T, nodes int, test func(*cluster)) {
 		c := &cluster{T: t, nodes: map[string]*node{}}
 		dir := t.TempDir()
 		schema := fsm.NewSchema(nil, resource[corev1.Pod]("pods"), resource[corev1.Node]("nodes"), resource[corev1.Namespace]("namespaces"),
-			resource[metav1.PartialObjectMetadata]("jobs.batch"))
+			resource[metav1.PartialObjectMetadata]("jobs.batch"), resource[corev1.ServiceAccount]("serviceaccounts"))
 		c.cfg = logs.Config{Store: fsm.New(schema, 16), Authz: c, Linearize: func(context.Context) error { return nil },
 			Agent: func(n *corev1.Node) (*url.URL, http.RoundTripper, error) {
 				return &url.URL{Path: "/"}, c.nodes[n.Name], nil
@@ -187,8 +187,12 @@ type client struct {
 }
 
 func (c *cluster) open(query string) *client {
+	return c.openAs(logs.New(c.cfg), auth.User{Name: "ann"}, query)
+}
+
+func (c *cluster) openAs(handler *logs.Handler, user auth.User, query string) *client {
 	w := &client{ResponseRecorder: httptest.NewRecorder(), t: c.T}
-	go logs.New(c.cfg).Serve(w, httptest.NewRequestWithContext(c.Context(), http.MethodGet, logsapi.Path+"?"+query, nil), auth.User{Name: "ann"})
+	go handler.Serve(w, httptest.NewRequestWithContext(c.Context(), http.MethodGet, logsapi.Path+"?"+query, nil), user)
 	synctest.Wait()
 	return w
 }

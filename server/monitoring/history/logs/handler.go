@@ -33,13 +33,17 @@ type Handler struct {
 	cfg Config
 	// A stream holds a seat in streams for as long as it is open. It holds one in backlogs only while it sends the backlog,
 	// which takes the most memory.
-	streams, backlogs *fairness.Gate
+	streams  *fairness.Streams
+	backlogs *fairness.Gate
 }
 
 // New returns the handler.
 func New(cfg Config) *Handler {
-	return &Handler{cfg, fairness.New(fairness.Limits{Seats: 128, Share: 32}),
-		fairness.New(fairness.Limits{Seats: 8, Share: 4, Queue: 128, QueueShare: 32, Wait: 15 * time.Second})}
+	return &Handler{
+		cfg:      cfg,
+		streams:  fairness.NewStreams(fairness.Limits{Seats: 128, Share: 32, Reserve: 8}),
+		backlogs: fairness.New(fairness.Limits{Seats: 8, Share: 4, Reserve: 2, Queue: 128, QueueShare: 32, Wait: 15 * time.Second}),
+	}
 }
 
 // Serve answers the request of an authenticated user.
@@ -50,12 +54,12 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 		return
 	}
 	const busy = "too many log streams are open: close some, or try again in a moment"
-	leave, ok := admin.SeatOfGet(w, r, h.streams, user.Name, busy)
+	seated, leave, ok := admin.StreamOfGet(w, r, h.streams, user, busy)
 	if !ok {
 		return
 	}
 	defer leave()
-	backlogSent, ok := admin.SeatOfGet(w, r, h.backlogs, user.Name, busy)
+	backlogSent, ok := admin.SeatOfGet(w, r.WithContext(seated), h.backlogs, user, busy)
 	if !ok {
 		return
 	}
@@ -72,6 +76,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 		admin.WriteStatus(w, http.StatusNotFound, fmt.Sprintf("%s %q does not exist: check the name; the logs of a deleted namespace are not kept",
 			logsapi.TextNamespace, q.app.Namespace))
 	default:
-		jsonstream.Serve(w, r, func(ctx context.Context, send jsonstream.Send) { s.run(ctx, send, backlogSent) })
+		// The connection must outlast an eviction, so that the client gets the reason in the last message.
+		jsonstream.Serve(w, r, func(connected context.Context, send jsonstream.Send) { s.run(connected, seated, send, backlogSent) })
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/fairness"
 	"github.com/holt-project/holt/server/transport/jsonstream"
 )
 
@@ -72,21 +74,28 @@ func (s *stream) forbidden() error {
 }
 
 // run sends the backlog, and then further lines for as long as more can come. The first error ends the stream, and the
-// client gets it in the last message.
-func (s *stream) run(ctx context.Context, send jsonstream.Send, backlogSent func()) {
-	ctx, cancel := context.WithCancel(ctx)
+// client gets it in the last message. connected is canceled when the client leaves, and seated when the stream is evicted.
+func (s *stream) run(connected, seated context.Context, send jsonstream.Send, backlogSent func()) {
+	ctx, cancel := context.WithCancel(seated)
 	defer s.calls.group.Wait()
 	defer cancel()
+	stop := context.AfterFunc(connected, cancel)
+	defer stop()
 	s.out.send = send
 	err := s.sendBacklog(ctx)
 	backlogSent()
 	for err == nil && (s.follow || s.calls.open > 0 || len(s.due()) > 0) {
 		err = s.sendMore(ctx)
 	}
-	if err == nil {
+	switch {
+	case err == nil:
 		err = s.nothingFound()
+	case fairness.Evicted(seated):
+		err = fairness.ErrEvicted
+	case seated.Err() != nil: // the client has left, or the server is stopping
+		return
 	}
-	s.out.end(ctx, err) // a failed write is ignored, because the client has left or the server is stopping
+	s.out.end(connected, err) // a failed write is ignored, because the client has left or the server is stopping
 }
 
 func (s *stream) sendBacklog(ctx context.Context) error {
@@ -127,6 +136,9 @@ func (s *stream) sendMore(ctx context.Context) error {
 
 // refresh picks up changes to the user's permissions and to the pods.
 func (s *stream) refresh(ctx context.Context) error {
+	if admin.AccountDeleted(s.Store.View(), s.user) {
+		return errors.New("your service account was deleted")
+	}
 	s.may = rights.Of(ctx, s.Authz, s.user)
 	s.watchPods()
 	if now, ok := s.Store.View().Get(s.namespace.Key); !ok || now.Value.GetUID() != s.namespace.Value.GetUID() {

@@ -27,7 +27,7 @@ const (
 )
 
 // limits restrict the concurrent queries on one server. The shares apply to each user.
-var limits = fairness.Limits{Seats: 8, Share: 2, Queue: 256, QueueShare: 64, Wait: 10 * time.Second}
+var limits = fairness.Limits{Seats: 8, Share: 2, Reserve: 2, Queue: 256, QueueShare: 64, Wait: 10 * time.Second}
 
 var ranges = map[string]table.Range{"hour": table.Hour, "day": table.Day}
 
@@ -63,7 +63,7 @@ func (h *History) admit(w http.ResponseWriter, r *http.Request, user auth.User, 
 		admin.WriteStatus(w, http.StatusNotFound, "this server keeps no history of metrics; to turn it on, remove --history=false and restart the server")
 		return
 	}
-	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many metrics queries are in progress: try again in a moment")
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user, "too many metrics queries are in progress: try again in a moment")
 	if !ok {
 		return
 	}
