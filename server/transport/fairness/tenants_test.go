@@ -27,7 +27,7 @@ func TestANamespaceGetsOneShareOfAGate(t *testing.T) {
 		single := &client{name: accountName("shop", 0), loops: 20, takes: 100 * time.Millisecond}
 		clients := []*client{single}
 		for i := range 10 {
-			clients = append(clients, &client{name: accountName("shop-2", i), loops: 1 + 5*i, takes: 100 * time.Millisecond})
+			clients = append(clients, &client{name: accountName("shop-2", i), loops: 6 + 5*i, takes: 100 * time.Millisecond})
 		}
 		run(t, limits, clients...)
 		if single.served < 390 {
