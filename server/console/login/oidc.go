@@ -65,7 +65,12 @@ func (l *Logins) finish(r *http.Request, flow *oidc.CodeFlow, key Key) (string, 
 	case !key.open(query.Get("state"), &s), time.Now().Unix() > s.Expires, s.Attempt.Redirect != gate.Origin(r)+gate.PathCallback:
 		return "", errors.New("the login took too long, or was not started from this console: log in again")
 	case query.Has("error"):
-		return "", fmt.Errorf("the OIDC provider rejected the login: %s %s", query.Get("error"), query.Get("error_description"))
+		retry, err := flow.Rejected(r.Context(), s.Attempt, query.Get("error"), query.Get("error_description"))
+		if err != nil {
+			return "", err
+		}
+		s.Attempt = retry
+		return flow.URL(r.Context(), retry, key.seal(s))
 	}
 	user, token, err := flow.Exchange(r.Context(), s.Attempt, query.Get("code"))
 	if err != nil {
