@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/plaintext"
 )
 
 const maxSkippedIDs = 1 << 20
@@ -140,7 +141,7 @@ func (c Cluster) addCopy(ctx context.Context, v stored, to string) (id int64, er
 		case arriving == nil || arriving.ID != id:
 			return finalError{errCanceled}
 		case arriving.Size == 0 && arriving.Problem != "":
-			return finalError{fmt.Errorf("node %s: %s", to, arriving.Problem)}
+			return finalError{fmt.Errorf("node %s: %s", to, plaintext.OneLine(arriving.Problem))}
 		case arriving.Size == 0:
 			return fmt.Errorf("node %s has not created the disk image", to)
 		}
