@@ -153,6 +153,7 @@ func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Ch
 		Leadership:       m.raft,
 		Auth:             identifyConnections{auth.Requests{Tokens: users.bearers, View: m.store.View, ClusterID: m.clusterID}},
 		Authz:            users.authz,
+		Roles:            users.authz,
 		NeedsCredentials: needsCredentials(users.issuers),
 		Start:            api.Start{CaughtUp: m.raft.CaughtUp, Early: earlyPaths},
 		CutOff:           &m.cutOff,

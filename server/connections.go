@@ -3,10 +3,10 @@ package server
 import (
 	"crypto/tls"
 	"net/http"
-	"strings"
 
 	"github.com/holt-project/holt/internal/connlimit"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/transport/fairness"
 	"github.com/holt-project/holt/server/transport/listener"
 )
 
@@ -17,7 +17,7 @@ func (m *member) certificateHolder(state tls.ConnectionState) (listener.Client, 
 	if err != nil || user.Name == auth.Anonymous {
 		return listener.Client{}, false
 	}
-	return listener.Client{Owner: connectionOwner(user), Forwards: user.In(auth.ServersGroup)}, true
+	return listener.Client{Owner: fairness.TenantName(user), Forwards: user.In(auth.ServersGroup)}, true
 }
 
 // identifyConnections authenticates requests, and tells the port's connection limit whose connection each one arrived on.
@@ -26,18 +26,7 @@ type identifyConnections struct{ auth.Requests }
 func (a identifyConnections) Authenticate(r *http.Request) (auth.User, error) {
 	user, err := a.Requests.Authenticate(r)
 	if err == nil && user.Name != auth.Anonymous {
-		connlimit.Identify(r.Context(), connectionOwner(user))
+		connlimit.Identify(r.Context(), fairness.TenantName(user))
 	}
 	return user, err
-}
-
-// connectionOwner returns the share that a user's connections count toward. The service accounts of a namespace have one
-// share, because a namespace can create any number of them.
-func connectionOwner(user auth.User) string {
-	account, isServiceAccount := strings.CutPrefix(user.Name, auth.ServiceAccountPrefix)
-	if !isServiceAccount {
-		return user.Name
-	}
-	namespace, _, _ := strings.Cut(account, ":")
-	return user.Name[:len(auth.ServiceAccountPrefix)+len(namespace)]
 }

@@ -21,16 +21,23 @@ type tenantID struct {
 
 // FlowOf returns the flow of a user's request. ctx is the request's context; see WithAdministrator.
 func FlowOf(ctx context.Context, user auth.User) Flow {
-	flow := Flow{tenant: tenantID{name: user.Name}, user: user.Name}
-	if account, ok := strings.CutPrefix(user.Name, auth.ServiceAccountPrefix); ok {
-		namespace, _, _ := strings.Cut(account, ":")
-		flow.tenant.name = user.Name[:len(auth.ServiceAccountPrefix)+len(namespace)]
-		return flow
-	}
-	if user.Privileged() || ctx.Value(administratorKey{}) == user.Name {
+	flow := Flow{tenant: tenantID{name: TenantName(user)}, user: user.Name}
+	isAdministrator := user.Privileged() || ctx.Value(administratorKey{}) == user.Name
+	if isAdministrator && !strings.HasPrefix(user.Name, auth.ServiceAccountPrefix) {
 		flow.tenant = tenantID{administrators: true}
 	}
 	return flow
+}
+
+// TenantName returns the same name for all service accounts of a namespace, because a namespace can create any number of
+// them. For every other user, it returns the user's name.
+func TenantName(user auth.User) string {
+	account, isServiceAccount := strings.CutPrefix(user.Name, auth.ServiceAccountPrefix)
+	if !isServiceAccount {
+		return user.Name
+	}
+	namespace, _, _ := strings.Cut(account, ":")
+	return user.Name[:len(auth.ServiceAccountPrefix)+len(namespace)]
 }
 
 // IsMachine reports whether the user is a node or a server.

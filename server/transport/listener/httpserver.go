@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/connlimit"
 	"github.com/holt-project/holt/internal/httpserver"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/server/transport/stall"
 )
 
 // Bounds of the HTTP server.
@@ -64,7 +65,7 @@ type HTTPServer struct {
 // NewHTTPServer returns the API's HTTP server. Only Shutdown and CancelRequests end its requests.
 func NewHTTPServer(handler http.Handler, log *slog.Logger) *HTTPServer {
 	requests, cancel := context.WithCancel(context.Background())
-	w := &HTTPServer{writes: &drain{next: handler}, CancelRequests: cancel}
+	w := &HTTPServer{writes: &drain{next: stall.Handler(handler)}, CancelRequests: cancel}
 	w.accepting, w.stopAccepting = context.WithCancel(context.Background())
 	newServer := func(http2 http.HTTP2Config) *http.Server {
 		return &http.Server{
