@@ -268,6 +268,14 @@ func (s *Server) read(w http.ResponseWriter, r *request) {
 		s.out.fail(w, r.http, err)
 		return
 	}
+	// A node may get an object that does not exist, and the object may have been created since that was authorized.
+	if r.info.Verb == "get" && r.user.In(auth.NodesGroup) {
+		attributes := r.info.attributes(r.user)
+		if allowed, reason := s.cfg.Authz.Authorize(ctx, attributes); !allowed {
+			s.out.fail(w, r.http, errForbidden(attributes, reason))
+			return
+		}
+	}
 	s.out.send(w, r, res)
 }
 
