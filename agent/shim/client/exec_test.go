@@ -58,6 +58,32 @@ func TestExecRunsInTheContainer(t *testing.T) {
 	}
 }
 
+func TestAnExecWithATerminalHasTERM(t *testing.T) {
+	t.Parallel()
+	wantTERMOnlyWithATerminal(t, newPod(t))
+}
+
+func wantTERMOnlyWithATerminal(t *testing.T, p *pod) {
+	t.Helper()
+	c := p.container("terminal", "sleep")
+	c.Spec.Mounts = append(c.Spec.Mounts, specs.Mount{
+		Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"newinstance", "ptmxmode=0666", "mode=0620"},
+	})
+	p.run(c)
+	for _, tty := range []bool{true, false} {
+		e, err := p.Exec(timeout(t), c.ID, protocol.Exec{Args: []string{"/inside", "cat", "/proc/self/environ"}, TTY: tty})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer e.Close()
+		var out bytes.Buffer
+		result, err := e.Output(&out, &out)
+		if err != nil || result.ExitCode != 0 || strings.Contains(out.String(), "TERM=xterm\x00") != tty {
+			t.Errorf("terminal %t: %+v, %q, %v", tty, result, out.String(), err)
+		}
+	}
+}
+
 func TestExecTakesInput(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)

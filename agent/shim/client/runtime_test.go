@@ -49,6 +49,7 @@ func TestOtherRuntimes(t *testing.T) {
 			if ended := p.waitFor("polite", exited); ended.ExitCode != 7 {
 				t.Errorf("it ended as %+v, want exit code 7", ended)
 			}
+			wantTERMOnlyWithATerminal(t, p)
 			missing := p.container("missing")
 			missing.Spec.Process.Args = []string{"/none"}
 			if err := p.Create(timeout(t), missing); err == nil {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 )
 
 // Exec is a process to be run in a running container, as the container's own user and with its environment.
@@ -25,6 +27,17 @@ func (e Exec) Validate() error {
 		return errors.New("exec: no command")
 	}
 	return nil
+}
+
+// Env returns the environment of the process, given its container's. As under containerd, a process with a terminal gets
+// TERM=xterm, even if the container has another value.
+func (e Exec) Env(container []string) []string {
+	if !e.TTY {
+		return container
+	}
+	isTerm := func(variable string) bool { return strings.HasPrefix(variable, "TERM=") }
+	others := slices.DeleteFunc(slices.Clone(container), isTerm)
+	return append(others, "TERM=xterm")
 }
 
 // Size is the size of a terminal, in characters.

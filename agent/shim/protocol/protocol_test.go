@@ -101,3 +101,13 @@ func FuzzReadFrame(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyAnExecWithATerminalGetsTERM(t *testing.T) {
+	container := []string{"TERM=dumb", "TERMINFO=/terminfo"}
+	if diff := cmp.Diff([]string{"TERMINFO=/terminfo", "TERM=xterm"}, protocol.Exec{TTY: true}.Env(container)); diff != "" {
+		t.Errorf("with a terminal (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff([]string{"TERM=dumb", "TERMINFO=/terminfo"}, protocol.Exec{}.Env(container)); diff != "" {
+		t.Errorf("without a terminal (-want +got):\n%s", diff)
+	}
+}

@@ -100,6 +100,7 @@ func startExec(s *Supervisor, request protocol.Request) (_ *execution, err error
 func (e *execution) fork(request *protocol.Exec) error {
 	spec := *e.c.spec
 	spec.Args = request.Args
+	spec.Env = request.Env(spec.Env)
 	spec.ConsoleSize = nil
 	process, err := processOf(&spec)
 	if err != nil {

@@ -82,6 +82,7 @@ func (e *external) Start(p *libcontainer.Process) (process, error) {
 	if !p.Init {
 		spec := e.process
 		spec.Args = p.Args
+		spec.Env = p.Env
 		spec.Terminal = p.ConsoleSocket != nil
 		if err := writeJSON(name+".json", spec); err != nil {
 			return nil, err
