@@ -47,10 +47,16 @@ func takeEphemeral(p, body *corev1.Pod) field.ErrorList {
 
 // takeResize changes how much CPU and memory a pod and its containers may use ("resize"), and nothing else.
 func takeResize(p, body *corev1.Pod) field.ErrorList {
+	if _, mirror := p.Annotations[corev1.MirrorPodAnnotationKey]; mirror {
+		return field.ErrorList{field.Forbidden(field.NewPath(""), "static pods cannot be resized")}
+	}
 	before := p.DeepCopy()
 	path := field.NewPath("spec")
 	errs := takeResources(p.Spec.Containers, body.Spec.Containers, path.Child("containers"))
 	errs = append(errs, takeResources(p.Spec.InitContainers, body.Spec.InitContainers, path.Child("initContainers"))...)
+	if len(errs) > 0 {
+		return errs
+	}
 	if body.Spec.Resources != nil { // an old client omits the field, which then stays
 		p.Spec.Resources = body.Spec.Resources
 	}
@@ -65,6 +71,7 @@ func takeResize(p, body *corev1.Pod) field.ErrorList {
 		}
 		oldContainers = oldContainers[1:]
 	})
+	errs = append(errs, validateResizedInit(p.Spec.InitContainers, before.Spec.InitContainers, path.Child("initContainers"))...)
 	if podLevel := p.Spec.Resources; podLevel != nil {
 		old := cmp.Or(before.Spec.Resources, &corev1.ResourceRequirements{})
 		errs = append(errs, validateResized(podLevel, old, path.Child("resources"))...)
@@ -84,14 +91,31 @@ func takeResources(list, from []corev1.Container, path *field.Path) field.ErrorL
 	if len(list) != len(from) {
 		return field.ErrorList{field.Forbidden(path, "pod resize may not add or remove containers")}
 	}
+	var errs field.ErrorList
 	for i := range list {
 		if list[i].Name != from[i].Name {
-			return field.ErrorList{field.Forbidden(path.Index(i).Child("name"), "containers may not be renamed or reordered on resize")}
+			errs = append(errs, field.Forbidden(path.Index(i).Child("name"), "containers may not be renamed or reordered on resize"))
+			continue
 		}
 		list[i].Resources = from[i].Resources
 		list[i].ResizePolicy = from[i].ResizePolicy
 	}
-	return nil
+	return errs
+}
+
+// validateResizedInit rejects a resize that could restart an init container, unless that container is a sidecar.
+func validateResizedInit(updated, old []corev1.Container, path *field.Path) field.ErrorList {
+	restarts := func(p corev1.ContainerResizePolicy) bool { return p.RestartPolicy == corev1.RestartContainer }
+	var errs field.ErrorList
+	for i := range updated {
+		c := &updated[i]
+		resized := !equality.Semantic.DeepEqual(c.Resources, old[i].Resources)
+		if resized && !podrules.IsSidecar(c) && slices.ContainsFunc(c.ResizePolicy, restarts) {
+			errs = append(errs, field.Forbidden(path.Index(i),
+				"non-sidecar init containers with a resize policy of RestartContainer cannot be resized"))
+		}
+	}
+	return errs
 }
 
 func validateResized(updated, old *corev1.ResourceRequirements, path *field.Path) field.ErrorList {

@@ -52,6 +52,35 @@ func TestPartsOfAPodThatRuns(t *testing.T) {
 	}
 }
 
+func TestResizesThatAreRejected(t *testing.T) {
+	k := find(t, "pods")
+	const (
+		two     = `spec: {containers: [{name: a, image: i}, {name: b, image: i}]}`
+		renamed = "Forbidden: containers may not be renamed or reordered on resize"
+	)
+	withInit := func(cpu, more string) string {
+		return `{spec: {containers: [{name: a, image: i}], initContainers: [{name: b, image: i, resources: {requests: {cpu: ` + cpu + `}},
+			resizePolicy: [{resourceName: cpu, restartPolicy: RestartContainer}]` + more + `}]}}`
+	}
+	for _, test := range []struct{ name, pod, body, want string }{
+		{"reordered", "{" + two + "}", `{spec: {containers: [{name: b}, {name: a}]}}`,
+			"spec.containers[0].name: " + renamed + ", spec.containers[1].name: " + renamed},
+		{"static", `{metadata: {annotations: {kubernetes.io/config.mirror: x}}, ` + two + "}", "{" + two + "}", "static pods cannot be resized"},
+		{"an init container that restarts", withInit("1", ""), withInit("2", ""), "spec.initContainers[0]: Forbidden: non-sidecar init containers"},
+		{"a sidecar that restarts", withInit("1", ", restartPolicy: Always"), withInit("2", ", restartPolicy: Always"), ""},
+	} {
+		p := parse(t, k, test.pod)
+		k.Default(p)
+		got := ""
+		if errs := k.Subresources["resize"].Update(p, parse(t, k, test.body)); len(errs) > 0 {
+			got = errs.ToAggregate().Error()
+		}
+		if (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
+			t.Errorf("%s: got %q, want %q", test.name, got, test.want)
+		}
+	}
+}
+
 func TestWhatHasEndedRunsAgainByRule(t *testing.T) {
 	k := find(t, "pods")
 	for _, test := range []struct {
