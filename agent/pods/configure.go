@@ -66,6 +66,10 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 	}
 	devices.Nodes = slices.Concat(devices.Nodes, disks)
 
+	name, err := kernelName(pod, s.m.cfg.ClusterDomain)
+	if err != nil {
+		return request, configError, err
+	}
 	shm := s.box.files.shm()
 	if pod.Spec.HostIPC {
 		shm = "/dev/shm"
@@ -77,7 +81,7 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 		Rootfs:       rootfs,
 		User:         user,
 		Env:          env,
-		Hostname:     hostname(pod),
+		Hostname:     name,
 		Shm:          shm,
 		Mounts:       append(declared, mounts...),
 		Devices:      devices,

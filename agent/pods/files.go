@@ -76,16 +76,18 @@ func (p *podFiles) mounts(ctx context.Context, pod *corev1.Pod, c *corev1.Contai
 	add := func(source, target string, options ...string) {
 		out = append(out, specs.Mount{Destination: target, Type: "bind", Source: source, Options: append([]string{"rbind"}, options...)})
 	}
-	access := "rw"
+	access := map[string]string{"hosts": "rw", "hostname": "rw", "resolv.conf": "rw"}
 	if sc := c.SecurityContext; sc != nil && sc.ReadOnlyRootFilesystem != nil && *sc.ReadOnlyRootFilesystem {
-		access = "ro"
+		// As under the kubelet, /etc/hosts stays writable.
+		access["hostname"] = "ro"
+		access["resolv.conf"] = "ro"
 	}
 	taken := func(path string) bool {
 		return slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return filepath.Clean(m.MountPath) == path })
 	}
 	for _, name := range []string{"hosts", "hostname", "resolv.conf"} {
 		if _, err := os.Stat(p.etc(name)); err == nil && !taken("/etc/"+name) {
-			add(p.etc(name), "/etc/"+name, access)
+			add(p.etc(name), "/etc/"+name, access[name])
 		}
 	}
 	if path := messagePath(c); !taken(path) {

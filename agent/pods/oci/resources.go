@@ -127,9 +127,12 @@ func oomScore(pod *corev1.Pod, c *corev1.Container, capacity corev1.ResourceList
 	}
 	own := score(c)
 	if slices.ContainsFunc(pod.Spec.InitContainers, func(o corev1.Container) bool { return o.Name == c.Name && podrules.IsSidecar(&o) }) {
-		for i := range pod.Spec.Containers { // a sidecar is not killed before the main containers
-			own = min(own, score(&pod.Spec.Containers[i]))
+		// A sidecar is not killed before the main container that requests the least memory.
+		highest := 0
+		for i := range pod.Spec.Containers {
+			highest = max(highest, score(&pod.Spec.Containers[i]))
 		}
+		own = min(own, highest)
 	}
 	return max(own, floor)
 }
@@ -139,9 +142,7 @@ func unclaimed(pod *corev1.Pod) int64 {
 	if pod.Spec.Resources == nil || len(pod.Spec.Containers) == 0 {
 		return 0
 	}
-	left := pod.Spec.Resources.Requests.Memory().Value()
-	for i := range pod.Spec.Containers {
-		left -= pod.Spec.Containers[i].Resources.Requests.Memory().Value()
-	}
-	return max(left, 0) / int64(len(pod.Spec.Containers))
+	claimed := podrules.ContainerRequests(&pod.Spec)
+	left := pod.Spec.Resources.Requests.Memory().Value() - claimed.Memory().Value()
+	return max(left, 0) / int64(len(pod.Spec.InitContainers)+len(pod.Spec.Containers))
 }
