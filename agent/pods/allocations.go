@@ -40,8 +40,12 @@ func (a *allocations) resize(allocated, desired *corev1.Pod, wake func()) (why s
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	uid := desired.UID
+	since := a.pods[uid].Since // more exact than the condition, which has whole seconds
+	if since.IsZero() {
+		since = waitingSince(desired)
+	}
 	a.deferred[uid] = wake
-	a.put(uid, resources.Demand{Allocated: podrules.Requests(allocated), Pending: desired, Since: waitingSince(desired)})
+	a.put(uid, resources.Demand{Allocated: podrules.Requests(allocated), Pending: desired, Since: since})
 	if !a.complete {
 		return "Node doesn't know all of its pods yet"
 	}

@@ -33,6 +33,7 @@ type starter struct {
 	failed map[string]*corev1.ContainerStateWaiting
 	// launched says that the last step has started a main container, which the facts do not show yet.
 	launched bool
+	progress resizeProgress
 }
 
 // converge moves a pod that should be running one step closer to its spec. It returns how long the worker may sleep.
@@ -46,11 +47,11 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 	}
 	facts.Reason = ""
 	facts.Message = ""
-	facts.Resize = nil
 	pod, err := s.allocatedPod(pod)
 	if err != nil {
 		return 0, err
 	}
+	defer s.trackResize(pod)
 
 	if s.box.shim == nil {
 		if err := s.state.prepareDevices(ctx, pod); err != nil {
@@ -75,15 +76,25 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 		// err is set if the setup failed, and is nil while the volumes are still being mounted.
 		return volumes.wait, volumes.err
 	}
-	if err := s.resizePod(ctx, pod, false); err != nil {
-		return 0, err
-	}
-
-	next, err := s.ensureEphemerals(ctx, pod)
+	growWait, err := s.resizePod(ctx, pod, false)
 	if err != nil {
 		return 0, err
 	}
-	wait := min(volumes.wait, next)
+	containersWait, err := s.ensureContainers(ctx, pod)
+	if err != nil {
+		return 0, err
+	}
+	shrinkWait, err := s.resizePod(ctx, pod, true)
+	return min(volumes.wait, growWait, containersWait, shrinkWait), err
+}
+
+// ensureContainers takes the next step for each container whose turn has come.
+func (s *starter) ensureContainers(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
+	facts := &s.state.rec.Facts
+	wait, err := s.ensureEphemerals(ctx, pod)
+	if err != nil {
+		return 0, err
+	}
 	for i := range pod.Spec.InitContainers {
 		c := &pod.Spec.InitContainers[i]
 		next, err := s.ensure(ctx, pod, c, true)
@@ -109,7 +120,7 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 			break
 		}
 	}
-	return wait, s.resizePod(ctx, pod, true)
+	return wait, nil
 }
 
 // ensureEphemerals runs the pod's ephemeral containers, regardless of the state of its other containers.
@@ -202,7 +213,7 @@ func (s *starter) ensure(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 
 // launch creates and starts the next attempt of a container.
 func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container, img image.Image) (time.Duration, error) {
-	if err := s.nextAttempt(ctx, c, f, img); err != nil {
+	if err := s.nextAttempt(ctx, pod, c, f, img); err != nil {
 		return 0, err
 	}
 	failpoint.Here(failpoint.AttemptNoted)
@@ -259,7 +270,7 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 
 // nextAttempt records the ID of the container's next attempt before anything is created for it. An attempt that was
 // recorded but never started keeps its ID and its files, unless the image has changed.
-func (s *starter) nextAttempt(ctx context.Context, c *corev1.Container, f *status.Container, img image.Image) error {
+func (s *starter) nextAttempt(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container, img image.Image) error {
 	isRestart := f.Ended != nil
 	if f.ID != "" && !isRestart && f.Image == c.Image && f.ImageID == imageID(img) {
 		return nil
@@ -280,7 +291,7 @@ func (s *starter) nextAttempt(ctx context.Context, c *corev1.Container, f *statu
 	}
 	f.ID = attemptID(c.Name, f.Attempt)
 	f.HashedID = true
-	f.Resources = c.Resources.DeepCopy()
+	setResources(pod, c, f)
 	f.Image = c.Image
 	f.ImageID = imageID(img)
 	f.StopSignal = stopSignal(c, img)

@@ -52,6 +52,8 @@ type podRecord struct {
 	Allocated resources.Allocation `json:"granted,omitempty"`
 	// Resources are the settings of the pod's cgroup.
 	Resources *specs.LinuxResources `json:"resources,omitempty"`
+	// ExactMemory means that the memory limit of the pod's cgroup has no headroom, because only containers are in that cgroup.
+	ExactMemory bool `json:"exactMemory,omitempty"`
 	// Users is the first host ID of the pod's user namespace, or 0 if it has none.
 	Users uint32 `json:"users,omitempty"`
 	// Volumes means that the volumes have been set up at least once for this sandbox.

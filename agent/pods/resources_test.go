@@ -50,6 +50,7 @@ func TestLimitsOfAWholePod(t *testing.T) {
 	guaranteed.Spec.Containers[0].Resources = corev1.ResourceRequirements{Requests: resources("100m", "64Mi"), Limits: resources("100m", "64Mi")}
 	whole := newPod("whole", container("a", "sleep"), container("b", "sleep"))
 	whole.Spec.Resources = &corev1.ResourceRequirements{Requests: resources("300m", "64Mi"), Limits: resources("1", "128Mi")}
+	whole.Spec.ShareProcessNamespace = new(true)
 	idle := newPod("idle", container("main", "sleep"))
 	for _, pod := range []*corev1.Pod{burstable, guaranteed, whole, idle} {
 		n.api.create(pod)
@@ -64,9 +65,9 @@ func TestLimitsOfAWholePod(t *testing.T) {
 		}
 	}
 	pod := func(p *corev1.Pod) string { return "pod" + string(p.UID) }
-	check("burstable/"+pod(burstable), "100000", "150994944") // 128Mi and the shim's 16Mi
-	check(pod(guaranteed), "10000", "83886080")
-	check("burstable/"+pod(whole), "100000", "150994944")
+	check("burstable/"+pod(burstable), "100000", "134217728")
+	check(pod(guaranteed), "10000", "67108864")
+	check("burstable/"+pod(whole), "100000", "150994944") // 128Mi, and 16Mi for the pause process
 	check("besteffort/"+pod(idle), "", "")
 	// A container without a limit of its own has its pod's.
 	limit := n.setting("burstable/"+pod(whole)+"/a-0", "memory/memory.limit_in_bytes", "memory.max")

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencontainers/runtime-spec/specs-go"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/pods/oci"
@@ -94,7 +95,9 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 		return err
 	}
 	box.state.rec.Sandbox = true // recorded before the shim starts, so that the next agent finds it after a crash
-	box.state.rec.Resources = oci.PodResources(pod, box.m.cfg.PodPids)
+	sharePID := pod.Spec.ShareProcessNamespace != nil && *pod.Spec.ShareProcessNamespace
+	box.state.rec.ExactMemory = !sharePID // only a shared PID namespace has a pause process
+	box.state.rec.Resources = box.podResources(pod)
 	if err := box.state.save(); err != nil {
 		return err
 	}
@@ -116,7 +119,7 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 		HostNetwork:  pod.Spec.HostNetwork,
 		HostIPC:      pod.Spec.HostIPC,
 		HostPID:      pod.Spec.HostPID,
-		SharePID:     pod.Spec.ShareProcessNamespace != nil && *pod.Spec.ShareProcessNamespace,
+		SharePID:     sharePID,
 		Users:        box.state.rec.ownUsers(),
 	}
 	if pod.Spec.HostNetwork {
@@ -144,6 +147,20 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 	}
 	box.shim = shim
 	return nil
+}
+
+// podResources returns the settings that the pod's cgroup should have.
+func (box *sandbox) podResources(pod *corev1.Pod) *specs.LinuxResources {
+	return oci.PodResources(pod, box.m.cfg.PodPids, box.memoryHeadroom())
+}
+
+// memoryHeadroom returns the bytes that are added to the memory limit of the pod's cgroup. They are for the pause process, or for
+// the memory that a shim of an older release has taken in that cgroup.
+func (box *sandbox) memoryHeadroom() int64 {
+	if box.state.rec.ExactMemory {
+		return 0
+	}
+	return 16 << 20
 }
 
 // observe copies the shim's state into the pod's facts, and detects a dead shim.

@@ -334,6 +334,6 @@ func (w *worker) publish() {
 		return
 	}
 	w.state.logs.update(w.state.rec.Facts.Containers)
-	podStatus := status.Of(pod, &w.state.rec.Facts)
+	podStatus := w.starter.withResources(pod, status.Of(pod, &w.state.rec.Facts))
 	w.writer.set(pod, w.state.withDeviceHealth(pod, podStatus))
 }

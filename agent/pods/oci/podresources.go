@@ -8,13 +8,9 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// shimMemory is added to a pod's memory limit, in bytes. It is for the pause process, and for the memory that a shim of an
-// older release has taken in the pod's cgroup.
-const shimMemory = 16 << 20
-
 // PodResources returns the cgroup settings of a whole pod: its containers together, and the overhead of its RuntimeClass. pids
-// limits its processes; zero means no limit.
-func PodResources(pod *corev1.Pod, pids int64) *specs.LinuxResources {
+// limits its processes; zero means no limit. headroom is added to its memory limit, in bytes.
+func PodResources(pod *corev1.Pod, pids, headroom int64) *specs.LinuxResources {
 	request := podrules.Requests(pod)[corev1.ResourceCPU]
 	shares := Shares(request.MilliValue())
 	out := &specs.LinuxResources{CPU: &specs.LinuxCPU{Shares: &shares}}
@@ -23,11 +19,18 @@ func PodResources(pod *corev1.Pod, pids int64) *specs.LinuxResources {
 	}
 	limitCPU(out.CPU, podLimit(pod, corev1.ResourceCPU))
 	if memory := podLimit(pod, corev1.ResourceMemory); !memory.IsZero() {
-		bytes := memory.Value() + shimMemory
+		bytes := memory.Value() + headroom
 		out.Memory = &specs.LinuxMemory{Limit: &bytes}
 	}
 	unlimited(out)
 	return out
+}
+
+// PodLimits returns the limits in a result of PodResources, without the headroom. Zero means unlimited.
+func PodLimits(group *specs.LinuxResources, headroom int64) (milliCPU, bytes int64) {
+	milliCPU = max(*group.CPU.Quota, 0) * 1000 / cpuPeriod
+	bytes = max(*group.Memory.Limit-headroom, 0)
+	return milliCPU, bytes
 }
 
 // Larger returns a copy of b in which the CPU and memory limits are the larger of a's and b's.

@@ -13,7 +13,7 @@ const podLevel = ""
 
 // Desired returns the allocation that the pod's spec asks for.
 func Desired(pod *corev1.Pod) Allocation {
-	a := Allocation{podLevel: podResources(pod)}
+	a := Allocation{podLevel: PodLevel(pod)}
 	for _, c := range containers(pod) {
 		a[c.Name] = *c.Resources.DeepCopy()
 	}
@@ -27,7 +27,7 @@ func (a Allocation) Matches(pod *corev1.Pod) bool {
 			return false
 		}
 	}
-	return apiequality.Semantic.DeepEqual(a[podLevel], podResources(pod))
+	return apiequality.Semantic.DeepEqual(a[podLevel], PodLevel(pod))
 }
 
 // ApplyTo returns a copy of the pod whose spec has the allocated resources.
@@ -43,11 +43,29 @@ func (a Allocation) ApplyTo(pod *corev1.Pod) *corev1.Pod {
 	return out
 }
 
-func podResources(pod *corev1.Pod) corev1.ResourceRequirements {
+// PodLevel returns a copy of the pod's own resources, which may be empty.
+func PodLevel(pod *corev1.Pod) corev1.ResourceRequirements {
 	if pod.Spec.Resources == nil {
 		return corev1.ResourceRequirements{}
 	}
 	return *pod.Spec.Resources.DeepCopy()
+}
+
+// Effective returns a copy of a container's resources in which the pod's CPU and memory limits stand in for missing ones.
+func Effective(own, pod corev1.ResourceRequirements) corev1.ResourceRequirements {
+	out := *own.DeepCopy()
+	for _, name := range resizable {
+		_, hasOwn := own.Limits[name]
+		limit, podHasLimit := pod.Limits[name]
+		if hasOwn || !podHasLimit {
+			continue
+		}
+		if out.Limits == nil {
+			out.Limits = corev1.ResourceList{}
+		}
+		out.Limits[name] = limit.DeepCopy()
+	}
+	return out
 }
 
 // containers lists the containers that can have resources. Ephemeral containers cannot.

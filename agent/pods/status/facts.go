@@ -27,8 +27,6 @@ type Facts struct {
 	RestartAll bool `json:"restartAll,omitempty"`
 	// Failure is why the node terminated the pod. It makes the pod Failed, regardless of the containers' exit codes.
 	Failure *Failure `json:"failure,omitempty"`
-	// Resize is the condition of a resize that is not complete, or nil.
-	Resize *corev1.PodCondition `json:"-"`
 	// Reason and Message describe a fault of a whole pod that has not ended.
 	Reason  string `json:"-"`
 	Message string `json:"-"`
@@ -80,6 +78,9 @@ type Container struct {
 	Image string `json:"image,omitempty"`
 	// Resources are the resources of the current attempt; nil if they are not known.
 	Resources *corev1.ResourceRequirements `json:"resources,omitempty"`
+	// PodResources are the pod-level resources from which the current attempt has inherited the limits that it lacks. They are
+	// nil if v0.3.0 or earlier wrote the record.
+	PodResources *corev1.ResourceRequirements `json:"podResources,omitempty"`
 	// User is the user of the current attempt; nil before its container was created.
 	User *corev1.ContainerUser `json:"user,omitempty"`
 	// Outdated means that the node stops, or stopped, the current attempt because the pod's spec has another image, or

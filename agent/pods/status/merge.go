@@ -27,6 +27,8 @@ func Merge(have, want corev1.PodStatus, now time.Time) corev1.PodStatus {
 	if have.StartTime == nil {
 		out.StartTime = want.StartTime
 	}
+	out.AllocatedResources = want.AllocatedResources
+	out.Resources = want.Resources
 	out.InitContainerStatuses = want.InitContainerStatuses
 	out.ContainerStatuses = want.ContainerStatuses
 	out.EphemeralContainerStatuses = want.EphemeralContainerStatuses

@@ -205,11 +205,6 @@ func conditions(pod *corev1.Pod, f *Facts, status *corev1.PodStatus) []corev1.Po
 		all = append(all, corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue,
 			Reason: corev1.PodReasonTerminationByKubelet, Message: f.Failure.Message, ObservedGeneration: pod.Generation})
 	}
-	if f.Resize != nil {
-		resize := *f.Resize
-		resize.ObservedGeneration = pod.Generation
-		all = append(all, resize)
-	}
 	return all
 }
 
