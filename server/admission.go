@@ -69,6 +69,7 @@ func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, stor
 			standards.Step,
 			admission.OneDefaultPriority(),
 			admission.ClaimResize(),
+			admission.PodResize,
 			admission.NodeRemoval,
 			admission.RecordInUse,
 			admission.PushedImages,
