@@ -17,3 +17,15 @@ func withExtended(measured, present corev1.ResourceList) corev1.ResourceList {
 	}
 	return all
 }
+
+// allocatableExtended returns how much of each resource in the capacity is allocatable. Kubernetes' documentation tells
+// administrators to add an extended resource to the capacity alone, so a resource without an allocatable amount gets all of it.
+func allocatableExtended(s *corev1.NodeStatus) corev1.ResourceList {
+	out := s.Capacity.DeepCopy()
+	for name := range out {
+		if amount, ok := s.Allocatable[name]; ok {
+			out[name] = amount
+		}
+	}
+	return out
+}

@@ -223,7 +223,7 @@ func (r *Registrar) fill(n *corev1.Node, images []corev1.ContainerImage) error {
 	}
 	s := &n.Status
 	s.Capacity = withExtended(capacity, s.Capacity)
-	s.Allocatable = withExtended(r.cfg.Allocatable(capacity), s.Allocatable)
+	s.Allocatable = withExtended(r.cfg.Allocatable(capacity), allocatableExtended(s))
 	if r.cfg.Advertise != nil {
 		r.cfg.Advertise(s)
 	}

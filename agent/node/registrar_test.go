@@ -219,6 +219,14 @@ func TestKeep(t *testing.T) {
 		if got := after(dongles); got != 0 || c.seen().Status.Allocatable.Name("example.com/dongle", resource.DecimalSI).Value() != 4 {
 			t.Errorf("a resource that others tell of: %d writes, allocatable %v", got, c.seen().Status.Allocatable)
 		}
+		after(func(c *cluster) {
+			delete(c.node.Status.Capacity, "example.com/dongle")
+			c.node.Status.Capacity["example.com/gadget"] = resource.MustParse("3")
+		})
+		allocatable := c.seen().Status.Allocatable
+		if _, kept := allocatable["example.com/dongle"]; kept || allocatable.Name("example.com/gadget", resource.DecimalSI).Value() != 3 {
+			t.Errorf("after a change of the capacity alone: allocatable %v", allocatable)
+		}
 		others := corev1.NodeCondition{Type: "Others", Status: corev1.ConditionTrue}
 		after(func(c *cluster) {
 			c.node.Status.Conditions = append(c.node.Status.Conditions, others)

@@ -118,6 +118,8 @@ func TestPreconditionsAndNames(t *testing.T) {
 	c.must("PUT", configMaps+"/a", `{"metadata":{"name":"b"}}`, 400)
 	c.must("PUT", configMaps+"/a", `{"metadata":{"name":"a","namespace":"other"}}`, 400)
 	c.must("PUT", configMaps+"/a", `{"metadata":{"name":"a","resourceVersion":"1"}}`, 409)
+	c.must("POST", configMaps, configMap("zero", "1"), 201)
+	c.must("PUT", configMaps+"/zero", `{"metadata":{"name":"zero","resourceVersion":"0"}}`, 200)
 	c.must("DELETE", configMaps+"/a", `{"preconditions":{"uid":"other"}}`, 409)
 	c.must("DELETE", configMaps+"/a", `{"preconditions":{"resourceVersion":"1"}}`, 409)
 	c.must("POST", configMaps, `{"metadata":{"name":"x","resourceVersion":"5"}}`, 400)

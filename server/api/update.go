@@ -125,5 +125,8 @@ func (r *request) matches(m metav1.Object, old *fsm.Object) error {
 	case name != old.Name:
 		return badRequest("the name of the object (%s) does not match the name on the URL (%s)", name, old.Name)
 	}
+	if m.GetResourceVersion() == "0" && !r.kind.RequiresResourceVersion { // as in Kubernetes, 0 makes the update unconditional
+		m.SetResourceVersion("")
+	}
 	return writepath.CheckPreconditions(r.kind, old.Value, m.GetUID(), m.GetResourceVersion())
 }
