@@ -30,8 +30,12 @@ func (m *Manager) Kill(uid types.UID) error {
 	}
 	// Try every cgroup even if one fails, so that as many processes as possible are killed.
 	var errs error
-	for _, parent := range []string{oci.ShimsGroup, "", oci.BurstableGroup, oci.BestEffortGroup} {
-		group, err := cgroup.Open(filepath.Join(m.cfg.CgroupRoot, parent, "pod"+string(uid)))
+	paths := []string{oci.ShimGroup(m.cfg.CgroupRoot, uid), oci.OldShimGroup(m.cfg.CgroupRoot, uid)}
+	for _, parent := range []string{"", oci.BurstableGroup, oci.BestEffortGroup} {
+		paths = append(paths, filepath.Join(m.cfg.CgroupRoot, parent, "pod"+string(uid)))
+	}
+	for _, path := range paths {
+		group, err := cgroup.Open(path)
 		if err == nil {
 			err = group.SendKill()
 		}

@@ -167,8 +167,8 @@ func (n *node) cleanUp() {
 	if mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(filepath.Dir(n.cfg.DataDir))); err != nil || len(mounts) > 0 {
 		n.Errorf("mounts left: %v (%v)", mounts, err)
 	}
-	for _, class := range []string{"", "/burstable", "/besteffort", "/shims"} {
-		left, err := filepath.Glob("/sys/fs/cgroup/*" + n.cfg.CgroupRoot + class + "/pod*")
+	for _, pattern := range []string{"/pod*", "/burstable/pod*", "/besteffort/pod*", "/shims/pod*", "/shims/shim-*"} {
+		left, err := filepath.Glob("/sys/fs/cgroup/*" + n.cfg.CgroupRoot + pattern)
 		if err != nil || len(left) > 0 {
 			n.Errorf("cgroups left: %v (%v)", left, err)
 		}

@@ -147,7 +147,7 @@ func TestLimitsOfAllPodsTogether(t *testing.T) {
 		idle := newPod("idle", container("main", "sleep"))
 		n.api.create(idle)
 		n.waitReady("idle")
-		if got := n.setting("shims/pod"+string(idle.UID), "cpu/cgroup.procs", "cgroup.procs"); got != fmt.Sprint(n.shim(idle).ShimPID) {
+		if got := n.setting("shims/shim-"+strings.ReplaceAll(string(idle.UID), "-", "."), "cpu/cgroup.procs", "cgroup.procs"); got != fmt.Sprint(n.shim(idle).ShimPID) {
 			t.Errorf("the shim's cgroup has process %s", got)
 		}
 		if got := n.setting("shims", "memory/memory.swappiness", "memory.swap.max"); got != "0" {
@@ -184,6 +184,9 @@ func TestTheNextAgentMovesAShimOutOfItsPod(t *testing.T) {
 	inside, err := cgroup.Open(filepath.Join(oci.Group(n.cfg.CgroupRoot, pod), protocol.HelperGroup))
 	n.must(err)
 	n.must(inside.Add(shim))
+	own, err := cgroup.Open(oci.ShimGroup(n.cfg.CgroupRoot, pod.UID)) // which an older shim never had
+	n.must(err)
+	n.must(own.Remove(t.Context()))
 	n.start()
 	n.await("the shim to leave", func() bool {
 		left, err := inside.Processes()

@@ -56,6 +56,11 @@ func (s sweeper) sweepLogs(known map[types.UID]bool) error {
 // sweepGroups kills the processes of lost pods, and removes their cgroups. It stops if a parent cgroup cannot be opened.
 // After any other failure it continues, and returns all errors together.
 func (s sweeper) sweepGroups(ctx context.Context, known map[types.UID]bool) error {
+	keep := map[string]bool{}
+	for uid := range known {
+		keep["pod"+string(uid)] = true
+		keep[filepath.Base(oci.ShimGroup(s.cfg.CgroupRoot, uid))] = true
+	}
 	var errs error
 	for _, class := range []string{oci.ShimsGroup, "", oci.BurstableGroup, oci.BestEffortGroup} {
 		group, err := cgroup.Open(filepath.Join(s.cfg.CgroupRoot, class))
@@ -65,11 +70,11 @@ func (s sweeper) sweepGroups(ctx context.Context, known map[types.UID]bool) erro
 		names, err := group.Children()
 		errs = errors.Join(errs, err)
 		for _, name := range names {
-			uid, ok := strings.CutPrefix(name, "pod")
-			if !ok || known[types.UID(uid)] {
+			ofPod := strings.HasPrefix(name, "pod") || (class == oci.ShimsGroup && strings.HasPrefix(name, oci.ShimPrefix))
+			if !ofPod || keep[name] {
 				continue
 			}
-			s.log.Warn("killing the processes of an orphaned pod", "uid", uid)
+			s.log.Warn("killing the processes of an orphaned pod", "cgroup", name)
 			lost := group.Child(name)
 			if err := lost.Kill(ctx); err != nil {
 				errs = errors.Join(errs, err)

@@ -276,7 +276,7 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 	// Open does not contact the shim. The next step finds out whether it is alive, so a slow shim costs its pod nothing,
 	// not even a part of the grace period.
 	w.box.shim = client.Open(w.state.runDir, w.state.log)
-	if err := w.box.shim.MoveOut(oci.ShimGroup(w.m.cfg.CgroupRoot, w.state.uid)); err != nil {
+	if err := w.box.shim.MoveOut(oci.OldShimGroup(w.m.cfg.CgroupRoot, w.state.uid)); err != nil {
 		w.state.log.Warn("failed to move the shim to its own cgroup; the shim counts against the pod's limits until the pod is replaced", "error", err)
 	}
 	w.box.prepared = rec.Facts.SandboxReady // do not write the files again, because containers may have changed them

@@ -182,7 +182,8 @@ func podGroups(r machine.Role, parents []string) ([]*cgroup.Group, error) {
 		for _, name := range names {
 			uid, ok := strings.CutPrefix(name, "pod") // a static pod may choose its UID
 			hasPodDir := ok && uid != "" && machine.Exists(r.Path("pods/"+uid))
-			if ofPod.MatchString(name) || hasPodDir {
+			ofShim := filepath.Base(path) == oci.ShimsGroup && strings.HasPrefix(name, oci.ShimPrefix)
+			if ofPod.MatchString(name) || hasPodDir || ofShim {
 				groups = append(groups, parent.Child(name))
 			}
 		}

@@ -2,6 +2,7 @@ package oci
 
 import (
 	"path/filepath"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -18,8 +19,17 @@ const (
 // ShimsGroup is the cgroup of all shims, below the root of all pods.
 const ShimsGroup = "shims"
 
-// ShimGroup is the cgroup of a pod's shim.
+// ShimPrefix begins the name of a shim's cgroup.
+const ShimPrefix = "shim-"
+
+// ShimGroup is the cgroup of a pod's shim. Its name has dots for the dashes of the UID, because tools find a pod's cgroup by
+// searching for that UID, and expect a single match.
 func ShimGroup(root string, uid types.UID) string {
+	return filepath.Join(root, ShimsGroup, ShimPrefix+strings.ReplaceAll(string(uid), "-", "."))
+}
+
+// OldShimGroup is the cgroup of a shim of v0.3.0 or earlier.
+func OldShimGroup(root string, uid types.UID) string {
 	return filepath.Join(root, ShimsGroup, "pod"+string(uid))
 }
 
