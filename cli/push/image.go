@@ -3,6 +3,7 @@ package push
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -37,9 +38,27 @@ func Open(ctx context.Context, source Source) (*Image, error) {
 	if err := img.load(ctx, source); err != nil {
 		// Remove the temporary files. The load error is the one to report.
 		img.Close()
+		if errors.Is(err, imagefile.ErrNoFile) {
+			err = fmt.Errorf("%w\n%s", err, missingFileAdvice(source))
+		}
 		return nil, fmt.Errorf("read %q: %w", source.Name, err)
 	}
 	return img, nil
+}
+
+// missingFileAdvice gives the next step for an incomplete image. With the containerd image store, Docker can run an image whose
+// layers it has only in unpacked form, and docker save leaves those layers out without an error.
+func missingFileAdvice(source Source) string {
+	const docker = "With the containerd image store, docker save leaves out layers that Docker has only in unpacked form. " +
+		"Remove the image and the images that share its layers with docker rmi, then pull or build it again. " +
+		"Or bypass the store: docker buildx build --output type=oci,dest=image.tar . && holt push image.tar NAME:TAG"
+	switch source.Engine.Name {
+	case "docker":
+		return docker
+	case "":
+		return "The source is incomplete, so save the image again. " + docker
+	}
+	return "The saved image is incomplete, so pull or build it again."
 }
 
 // load fills img from the source. If it fails, the caller must close img, which releases whatever was opened.

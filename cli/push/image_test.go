@@ -178,6 +178,22 @@ esac`).Name}
 	wantError(t, err, "docker: no such image")
 }
 
+func TestDockerSavesAnIncompleteImage(t *testing.T) {
+	wantNoTemporaryFiles(t)
+	f := files{}
+	f.layout(f.image("amd64", plain, "gone"))
+	delete(f, imagefile.BlobPath(digest.FromString("gone")))
+	archive := fileWith(t, f.tar(t))
+	t.Setenv("ARCHIVE", archive.Name)
+	docker := engine.Engine{Name: "docker", Path: fileWith(t, "#!/bin/sh\ncat \"$ARCHIVE\"").Name}
+	testkit.Must(t, os.Chmod(docker.Path, 0o700))
+	for _, source := range []Source{archive, {Engine: docker, Name: "shop:1"}} {
+		_, err := Open(t.Context(), source)
+		wantError(t, err, "has no file")
+		wantError(t, err, "pull or build it again")
+	}
+}
+
 func FuzzOpen(f *testing.F) {
 	seed := containerdSave(files{}).docker(plain, "a")
 	f.Add(seed["index.json"].Data, []byte("[]"), []byte("{}"))
