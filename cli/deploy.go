@@ -32,6 +32,9 @@ Docker, Podman or Buildah, shows the plan and asks for confirmation. It then pus
 objects, waits until they are ready and prints their URLs. If something fails, it prints the reason and the
 logs.
 
+If a Compose project needs something from outside its directory or Git repository, such as a file, a variable
+from your shell or your SSH agent, the command lists it and asks before it reads or builds anything.
+
 Objects that you have removed from the files are deleted from the cluster, except for PersistentVolumeClaims,
 volumes, Namespaces and CustomResourceDefinitions.`,
 		Example: `  # Deploy the current directory.
@@ -60,7 +63,7 @@ volumes, Namespaces and CustomResourceDefinitions.`,
 	f.StringVar(&o.Engine, "engine", "",
 		"container engine to build with: docker, podman or buildah (default: the first that works)")
 	completeFlag(cmd, "engine", engineNames)
-	yesFlag(cmd, &o.yes, "deploy without asking for confirmation")
+	yesFlag(cmd, &o.yes, "deploy without asking for confirmation, and allow the project to reach outside its directory")
 	f.BoolVar(&o.print, "print", false,
 		"print the objects, including the values of Secrets, instead of deploying them; needs no cluster")
 	f.BoolVar(&o.DryRun, "dry-run", false, "show the plan without building or changing anything")
@@ -76,17 +79,41 @@ func (o deployOptions) check() error {
 		return errors.New("--print and --dry-run cannot be used together")
 	case o.Timeout <= 0 || o.Patience <= 0:
 		return errors.New("--timeout and --patience must be positive, such as 5m")
-	case !o.yes && !o.print && !o.DryRun && !terminal.Interactive():
-		return errors.New("there is no terminal to ask for confirmation; pass --yes to deploy, or --dry-run to see the plan")
 	}
 	return nil
+}
+
+var errCannotAllow = errors.New("there is no terminal to ask for confirmation; if you trust the project, pass --yes to allow this")
+
+// allow lists what a project needs from outside its directory, and asks for consent. It writes to stderr, because stdout may
+// be the output of --print.
+func (o deployOptions) allow(cmd *cobra.Command, requests []string) error {
+	list := "  " + strings.Join(requests, "\n  ")
+	if !o.yes && !terminal.Interactive() {
+		return fmt.Errorf("the project reaches outside its directory:\n%s\n%w", list, errCannotAllow)
+	}
+	if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "The project reaches outside its directory:\n%s\n", list); err != nil {
+		return err
+	}
+	if o.yes {
+		return nil
+	}
+	fmt.Fprint(cmd.ErrOrStderr(), "If you trust the project, type yes to allow this: ")
+	return askYes(cmd, "")
 }
 
 func (o deployOptions) run(cmd *cobra.Command) error {
 	if err := o.check(); err != nil {
 		return err
 	}
+	o.source.Preview = o.print || o.DryRun
+	o.source.Allow = func(requests []string) error { return o.allow(cmd, requests) }
 	project, err := deploy.Load(cmd.Context(), o.source)
+	// The project is loaded first, so that a user who is about to add --yes sees what that would allow.
+	cannotConfirm := !o.yes && !o.source.Preview && !terminal.Interactive()
+	if cannotConfirm && !errors.Is(err, errCannotAllow) {
+		return errors.Join(err, errors.New("there is no terminal to ask for confirmation; pass --yes to deploy, or --dry-run to see the plan"))
+	}
 	if err != nil {
 		return err
 	}

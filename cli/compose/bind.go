@@ -23,9 +23,9 @@ const mountedRoot = "content"
 func (s *service) bind(at key, v types.ServiceVolumeConfig) {
 	// If Rel fails, the source counts as being outside the project.
 	relative, err := filepath.Rel(s.t.in.WorkingDir, v.Source)
+	outside := s.t.escape(v.Source)
 	node := at.find().node
 	typed, _, _ := strings.Cut(s.t.text(cmp.Or(child(node, "source"), node)), ":")
-	inProject := err == nil && (filepath.IsLocal(relative) || strings.HasPrefix(typed, "."))
 	base := filepath.Base(v.Source)
 	switch {
 	case base == "docker.sock", base == "podman.sock":
@@ -35,9 +35,11 @@ func (s *service) bind(at key, v types.ServiceVolumeConfig) {
 	// hasNoFiles is false for a directory that cannot be read, so it is not replaced with an empty volume.
 	case strings.HasPrefix(typed, "~/") && !strings.Contains(typed, ".") && !v.ReadOnly && hasNoFiles(v.Source):
 		s.bindClaim(at, v, path.Clean(typed))
-	case !inProject:
+	case outside != "" && strings.HasPrefix(typed, "."):
+		at.reject("%s leads to %s, which is outside the project: copy the files into the project, or use a named volume", typed, outside)
+	case outside != "" || err != nil:
 		at.reject("%s is a path on one machine, but the pod may run on any node: use a named volume, or a path that begins with ./", v.Source)
-	default:
+	case s.t.mayRead(at.find().position, v.Source):
 		s.bindProjectPath(at, v, filepath.ToSlash(relative))
 	}
 }

@@ -22,6 +22,8 @@ type Build struct {
 	Args, Labels                map[string]string
 	// Platforms is empty if the file names no platform.
 	Platforms []string
+	// CacheFrom and CacheTo are as in the file. An engine may not support them all.
+	CacheFrom, CacheTo []string
 	// Flags are further options, each as one argument that Docker, Podman and Buildah accept. The builder must get them.
 	Flags []string
 	// Env holds the variables, as NAME=VALUE, that the secrets in Flags refer to. The builder's process must get them.
@@ -73,27 +75,29 @@ func (s *service) build() Build {
 		Args:      in.Args.ToMapping(),
 		Labels:    in.Labels,
 		Platforms: in.Platforms,
+		CacheFrom: in.CacheFrom,
+		CacheTo:   in.CacheTo,
 		Flags:     buildFlags(at, in),
 	}
+	s.t.usePassedVariables(at.at("args"), b.Args)
+	requestBuildAccess(at, in)
 	if s.Platform != "" {
 		b.Platforms = []string{architecture(s.Platform)}
 	}
-	if isRemote(in.Context) {
-		at.at("context").reject("Holt builds only from directories: clone the repository and use the path of the clone")
-	} else if info, err := os.Stat(in.Context); err != nil || !info.IsDir() {
-		at.at("context").reject("%s is not a directory: correct the path", s.t.relative(in.Context))
-	} else if b.Inline == "" {
+	if s.checkContext() && b.Inline == "" {
 		b.Dockerfile = s.dockerfile()
 	}
 	for _, use := range in.Secrets {
 		secret := s.t.in.Secrets[use.Source]
 		id := cmp.Or(use.Target, use.Source)
 		switch {
-		case strings.ContainsAny(id+secret.File+secret.Environment, `,"`):
-			at.at("secrets").item(use.Source).reject("builders do not accept a comma or quote in the name or path of a secret: rename it")
+		case strings.ContainsAny(id+secret.File+secret.Environment, ",\"\r\n"):
+			at.at("secrets").item(use.Source).reject("builders do not accept a line break, comma or quote in the name or path of a secret: rename it")
 		case secret.File != "":
+			at.at("secrets").item(use.Source).mayBuildWith(secret.File, "a secret")
 			b.Flags = append(b.Flags, "--secret=id="+id+",src="+secret.File)
 		case secret.Content != "":
+			s.t.useVariable(secret.Environment)
 			variable := fmt.Sprint("HOLT_BUILD_SECRET_", len(b.Env))
 			b.Flags = append(b.Flags, "--secret=id="+id+",env="+variable)
 			b.Env = append(b.Env, variable+"="+secret.Content)
@@ -104,6 +108,25 @@ func (s *service) build() Build {
 	return b
 }
 
+// checkContext reports whether the build's context is a directory that the project may use.
+func (s *service) checkContext() bool {
+	at := s.at("build", "context")
+	dir := s.Build.Context
+	if isRemote(dir) {
+		at.reject("Holt builds only from directories: clone the repository and use the path of the clone")
+		return false
+	}
+	if !at.mayBuildWith(dir, "its context") {
+		return false
+	}
+	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+		at.reject("%s is not a directory: correct the path", s.t.relative(dir))
+		return false
+	}
+	requestIgnoreFiles(at, inDirectory(dir, ".dockerignore", ".containerignore")...)
+	return true
+}
+
 // dockerfile returns the path of the Dockerfile. If there is none, it records an error and returns "".
 func (s *service) dockerfile() string {
 	names := []string{s.Build.Dockerfile}
@@ -111,6 +134,7 @@ func (s *service) dockerfile() string {
 		names = append(names, "dockerfile", "Containerfile")
 	}
 	if found := existing(s.Build.Context, names...); len(found) > 0 {
+		requestDockerfile(s.at("build", "dockerfile"), found[0])
 		return found[0]
 	}
 	s.at("build", "dockerfile").reject("%s does not exist: add the file, or correct the path", s.t.relative(inDirectory(s.Build.Context, names[0])[0]))
@@ -123,8 +147,6 @@ func buildFlags(at key, b *types.BuildConfig) (flags []string) {
 			flags = append(flags, "--"+name+"="+value)
 		}
 	}
-	add("cache-from", b.CacheFrom...)
-	add("cache-to", b.CacheTo...)
 	add("add-host", b.ExtraHosts.AsList(":")...)
 	add("network", strings.Fields(b.Network)...)
 	if b.NoCache {
@@ -143,6 +165,9 @@ func buildFlags(at key, b *types.BuildConfig) (flags []string) {
 		// A rejection makes Load fail, so no builder ever gets the flag that is added below.
 		if strings.HasPrefix(context, types.ServicePrefix) {
 			at.at("additional_contexts", name).reject("Holt builds each service separately: use a multi-stage Dockerfile instead")
+		}
+		if strings.Contains(name, "=") {
+			at.at("additional_contexts", name).reject("builders do not accept = in the name of a context: rename it")
 		}
 		add("build-context", name+"="+context)
 	}

@@ -60,7 +60,7 @@ func expectMessages(t *testing.T, got, want []string) {
 
 func expectRefusals(t *testing.T, dir string, want ...string) {
 	t.Helper()
-	_, err := Load(t.Context(), Options{Dir: dir})
+	_, err := Load(t.Context(), Options{Dir: dir, Allow: allowAll})
 	if err == nil {
 		t.Fatalf("the project is accepted, want %q", want)
 	}

@@ -76,12 +76,17 @@ func (s *service) mountFile(use fileUse) {
 // matter.
 func (t *translation) content(at key, definition types.FileObjectConfig) file {
 	if definition.File != "" {
+		from := at.at("file").find().position
+		if !t.mayRead(from, definition.File) {
+			return file{}
+		}
 		f, err := readMounted(definition.File)
 		if err != nil {
-			t.unreadable(at.at("file").find().position, definition.File, err)
+			t.unreadable(from, definition.File, err)
 		}
 		return f
 	}
+	t.useVariable(definition.Environment)
 	if _, set := t.env[definition.Environment]; definition.Environment != "" && definition.Content == "" && !set {
 		at.at("environment").reject("the variable %s is not set: set it in .env or in the shell", definition.Environment)
 	}

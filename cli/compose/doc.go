@@ -6,9 +6,12 @@
 //
 // Invariants:
 //   - Every key either works, or produces a note or an error. keys.go decides which, and rejects any key that it does not list.
+//   - Nothing outside the project is read, or is returned in a Build, before Options.Allow has agreed. A mount never leads
+//     outside. boundary.go decides what is outside, and consent.go collects the requests. references.go covers the files that
+//     compose-go opens, and buildaccess.go what a builder gets. The Builds of a preview are not covered, and must not run.
 //   - The same files, variables, images and key give the same objects in the same order.
 //   - Secrets, ConfigMaps and Jobs are named by their content, so an old ReplicaSet keeps its old files.
 //   - The package uses no network, and writes no file.
 //
-// Calls to Load are serialized, because compose-go warns through a global logger. Stages does not change its Project.
+// Attempts to load are serialized, because compose-go warns through a global logger. Stages does not change its Project.
 package compose

@@ -52,6 +52,7 @@ func (s *service) environment() {
 // variables merges env_file and environment. The files may refer to the variables of environment, which win.
 func (s *service) variables() types.Mapping {
 	variables := s.Environment.ToMapping()
+	s.t.usePassedVariables(s.at("environment"), variables)
 	for _, file := range s.EnvFiles {
 		s.t.readVariables(s.at("env_file").item(filepath.Base(file.Path)).find().position, file, variables)
 	}

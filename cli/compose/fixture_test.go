@@ -45,8 +45,11 @@ func shop(t testing.TB, archive string) string {
 	return dir
 }
 
+func allowAll([]string) error { return nil }
+
 func load(t *testing.T, o Options) *Project {
 	t.Helper()
+	o.Allow = allowAll
 	p, err := Load(t.Context(), o)
 	must(t, err)
 	return p

@@ -108,7 +108,9 @@ func (f *directory) resolve(name string) (string, error) {
 		return "", fmt.Errorf("the name %q is not in UTF-8", name)
 	}
 	full, err := filepath.EvalSymlinks(filepath.Join(f.root, filepath.FromSlash(name)))
-	// The root may link to anywhere. Below it, a path that cannot be resolved gets the same error as one that leads outside.
+	full = realPath(full) // EvalSymlinks does not follow the junctions of Windows
+	// The caller has checked where the root leads. Below it, a path that cannot be resolved gets the same error as one that
+	// leads outside.
 	if name == "." {
 		if err != nil {
 			return "", err

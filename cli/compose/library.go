@@ -35,12 +35,21 @@ func (*report) Levels() []logrus.Level { return []logrus.Level{logrus.WarnLevel}
 // Fire notes a variable that is not set. The other warnings are about old spellings, which still work.
 func (r *report) Fire(e *logrus.Entry) error {
 	name, _, ok := strings.Cut(strings.TrimPrefix(e.Message, `The "`), `" variable is not set`)
-	if !ok {
+	if !ok || r.muted {
 		return nil
 	}
 	if f := r.envFile; f != nil { // the name may be a part of a password
 		r.noteAt(position{f.path, f.lineOfVariable(name)}, "a $ refers to a variable that is not set: to keep the $, put the value in single quotes")
 		return nil
+	}
+	r.noteAt(r.locateVariable(name), unsetVariableNote, name)
+	return nil
+}
+
+// locateVariable returns a line that refers to a variable, or else the main file.
+func (r *report) locateVariable(name string) position {
+	if f := r.envFile; f != nil {
+		return position{f.path, f.lineOfVariable(name)}
 	}
 	at := position{file: r.main}
 	for _, path := range sorted(r.files) {
@@ -48,8 +57,7 @@ func (r *report) Fire(e *logrus.Entry) error {
 			at = position{path, line}
 		}
 	}
-	r.noteAt(at, unsetVariableNote, name)
-	return nil
+	return at
 }
 
 const unsetVariableNote = "the variable %s is not set, so it is treated as empty: set it in .env, or write $$ for a literal $"
@@ -64,7 +72,8 @@ func (r *report) dropUnsetNote(errorText string) {
 }
 
 func (s *source) lineOfVariable(name string) int {
-	found := regexp.MustCompile(`(?m)^[ \t]*[^#\s].*\$\{?` + regexp.QuoteMeta(name) + `\b`).FindStringIndex(s.text)
+	quoted := regexp.QuoteMeta(strings.ToValidUTF8(name, ""))
+	found := regexp.MustCompile(`(?m)^[ \t]*[^#\s].*\$\{?` + quoted + `\b`).FindStringIndex(s.text)
 	if found == nil {
 		return 0
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
@@ -30,6 +31,11 @@ type Options struct {
 	Name string
 	// Env has the variables of the process, as NAME=VALUE. They win over .env.
 	Env []string
+	// Allow gets a list of what the project needs from outside its directory and its Git repository, before any of that is
+	// read. If it returns an error, Load fails. It is called again if the allowed files need more. Nil allows nothing.
+	Allow func(requests []string) error
+	// Preview promises that nothing will be built or run. Allow is then asked only about files, and the rest becomes notes.
+	Preview bool
 }
 
 // Found reports whether a directory has a Compose file under one of the usual names.
@@ -41,15 +47,44 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &report{dir: dir, sources: sources{files: map[string]*source{}, env: types.NewMapping(o.Env)}}
+	allowed := map[string]bool{}
+	for {
+		r := &report{
+			dir:     dir,
+			sources: sources{files: map[string]*source{}, env: types.NewMapping(o.Env)},
+			consent: consent{preview: o.Preview, shell: types.NewMapping(o.Env), allowed: allowed},
+		}
+		p, err := r.attempt(ctx, o)
+		// The errors of an attempt with requests do not count, because a file that was left out may be their cause.
+		if len(r.requests) == 0 || ctx.Err() != nil {
+			return p, err
+		}
+		list := r.lines(slices.Clone(r.requests))
+		if o.Allow == nil {
+			return nil, fmt.Errorf("the project reaches outside its directory:\n%s", strings.Join(list, "\n"))
+		}
+		if err := o.Allow(list); err != nil {
+			return nil, err
+		}
+		for _, request := range r.requests {
+			allowed[request.text] = true
+		}
+	}
+}
+
+// attempt loads the project with what the user has allowed so far. It returns no project if it has added requests to r.
+func (r *report) attempt(ctx context.Context, o Options) (*Project, error) {
 	defer r.catchWarnings()()
 	// open, translate and explain record their errors in r, and r.err returns them all.
 	details := r.open(o)
 	if err := r.err(); err != nil {
 		return nil, err
 	}
+	if r.skippedFile {
+		return nil, errNotAllowed
+	}
 	// invalid is an error. It can come with a project, which is then translated only to find more problems.
-	model, in, invalid := parse(ctx, details, o)
+	model, in, invalid := r.parse(ctx, details, o)
 	var p *Project
 	if in != nil {
 		p = translate(r, in, model)
@@ -67,6 +102,9 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 	if err := r.err(); err != nil {
 		return nil, err
 	}
+	if len(r.requests) > 0 {
+		return nil, errNotAllowed
+	}
 	p.Notes = r.lines(r.notes)
 	return p, nil
 }
@@ -79,6 +117,8 @@ func (r *report) open(o Options) types.ConfigDetails {
 		home = filepath.Dir(files[0])
 	}
 	envFiles := inDirectory(r.dir, o.EnvFiles...)
+	r.boundary = newBoundary(home)
+	r.choose(home, slices.Concat(files, envFiles))
 	if len(envFiles) == 0 {
 		envFiles = existing(home, ".env")
 	}
@@ -105,7 +145,14 @@ func (r *report) open(o Options) types.ConfigDetails {
 // hold another project.
 func (r *report) search() []string {
 	if list := r.env[consts.ComposeFilePath]; list != "" {
-		return inDirectory(r.dir, strings.Split(list, cmp.Or(r.env[consts.ComposePathSeparator], string(os.PathListSeparator)))...)
+		separator := r.env[consts.ComposePathSeparator]
+		files := inDirectory(r.dir, strings.Split(list, cmp.Or(separator, string(os.PathListSeparator)))...)
+		// Only the user's shell can move the boundary. The project's own .env cannot.
+		if list == r.shell[consts.ComposeFilePath] && separator == r.shell[consts.ComposePathSeparator] {
+			r.boundary = newBoundary(filepath.Dir(files[0]))
+			r.choose(filepath.Dir(files[0]), files)
+		}
+		return files
 	}
 	if !Found(r.dir) {
 		r.rejectAt(position{file: r.dir}, "%s has no compose.yaml or docker-compose.yml: pass the file with -f", r.dir)
@@ -124,7 +171,7 @@ func (r *report) search() []string {
 }
 
 // parse returns the merged files as a tree and as a project. For an inconsistent project, it returns the project and an error.
-func parse(ctx context.Context, details types.ConfigDetails, o Options) (model map[string]any, in *types.Project, err error) {
+func (r *report) parse(ctx context.Context, details types.ConfigDetails, o Options) (model map[string]any, in *types.Project, err error) {
 	defer func() {
 		if cause := recover(); cause != nil { // compose-go asserts some types before it validates them
 			in = nil
@@ -140,11 +187,22 @@ func parse(ctx context.Context, details types.ConfigDetails, o Options) (model m
 		l.Profiles = o.Profiles
 		l.SkipResolveEnvironment = true
 		l.SkipResolveLabels = true
+		l.Interpolate.Substitute = func(text string, lookup template.Mapping) (string, error) {
+			return template.Substitute(text, r.watch(lookup))
+		}
+	}
+	// Each load needs its own check, because it sets COMPOSE_PROJECT_NAME, which can change the paths of the next one.
+	if !r.mayLoad(ctx, details, options) {
+		return nil, nil, errNotAllowed
 	}
 	if model, err = loader.LoadModelWithContext(ctx, details, options); err != nil {
 		return nil, nil, err
 	}
-	if in, err = loader.LoadWithContext(ctx, details, options); err != nil {
+	if !r.mayLoad(ctx, details, options) {
+		return nil, nil, errNotAllowed
+	}
+	in, err = loader.LoadWithContext(ctx, details, options)
+	if err != nil && r.mayLoad(ctx, details, options) {
 		// Keep the first error, and load again without the check, so that the translation can report problems with their
 		// lines. If this fails too, in is nil.
 		in, _ = loader.LoadWithContext(ctx, details, options, func(l *loader.Options) { l.SkipConsistencyCheck = true })

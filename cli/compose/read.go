@@ -61,9 +61,12 @@ func (r *report) unreadable(from position, path string, err error) {
 // optional file. Any other problem is recorded in r, and makes Load fail.
 func (r *report) readVariables(from position, file types.EnvFile, variables types.Mapping) {
 	r.envFiles = append(r.envFiles, file.Path)
+	if file.Path == os.DevNull || !r.mayRead(from, file.Path) {
+		return
+	}
 	text, err := readText(file.Path)
 	switch {
-	case file.Path == os.DevNull, errors.Is(err, fs.ErrNotExist) && !bool(file.Required):
+	case errors.Is(err, fs.ErrNotExist) && !bool(file.Required):
 	case err != nil:
 		r.unreadable(from, file.Path, err)
 	case file.Format == "raw":
@@ -79,10 +82,16 @@ func (r *report) readVariables(from position, file types.EnvFile, variables type
 func (r *report) parseDotEnv(file *source, variables types.Mapping) {
 	r.envFile = file
 	defer func() { r.envFile = nil }()
-	err := dotenv.ParseWithFormat(strings.NewReader(file.text), "", variables, r.env.Resolve, "")
+	err := dotenv.ParseWithFormat(strings.NewReader(file.text), "", variables, r.watch(r.env.Resolve), "")
+	if err != nil {
+		r.invalidDotEnv(file, err)
+	}
+}
+
+func (r *report) invalidDotEnv(file *source, err error) {
 	if missing, ok := errors.AsType[*template.MissingRequiredError](err); ok {
 		r.rejectAt(position{file.path, file.lineOfVariable(missing.Variable)}, "%v: set the variable", missing)
-	} else if err != nil { // its text may show a password
+	} else { // its text may show a password
 		r.rejectAt(position{file.path, invalidLine(file.text)},
 			"the line is not valid: write NAME=VALUE, close each quote, and use single quotes around values that contain $")
 	}
@@ -106,6 +115,7 @@ func (r *report) parseRaw(text string, variables types.Mapping) {
 	for line := range strings.SplitSeq(text, "\n") {
 		name, value, ok := strings.Cut(strings.TrimLeft(line, " \t"), "=")
 		if !ok {
+			r.useVariable(name)
 			value, ok = r.env[name]
 		}
 		if ok && name != "" && name[0] != '#' {

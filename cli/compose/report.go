@@ -23,9 +23,11 @@ type message struct {
 	text string
 }
 
-// report collects the notes and errors of one Load.
+// report collects the notes, errors and requests of one attempt to load a project.
 type report struct {
 	sources
+	consent
+	muted             bool     // the warnings of compose-go are dropped
 	dir               string   // messages name files relative to it
 	envFile           *source  // the file of variables that is being parsed
 	envFiles          []string // all files of variables so far

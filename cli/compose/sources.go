@@ -63,11 +63,14 @@ func (r *report) include(s *source, include *yaml.Node) {
 	}
 }
 
-// read parses a file, and the files that its services extend. It returns nil after an error. Errors are recorded in r and
-// make Load fail, so the result for an extended file needs no check.
+// read parses a file, and the files that its services extend. It returns nil after an error or a request. Both are
+// recorded in r and end the attempt, so the result for an extended file needs no check.
 func (r *report) read(from position, path, home string) *source {
 	if s := r.files[path]; s != nil {
 		return s
+	}
+	if !r.mayRead(from, path) {
+		return nil
 	}
 	text, err := readText(path)
 	if err != nil {
@@ -76,8 +79,7 @@ func (r *report) read(from position, path, home string) *source {
 	}
 	s := &source{path: path, text: text, home: home}
 	if s.documents, err = parseYAML(text); err != nil {
-		line, reason := cutLine(yamlfile.Explain(err).Error())
-		r.rejectAt(position{path, line}, "%s", reason)
+		r.invalidYAML(path, err)
 		return nil
 	}
 	r.files[path] = s
@@ -90,6 +92,11 @@ func (r *report) read(from position, path, home string) *source {
 		}
 	}
 	return s
+}
+
+func (r *report) invalidYAML(path string, err error) {
+	line, reason := cutLine(yamlfile.Explain(err).Error())
+	r.rejectAt(position{path, line}, "%s", reason)
 }
 
 func parseYAML(text string) (documents []*yaml.Node, err error) {

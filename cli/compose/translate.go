@@ -60,7 +60,7 @@ func translate(r *report, in *types.Project, model map[string]any) *Project {
 		(*service).image, (*service).process, (*service).environment, (*service).annotations, (*service).security, (*service).resources,
 		(*service).resolver, (*service).placement, (*service).mounts, (*service).site, (*service).ports, (*service).networkMode,
 		(*service).mode, (*service).strategy, (*service).health, (*service).lifecycle, (*service).order,
-		(*service).ownName, (*service).aliases, (*service).policy,
+		(*service).ownName, (*service).aliases, (*service).policy, (*service).nodeAccess,
 	} {
 		for _, s := range t.services {
 			step(s)

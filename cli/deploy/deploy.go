@@ -70,6 +70,9 @@ type run struct {
 
 // Run deploys the project.
 func Run(ctx context.Context, p *Project, o Options) error {
+	if p.preview && !o.DryRun {
+		return errors.New("a project that was loaded as a preview cannot be deployed")
+	}
 	r := &run{
 		Options:  o,
 		project:  p,

@@ -4,6 +4,8 @@
 //
 // # Invariants
 //
+//   - Nothing outside a Compose project is read, and nothing is built, before Source.Allow has agreed to the project's requests.
+//   - A pushed image is the one that this run has built.
 //   - Nothing in the cluster changes before Options.Confirm has agreed.
 //   - The project's record lists an object's kind and namespace before the object is applied, so an interrupted deploy
 //     never loses track of an object.

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"runtime"
@@ -80,7 +81,7 @@ func (r *run) buildImages(ctx context.Context) error {
 	for _, b := range r.builds {
 		name := r.project.imageOf(b.Build)
 		r.say("Building %s for %s with %s", b.Service, b.platform, e.Name)
-		if err := r.buildImage(ctx, e, b, name.String()); err != nil {
+		if err := r.buildImage(ctx, e, b, name); err != nil {
 			return fmt.Errorf("cannot build the image of the service %s, so nothing was changed: %w", b.Service, err)
 		}
 		name.Tag = ""
@@ -90,11 +91,25 @@ func (r *run) buildImages(ctx context.Context) error {
 	return nil
 }
 
-// buildImage builds one image under the given tag, and opens it as b.image.
-// Run closes the image.
-func (r *run) buildImage(ctx context.Context, e engine.Engine, b *build, tag string) error {
+// buildImage builds one image under the given name, and opens it as b.image. Run closes the image.
+//
+// The name may still belong to an older image, or another deploy may take it, so the image is read through a second tag that
+// only this build has. The name remains, which keeps the image and its layers in the engine's cache.
+func (r *run) buildImage(ctx context.Context, e engine.Engine, b *build, name images.Reference) error {
+	unique := name
+	unique.Tag = "build-" + strings.ToLower(rand.Text())
+	tag := unique.String()
+	built := false
+	defer func() {
+		// A failed build has usually set no tag, so only an error after a successful one is worth a warning.
+		if err := e.RemoveTag(ctx, tag); err != nil && built {
+			r.say("Warning: cannot remove a temporary tag: %v. To remove it, run: %s rmi %s", err, e.Name, tag)
+		}
+	}()
 	err := e.Build(ctx, engine.Build{
-		Tag:        tag,
+		Tags:       []string{name.String(), tag},
+		CacheFrom:  b.CacheFrom,
+		CacheTo:    b.CacheTo,
 		Platform:   b.platform,
 		Context:    b.Context,
 		Dockerfile: b.Dockerfile,
@@ -111,6 +126,7 @@ func (r *run) buildImage(ctx context.Context, e engine.Engine, b *build, tag str
 		}
 		return err
 	}
+	built = true
 	b.image, err = push.Open(ctx, push.Source{Engine: e, Name: tag})
 	return err
 }

@@ -30,6 +30,10 @@ type Source struct {
 	Name, Namespace string
 	// Files, EnvFiles and Profiles work as in docker compose. Paths are relative to the current directory.
 	Files, EnvFiles, Profiles []string
+	// Allow decides on what a Compose project needs from outside its directory, as in compose.Options. Nil allows nothing.
+	Allow func(requests []string) error
+	// Preview loads the project only for Print or a dry run, which need less consent.
+	Preview bool
 }
 
 // Project is the content of a project's files. It can be passed to Run only once.
@@ -40,6 +44,8 @@ type Project struct {
 	name string
 	// named is set if the user has chosen the name.
 	named bool
+	// preview is set if the user was not asked about builds.
+	preview bool
 	// namespace is empty if the manifests and the context decide.
 	namespace string
 	compose   *compose.Project // nil for manifests
@@ -78,6 +84,10 @@ func Load(ctx context.Context, s Source) (*Project, error) {
 
 func loadCompose(ctx context.Context, s Source, dir string) (*Project, error) {
 	o := compose.Options{Dir: dir, Files: s.Files, Profiles: s.Profiles, Name: cmp.Or(s.Namespace, s.Name), Env: os.Environ()}
+	o.Preview = s.Preview
+	if s.Allow != nil {
+		o.Allow = askOnce(s.Allow)
+	}
 	for _, file := range s.EnvFiles {
 		file, err := filepath.Abs(file)
 		if err != nil {
@@ -100,7 +110,23 @@ func loadCompose(ctx context.Context, s Source, dir string) (*Project, error) {
 		}
 		name = own.Namespace
 	}
-	return &Project{Notes: c.Notes, name: name, named: s.Name != "", namespace: c.Namespace, compose: c}, nil
+	return &Project{Notes: c.Notes, name: name, named: s.Name != "", preview: s.Preview, namespace: c.Namespace, compose: c}, nil
+}
+
+// askOnce leaves out the requests that have been allowed before, because a project may be loaded twice.
+func askOnce(allow func([]string) error) func([]string) error {
+	var allowed []string
+	return func(requests []string) error {
+		requests = slices.DeleteFunc(requests, func(request string) bool { return slices.Contains(allowed, request) })
+		if len(requests) == 0 {
+			return nil
+		}
+		if err := allow(requests); err != nil {
+			return err
+		}
+		allowed = append(allowed, requests...)
+		return nil
+	}
 }
 
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)

@@ -20,19 +20,51 @@ const cleanupTime = 10 * time.Second
 
 // Build describes an image to build.
 type Build struct {
-	// Tag is the image's name in the engine. Platform is like linux/amd64.
-	Tag, Platform string
+	// Tags are the image's names in the engine.
+	Tags []string
+	// Platform is like linux/amd64.
+	Platform string
 	// Context is a directory. Inline is the Dockerfile's text, if Dockerfile is empty.
 	Context, Dockerfile, Inline string
 	Target                      string
 	Args, Labels                map[string]string
+	// CacheFrom and CacheTo are as in a Compose file. Those that the engine cannot use are left out, with a note.
+	CacheFrom, CacheTo []string
 	// Flags are further options, and Env further variables of the builder's process.
 	Flags, Env []string
 }
 
+// builder is the program behind an engine's build command. Each has its own options.
+type builder int
+
+const (
+	buildah builder = iota // also in Podman
+	buildx
+	classicDocker
+)
+
+// builder asks the build command itself, because Docker's version, plugins, aliases and variables all affect which program
+// runs. Without a clear answer it assumes buildx: a needless --load causes an error, but a missing one loses the image.
+func (e Engine) builder(ctx context.Context) builder {
+	if e.Name != "docker" {
+		return buildah
+	}
+	help, err := e.answer(ctx, "build", "--help")
+	if err == nil && strings.Contains(help, "--tag") && !strings.Contains(help, "--load") {
+		return classicDocker
+	}
+	return buildx
+}
+
 // Build builds an image with the engine's cache, so unchanged sources give the same image. The builder prints to out.
 func (e Engine) Build(ctx context.Context, b Build, out io.Writer) error {
-	cmd := exec.CommandContext(ctx, e.Path, e.buildArguments(b)...)
+	kind := e.builder(ctx)
+	caches, notes := e.cacheArguments(ctx, b, kind)
+	for _, note := range notes {
+		fmt.Fprintln(out, "Note:", note)
+	}
+	b.Flags = slices.Concat(caches, b.Flags)
+	cmd := exec.CommandContext(ctx, e.Path, buildArguments(b, kind)...)
 	// Docker's attestation has the time of the build, so it would give each build a new digest.
 	cmd.Env = slices.Concat(os.Environ(), []string{"BUILDX_NO_DEFAULT_ATTESTATIONS=1"}, b.Env)
 	cmd.Stdin = strings.NewReader(b.Inline)
@@ -47,15 +79,27 @@ func (e Engine) Build(ctx context.Context, b Build, out io.Writer) error {
 	return nil
 }
 
-func (e Engine) buildArguments(b Build) []string {
+// RemoveTag removes one name of an image, even if ctx is canceled. The image stays if it has another name.
+func (e Engine) RemoveTag(ctx context.Context, tag string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
+	defer cancel()
+	return e.ask(ctx, "rmi", "--", tag)
+}
+
+func buildArguments(b Build, kind builder) []string {
 	if b.Dockerfile == "" {
 		b.Dockerfile = "-"
 	}
-	args := []string{"build", "--tag=" + b.Tag, "--platform=" + b.Platform, "--file=" + b.Dockerfile}
-	if e.Name != "docker" {
+	args := []string{"build"}
+	for _, tag := range b.Tags {
+		args = append(args, "--tag="+tag)
+	}
+	args = append(args, "--platform="+b.Platform, "--file="+b.Dockerfile)
+	switch kind {
+	case buildah:
 		args = append(args, "--layers", "--format=docker") // the format OCI ignores a Dockerfile's SHELL
-	} else if os.Getenv("BUILDX_BUILDER") != "" {
-		args = append(args, "--load") // such a builder may keep the image to itself
+	case buildx:
+		args = append(args, "--load") // otherwise most of its drivers keep the image to themselves
 	}
 	if b.Target != "" {
 		args = append(args, "--target="+b.Target)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -22,7 +23,7 @@ var names = []string{"docker", "podman", "buildah"}
 
 // Engine is an installed program that builds and keeps images.
 type Engine struct {
-	// Name is docker, podman or buildah.
+	// Name is docker, podman or buildah. It is podman for a docker command that runs Podman.
 	Name string
 	Path string
 }
@@ -62,6 +63,9 @@ func first(ctx context.Context, name, failure string, probe func(Engine) []strin
 			continue
 		}
 		e := Engine{Name: name, Path: path}
+		if name == "docker" && e.isPodman(ctx) {
+			e.Name = "podman"
+		}
 		err = e.ask(ctx, probe(e)...)
 		if err == nil || ctx.Err() != nil {
 			return e, err
@@ -71,11 +75,31 @@ func first(ctx context.Context, name, failure string, probe func(Engine) []strin
 	return Engine{}, errors.New(failure)
 }
 
+// isPodman recognizes the docker command of the package podman-docker, and a link to Podman. Podman prints the name that it was
+// started under, whereas Docker prints "Docker" with a capital letter.
+func (e Engine) isPodman(ctx context.Context) bool {
+	// If the command fails, so does the probe that follows, which reports the reason.
+	version, _ := e.answer(ctx, "--version")
+	return podmanVersion.MatchString(version)
+}
+
+var podmanVersion = regexp.MustCompile(`(?m)^(podman\S*|docker(\.exe)?) version \S+\s*$`)
+
 // ask runs a short command for its exit code.
 func (e Engine) ask(ctx context.Context, args ...string) error {
+	_, err := e.answer(ctx, args...)
+	return err
+}
+
+// answer runs a short command, and returns its output.
+func (e Engine) answer(ctx context.Context, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, fmt.Errorf("%s did not respond within %s", e.Name, answerTimeout))
 	defer cancel()
-	return e.runQuietly(ctx, exec.CommandContext(ctx, e.Path, args...))
+	var out strings.Builder
+	cmd := exec.CommandContext(ctx, e.Path, args...)
+	cmd.Stdout = &out
+	err := e.runQuietly(ctx, cmd)
+	return out.String(), err
 }
 
 // runQuietly runs a command of the engine. The engine's messages appear only in the error.

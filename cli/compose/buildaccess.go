@@ -1,0 +1,93 @@
+package compose
+
+import (
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/holt-project/holt/cli/engine"
+)
+
+// requestBuildAccess requests what a build's options would give it of the user's machine and logins.
+func requestBuildAccess(at key, b *types.BuildConfig) {
+	if !slices.Contains([]string{"", "default", "none"}, b.Network) {
+		at.at("network").requestForDeploy("connects a build to the network %q of this machine", b.Network)
+	}
+	for _, addresses := range b.ExtraHosts {
+		if slices.Contains(addresses, "host-gateway") {
+			at.at("extra_hosts").requestForDeploy("gives a build the address of this machine")
+		}
+	}
+	for _, ssh := range b.SSH {
+		requestSSH(at.at("ssh"), ssh)
+	}
+	for _, name := range sorted(b.AdditionalContexts) {
+		context := b.AdditionalContexts[name]
+		switch {
+		case strings.HasPrefix(context, "docker-image://"), strings.HasPrefix(context, types.ServicePrefix):
+		case isRemote(context): // oci-layout:// is a local path, and Git uses the SSH agent
+			at.at("additional_contexts", name).requestForDeploy("lets a build fetch %s with your files and logins", withoutLogin(context))
+		default:
+			at.at("additional_contexts", name).mayBuildWith(context, "an additional context")
+		}
+	}
+	for _, text := range b.CacheFrom {
+		cache := engine.ParseCache(text)
+		switch cache.Type {
+		case engine.RegistryCache, engine.InlineCache: // this is like a FROM instruction
+		case engine.LocalCache:
+			at.at("cache_from").mayBuildWith(cache.Source, "a cache")
+		default:
+			at.at("cache_from").requestForDeploy("reads the build cache %s with your logins", cache)
+		}
+	}
+	for _, text := range b.CacheTo {
+		// Even a directory in the project needs consent, because the builder would write through any links inside it.
+		cache := engine.ParseCache(text)
+		if cache.Type != engine.InlineCache {
+			at.at("cache_to").requestForDeploy("writes the build cache %s", cache)
+		}
+	}
+}
+
+func requestSSH(at key, ssh types.SSHKey) {
+	// Read the value as a builder does: the first = ends the ID, and commas separate the paths.
+	_, list, _ := strings.Cut(strings.TrimSuffix(ssh.ID+"="+ssh.Path, "="), "=")
+	for path := range strings.SplitSeq(list, ",") {
+		if path == "" {
+			at.requestForDeploy("gives a build your SSH agent")
+		} else {
+			at.mayBuildWith(path, "an SSH key or agent")
+		}
+	}
+}
+
+// withoutLogin hides the user name and password of a URL.
+func withoutLogin(address string) string {
+	scheme, rest, _ := strings.Cut(address, "://")
+	host, _, _ := strings.Cut(rest, "/")
+	at := strings.LastIndex(host, "@")
+	if at < 0 || !slices.Contains([]string{"http", "https"}, scheme) {
+		return address
+	}
+	return scheme + "://" + rest[at+1:]
+}
+
+func requestDockerfile(at key, path string) {
+	at.mayBuildWith(path, "its Dockerfile")
+	requestIgnoreFiles(at, path+".dockerignore", path+".containerignore")
+	if strings.HasSuffix(path, ".in") { // Podman and Buildah run the C preprocessor on it
+		at.requestForDeploy("builds from %s, which can #include any of your files", at.r.relative(path))
+	}
+}
+
+// requestIgnoreFiles covers the files that a builder reads by itself, if they are links.
+func requestIgnoreFiles(at key, paths ...string) {
+	for _, path := range paths {
+		if _, err := os.Readlink(path); err == nil {
+			at.mayBuildWith(path, "an ignore file")
+		}
+	}
+}
