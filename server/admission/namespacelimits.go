@@ -9,11 +9,12 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/limits"
 	"github.com/holt-project/holt/server/objects/protected"
+	"github.com/holt-project/holt/server/objects/tenants"
 	"github.com/holt-project/holt/server/objects/writepath"
 )
 
-// NamespaceLimits returns the step that rejects a write that raises an amount beyond the namespace's limit. It also checks
-// the annotations that change the limits. It is Chain.Limits.
+// NamespaceLimits returns the step that rejects a write that raises an amount beyond the namespace's limit, or beyond its
+// share of the node ports. It also checks the annotations that change the limits. It is Chain.Limits.
 //
 // A write's growth is reserved until the write is decided, so concurrent writes never exceed a limit together. A write
 // counts twice between its commit and its Decide, so a concurrent write near the limit may be rejected too early. A write of
@@ -115,8 +116,26 @@ func (n *namespaceLimits) check(name string, grown []growth) error {
 		if maximum := g.limit.In(annotations); total > maximum {
 			return g.limit.Exceeded(name, total, maximum)
 		}
+		if g.limit == limits.NodePorts {
+			if err := n.checkNodePortShare(v, name, g.added); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
+}
+
+// checkNodePortShare rejects node ports that are kept for other namespaces. The caller holds mu.
+func (n *namespaceLimits) checkNodePortShare(v fsm.View, name string, added int64) error {
+	usedBy := func(namespace string) int64 {
+		return v.Sum(namespace, limits.NodePorts.Name) + n.reserved[namespaceSum{namespace, limits.NodePorts}]
+	}
+	size := int64(DefaultNodePorts.Last-DefaultNodePorts.First) + 1
+	pool := limits.Pool{Size: size, Free: size, Used: func() int64 { return usedBy(name) }}
+	for o := range v.List("namespaces", "") {
+		pool.Free -= usedBy(o.Name)
+	}
+	return limits.NodePortShare.Check(tenants.Of(v, name), pool, added)
 }
 
 // reserve adds the growth to the reservations if sign is 1, and releases it if sign is -1. The caller holds mu.

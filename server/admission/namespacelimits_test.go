@@ -165,3 +165,29 @@ func TestAnnotationsOfLimitsAreChecked(t *testing.T) {
 		testkit.Must(t, l.set("bytes", good))
 	}
 }
+
+func TestThreeNamespacesDoNotTakeAllNodePorts(t *testing.T) {
+	l := newLimited()
+	for _, name := range []string{"a", "b", "default", "late"} {
+		testkit.Must(t, l.write(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}, ""))
+	}
+	next := admission.DefaultNodePorts.First
+	take := func(namespace string, count int) error {
+		svc := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprint("s", next)}}
+		for i := range int32(count) {
+			svc.Spec.Ports = append(svc.Spec.Ports, corev1.ServicePort{NodePort: next + i})
+		}
+		err := l.write(svc, "")
+		if err == nil {
+			next += int32(count)
+		}
+		return err
+	}
+	testkit.Must(t, take("a", 1000))
+	testkit.Must(t, take("b", 1000))
+	testkit.Must(t, take("default", 492))
+	wantExceeded(t, take("default", 1), "node-port-share")
+	testkit.Must(t, take("late", 100))
+	testkit.Must(t, l.set("node-port-share", "500"))
+	testkit.Must(t, take("default", 8))
+}

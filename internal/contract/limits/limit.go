@@ -59,11 +59,14 @@ func CheckAnnotation(key, value string) error {
 	if !ours {
 		return nil
 	}
-	if !slices.ContainsFunc(All, func(l *Limit) bool { return l.Name == name }) {
-		var names []string
-		for _, l := range All {
-			names = append(names, l.Name)
-		}
+	var names []string
+	for _, l := range All {
+		names = append(names, l.Name)
+	}
+	for _, s := range Shares {
+		names = append(names, s.Name)
+	}
+	if !slices.Contains(names, name) {
 		return fmt.Errorf("the annotation %s does not match any limit: choose one of %s", key, strings.Join(names, ", "))
 	}
 	if _, ok := parse(value); !ok {

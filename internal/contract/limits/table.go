@@ -21,6 +21,10 @@ var (
 		Advice: "use endPort and wider ipBlocks in NetworkPolicies"}
 )
 
+// NodePorts is also the sum that NodePortShare reads.
+var NodePorts = &Limit{Name: "node-ports", Default: 1000, Resources: services, Count: of(nodePorts),
+	Advice: "use the type ClusterIP, or allocateLoadBalancerNodePorts: false"}
+
 // All has every limit. It must not be changed.
 var All = append([]*Limit{
 	otherBytes, podBytes, eventBytes, PolicyTerms, PolicyRanges,
@@ -30,6 +34,8 @@ var All = append([]*Limit{
 	{Name: "cronjobs", Default: 2000, Resources: []string{"cronjobs.batch"}, Count: one, Advice: "delete CronJobs"},
 	{Name: "claims", Default: 20_000, Resources: []string{"persistentvolumeclaims"}, Count: one,
 		Advice: "delete PersistentVolumeClaims"},
+	{Name: "volume-snapshots", Default: 5000, Resources: []string{"custom:volumesnapshots.snapshot.storage.k8s.io"}, Count: one,
+		Advice: "delete VolumeSnapshots"},
 
 	{Name: "services", Default: 16_000, Resources: services, Count: one, Advice: "delete Services"},
 	{Name: "service-ports", Default: 20_000, Resources: services, Count: of(servicePorts),
@@ -37,8 +43,7 @@ var All = append([]*Limit{
 	{Name: "endpoints", Default: 500_000, Resources: []string{"endpointslices.discovery.k8s.io"}, Count: of(endpoints),
 		Advice: "reduce the number of ports in the Services, or the number of pods that they select"},
 	{Name: "sctp-ports", Default: 100, Resources: services, Count: of(sctpPorts), Advice: "give the Services fewer SCTP ports"},
-	{Name: "node-ports", Default: 1000, Resources: services, Count: of(nodePorts),
-		Advice: "use the type ClusterIP, or allocateLoadBalancerNodePorts: false"},
+	NodePorts,
 	{Name: "load-balancers", Default: 200, Resources: services, Count: of(loadBalancers), Advice: "share an Ingress or a Gateway"},
 	{Name: "source-ranges", Default: 5000, Resources: services, Count: of(sourceRanges),
 		Advice: "give the Services fewer loadBalancerSourceRanges or fewer ports"},
