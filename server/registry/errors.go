@@ -28,6 +28,10 @@ func asOCIError(err error) *ociError {
 	if r, ok := errors.AsType[*ociError](err); ok {
 		return r
 	}
+	if _, ok := errors.AsType[blobs.ShareError](err); ok {
+		return newError(http.StatusInsufficientStorage, "DENIED",
+			"%v. An image's files are kept for %.0f minutes after a push, even if the image is deleted", err, blobs.Lease.Minutes())
+	}
 	switch {
 	case errors.Is(err, blobs.ErrNoRoom):
 		return newError(http.StatusInsufficientStorage, "DENIED",

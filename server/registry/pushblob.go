@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"slices"
 
 	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/server/objects/tenants"
+	"github.com/holt-project/holt/server/registry/blobs"
 )
 
 // newUpload begins an upload. It fails before the first byte if the image's objects could not be written afterwards.
@@ -15,7 +18,30 @@ func (g *Registry) newUpload(c *call) (*upload, error) {
 			return nil, newError(http.StatusConflict, "UNSUPPORTED", "all servers must be available for the cluster's first push: %v", err)
 		}
 	}
-	return g.uploads.begin(c.space, g.Replica.Create)
+	owner := blobs.Owner{Space: c.space}
+	if !g.restoresBlob(c) {
+		owner.Tenant = new(tenants.Of(c.view, c.ref.Namespace))
+	}
+	return g.uploads.begin(c.space, func() (*blobs.Writer, error) { return g.Replica.Create(owner) })
+}
+
+// restoresBlob reports whether the request brings back a file of an existing image that this server lacks, as holt snapshot
+// restore-images does. The namespace's share must not block that. Only an upload in a single request qualifies, because its
+// content has to match the digest.
+func (g *Registry) restoresBlob(c *call) bool {
+	digest := c.URL.Query().Get("digest")
+	if c.Method != http.MethodPost || !images.IsDigest(digest) {
+		return false
+	}
+	if _, present := g.Replica.Blobs.Stat(c.key(digest)); present {
+		return false
+	}
+	for o := range c.view.List(images.ManifestStore, c.ref.Namespace) {
+		if slices.ContainsFunc(o.Value.(*images.Manifest).Spec.Blobs, func(b images.Blob) bool { return b.Digest == digest }) {
+			return true
+		}
+	}
+	return false
 }
 
 // beginUpload starts a blob upload, or mounts an existing blob. It ignores the source repository of a mount, because all

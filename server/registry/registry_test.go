@@ -58,7 +58,7 @@ func TestAbandonedUploadsExpire(t *testing.T) {
 		defer all.close()
 		abandon := func(space string) (count int) {
 			for ; count <= maxUploads; count++ {
-				u, err := all.begin(space, func() (*blobs.Writer, error) { return store.Create(func(int64) {}) })
+				u, err := all.begin(space, func() (*blobs.Writer, error) { return store.Create(blobs.Owner{Space: space}, func(blobs.Need) {}) })
 				if err != nil {
 					break
 				}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/limits"
 )
 
 const (
@@ -43,6 +44,8 @@ type Store struct {
 	mu      sync.Mutex
 	entries map[Key]*entry // guarded by mu, like the names of the files
 	used    int64          // guarded by mu; includes the uploads
+	// usedBy divides used by space. Guarded by mu.
+	usedBy map[string]int64
 }
 
 type entry struct {
@@ -53,7 +56,7 @@ type entry struct {
 
 // Open reads the directory. It creates no file before the first upload.
 func Open(cfg Config) (*Store, error) {
-	s := &Store{cfg: cfg, entries: map[Key]*entry{}}
+	s := &Store{cfg: cfg, entries: map[Key]*entry{}, usedBy: map[string]int64{}}
 	if err := os.RemoveAll(filepath.Join(cfg.Dir, uploads)); err != nil {
 		return nil, err
 	}
@@ -67,7 +70,7 @@ func Open(cfg Config) (*Store, error) {
 		digest, ok := images.DigestOf(filepath.Base(name))
 		if info, err := os.Stat(filepath.Join(cfg.Dir, name)); ok && err == nil {
 			s.entries[Key{filepath.Dir(name), digest}] = &entry{size: info.Size(), held: time.Now()}
-			s.used += info.Size() + fileCost
+			s.count(filepath.Dir(name), info.Size()+fileCost)
 		}
 	}
 	return s, nil
@@ -109,35 +112,82 @@ func (s *Store) find(k Key, found func(*entry)) (size int64, ok bool) {
 	return e.size, true
 }
 
-// Fits fails with ErrNoRoom unless there is room for more bytes.
-func (s *Store) Fits(more int64) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.fits(more)
+// Owner is the namespace that a Writer's bytes count for.
+type Owner struct {
+	Space string
+	// Tenant is nil if the namespace's share does not apply.
+	Tenant *limits.Tenant
 }
 
-func (s *Store) fits(more int64) error {
-	if more > s.cfg.Quota-s.used {
+// Need is the room that an owner asks for. The zero value asks for nothing.
+type Need struct {
+	Owner
+	Bytes int64
+}
+
+// fits fails with ErrNoRoom unless the need can be met once the blobs in without are gone.
+func (s *Store) fits(need Need, without ...unusedBlob) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.check(need, without)
+}
+
+// check is fits for a caller that holds mu.
+func (s *Store) check(need Need, without []unusedBlob) error {
+	var freed int64
+	own := s.usedBy[need.Space]
+	for _, b := range without {
+		freed += b.cost
+		if b.Space == need.Space {
+			own -= b.cost
+		}
+	}
+	used := s.used - freed
+	if need.Bytes > s.cfg.Quota-used {
 		return fmt.Errorf("%w: they would exceed the --image-quota of %d MiB", ErrNoRoom, s.cfg.Quota>>20)
 	}
 	free, _, err := s.cfg.Space(s.cfg.Dir)
 	if err != nil {
 		return fmt.Errorf("measure the free space of %s: %w", s.cfg.Dir, err)
 	}
-	if more > int64(free)-s.cfg.Reserve {
+	onDisk := int64(free) - s.cfg.Reserve + freed
+	if need.Bytes > onDisk {
 		return fmt.Errorf("%w: the disk is too full: it has %d MiB free, and --image-reserve sets aside %d MiB for the cluster's state",
 			ErrNoRoom, free>>20, s.cfg.Reserve>>20)
+	}
+	if need.Tenant == nil || need.Bytes == 0 { // an upload that has all its bytes may finish
+		return nil
+	}
+	left := min(s.cfg.Quota-used, onDisk)
+	pool := limits.Pool{Size: used + left, Free: left, Used: func() int64 { return own }}
+	if err := limits.ImageShare.Check(*need.Tenant, pool, need.Bytes); err != nil {
+		return ShareError{err}
 	}
 	return nil
 }
 
-// take counts more bytes as used, if they fit.
-func (s *Store) take(more int64) error {
+// ShareError is the ErrNoRoom of a namespace that has used up its share.
+type ShareError struct{ error }
+
+// Unwrap returns ErrNoRoom.
+func (ShareError) Unwrap() error { return ErrNoRoom }
+
+// take counts the bytes as used, if they fit.
+func (s *Store) take(need Need) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.fits(more); err != nil {
+	if err := s.check(need, nil); err != nil {
 		return err
 	}
-	s.used += more
+	s.count(need.Space, need.Bytes)
 	return nil
+}
+
+// count adds bytes, which may be negative, to what a space uses. The caller holds mu.
+func (s *Store) count(space string, bytes int64) {
+	s.used += bytes
+	s.usedBy[space] += bytes
+	if s.usedBy[space] == 0 {
+		delete(s.usedBy, space)
+	}
 }

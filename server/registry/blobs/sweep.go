@@ -15,19 +15,20 @@ const keepUnused = 48 * time.Hour
 type unusedBlob struct {
 	Key
 	since time.Time
+	cost  int64
 }
 
 // Sweep removes the blobs that were unused for two days. It removes further unused blobs, the oldest first, until there is
-// room for more bytes. If even all of them would not make that room, they stay. needed must know every manifest that was
+// room for the need. If even all of them would not make that room, they stay. needed must know every manifest that was
 // committed before asOf. It goes on after a failed removal, and returns all such errors. If the free space cannot be
 // measured, that error is dropped, and only the blobs that were unused for two days are removed.
-func (s *Store) Sweep(needed map[Key]bool, asOf time.Time, more int64) (err error) {
-	unused, bytes := s.unused(needed, asOf)
-	canMakeRoom := more == 0 || s.Fits(more-bytes) == nil
+func (s *Store) Sweep(needed map[Key]bool, asOf time.Time, need Need) (err error) {
+	unused := s.unused(needed, asOf)
+	canMakeRoom := need == Need{} || s.fits(need, unused...) == nil
 	slices.SortFunc(unused, func(a, b unusedBlob) int { return a.since.Compare(b.since) })
 	for _, b := range unused {
 		if asOf.Sub(b.since) < keepUnused {
-			needsRoom := canMakeRoom && errors.Is(s.Fits(more), ErrNoRoom)
+			needsRoom := canMakeRoom && errors.Is(s.fits(need), ErrNoRoom)
 			if !needsRoom {
 				break
 			}
@@ -41,18 +42,18 @@ func (s *Store) Sweep(needed map[Key]bool, asOf time.Time, more int64) (err erro
 	return err
 }
 
-func (s *Store) unused(needed map[Key]bool, asOf time.Time) (list []unusedBlob, bytes int64) {
+func (s *Store) unused(needed map[Key]bool, asOf time.Time) (list []unusedBlob) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, e := range s.entries {
 		if needed[k] {
 			e.needed = asOf
 		} else if asOf.Sub(e.held) >= Lease {
-			list = append(list, unusedBlob{k, slices.MaxFunc([]time.Time{e.held, e.needed}, time.Time.Compare)})
-			bytes += e.size + fileCost
+			since := slices.MaxFunc([]time.Time{e.held, e.needed}, time.Time.Compare)
+			list = append(list, unusedBlob{Key: k, since: since, cost: e.size + fileCost})
 		}
 	}
-	return list, bytes
+	return list
 }
 
 // remove deletes a blob. The caller holds mu.
@@ -68,7 +69,7 @@ func (s *Store) remove(k Key) error {
 // forget drops a blob's entry. The caller holds mu.
 func (s *Store) forget(k Key) {
 	if e := s.entries[k]; e != nil {
-		s.used -= e.size + fileCost
+		s.count(k.Space, -(e.size + fileCost))
 		delete(s.entries, k)
 	}
 }

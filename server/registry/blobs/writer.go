@@ -28,7 +28,8 @@ var ErrDigest = errors.New("the content does not match its digest")
 // Writer is an unfinished blob. After an error, only Close may be called.
 type Writer struct {
 	store   *Store
-	reclaim func(bytes int64)
+	owner   Owner
+	reclaim func(Need)
 	file    *os.File
 	sum     digest.Digester
 	// taken counts against the quota. A sync has begun for the first syncedTo bytes, and reports to synced.
@@ -38,8 +39,8 @@ type Writer struct {
 
 // Create begins a blob. The Writer calls reclaim before it fails with ErrNoRoom, and then tries once more. If Create fails,
 // Close has released the reserved room.
-func (s *Store) Create(reclaim func(bytes int64)) (*Writer, error) {
-	w := &Writer{store: s, reclaim: reclaim, sum: digest.SHA256.Digester(), synced: make(chan error, 1)}
+func (s *Store) Create(owner Owner, reclaim func(Need)) (*Writer, error) {
+	w := &Writer{store: s, owner: owner, reclaim: reclaim, sum: digest.SHA256.Digester(), synced: make(chan error, 1)}
 	w.synced <- nil
 	if err := w.createFile(); err != nil {
 		w.Close()
@@ -71,12 +72,13 @@ func noRoomIfDiskFull(err error) error {
 }
 
 // reclaiming calls try. If there is no room, it reclaims space and tries once more.
-func (w *Writer) reclaiming(try func(int64) error, bytes int64) error {
-	if err := try(bytes); !errors.Is(err, ErrNoRoom) {
+func (w *Writer) reclaiming(try func(Need) error, bytes int64) error {
+	need := Need{Owner: w.owner, Bytes: bytes}
+	if err := try(need); !errors.Is(err, ErrNoRoom) {
 		return err
 	}
-	w.reclaim(bytes)
-	return try(bytes)
+	w.reclaim(need)
+	return try(need)
 }
 
 func (w *Writer) take(bytes int64) error {
@@ -89,7 +91,8 @@ func (w *Writer) take(bytes int64) error {
 
 // Append adds all of r. If the announced size does not fit, Append fails before it reads. A negative size is unknown.
 func (w *Writer) Append(r io.Reader, announced int64) error {
-	if err := w.reclaiming(w.store.Fits, max(announced, 0)); err != nil {
+	fits := func(need Need) error { return w.store.fits(need) }
+	if err := w.reclaiming(fits, max(announced, 0)); err != nil {
 		return err
 	}
 	buffer := make([]byte, bufferSize)
@@ -164,7 +167,9 @@ func (w *Writer) Commit(k Key) (err error) {
 	defer s.mu.Unlock()
 	s.forget(k)
 	s.entries[k] = &entry{size: w.size, held: time.Now(), checked: time.Now()}
-	w.taken = 0 // the bytes now count as the blob's
+	s.count(k.Space, w.taken) // the bytes count as the blob's from here on
+	s.count(w.owner.Space, -w.taken)
+	w.taken = 0
 	return nil
 }
 
@@ -212,7 +217,7 @@ func (w *Writer) Close() {
 	}
 	w.store.mu.Lock()
 	defer w.store.mu.Unlock()
-	w.store.used -= w.taken
+	w.store.count(w.owner.Space, -w.taken)
 	w.file = nil
 	w.taken = 0
 }

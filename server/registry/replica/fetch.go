@@ -147,7 +147,7 @@ func (r *Replica) fetch(k blobs.Key) (failure error) {
 
 // download copies a blob from another server. If it fails, the deferred Close discards the partial file.
 func (r *Replica) download(from holder, k blobs.Key) error {
-	w, err := r.Create()
+	w, err := r.Create(blobs.Owner{Space: k.Space}) // no share applies, because the other server has accepted the blob
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func (r *Replica) Run(ctx context.Context) {
 		if len(r.Missing()) > 0 {
 			timeout = retryDelay
 		}
-		r.sweep(ctx, 0)
+		r.sweep(ctx, blobs.Need{})
 		waiting, cancel := context.WithTimeout(ctx, timeout)
 		_ = r.Store.WaitChange(waiting, v.Revision(), images.ManifestStore) // the timeout begins a round too
 		cancel()
@@ -92,12 +92,12 @@ func nameOf(v fsm.View, m *images.Manifest) images.Reference {
 	return images.Reference{Namespace: m.Namespace, Name: m.Spec.Repository, Digest: m.Spec.Digest}
 }
 
-func (r *Replica) sweep(ctx context.Context, room int64) {
+func (r *Replica) sweep(ctx context.Context, need blobs.Need) {
 	asOf := time.Now()
 	if r.Blobs.Used() == 0 || r.Linearize(ctx) != nil {
 		return
 	}
-	if err := r.Blobs.Sweep(Needed(r.Store.View()), asOf, room); err != nil {
+	if err := r.Blobs.Sweep(Needed(r.Store.View()), asOf, need); err != nil {
 		r.Log.Error("could not remove unused image blobs", "error", err)
 	}
 }

@@ -57,8 +57,8 @@ func New(cfg Config) *Replica {
 }
 
 // Create begins a blob. If it lacks room, the unused blobs are removed early.
-func (r *Replica) Create() (*blobs.Writer, error) {
-	return r.Blobs.Create(func(bytes int64) { r.sweep(r.life, bytes) })
+func (r *Replica) Create(owner blobs.Owner) (*blobs.Writer, error) {
+	return r.Blobs.Create(owner, func(need blobs.Need) { r.sweep(r.life, need) })
 }
 
 // Manifests yields all manifests, each with the space of its blobs.

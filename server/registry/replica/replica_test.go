@@ -71,7 +71,7 @@ func manifest(letter string) *images.Manifest {
 
 func (s *lone) upload(letter string, want error, more ...io.Reader) {
 	s.t.Helper()
-	w, err := s.Create()
+	w, err := s.Create(blobs.Owner{Space: "uid"})
 	if err == nil {
 		defer w.Close()
 		err = w.Append(io.MultiReader(strings.NewReader(strings.Repeat(letter, blobSize)), io.MultiReader(more...)), -1)
@@ -141,7 +141,7 @@ func TestFailedUploadsLeaveNothing(t *testing.T) {
 		s.upload("b", io.ErrUnexpectedEOF, iotest.ErrReader(io.ErrUnexpectedEOF))
 		s.after(0, "a")
 		used := s.Blobs.Used()
-		crashed, err := s.Create()
+		crashed, err := s.Create(blobs.Owner{Space: "uid"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -159,7 +159,7 @@ func TestOnlyTheNeededRoomIsMade(t *testing.T) {
 		s.after(time.Hour, "a")
 		s.upload("b", nil)
 		s.after(time.Hour, "a", "b")
-		w, err := s.Create()
+		w, err := s.Create(blobs.Owner{Space: "uid"})
 		if err == nil {
 			err = w.Append(nil, s.files.Quota)
 			w.Close()
