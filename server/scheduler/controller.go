@@ -172,7 +172,7 @@ func (r *round) catchUp() {
 func (r *round) read(k fsm.Key) event {
 	switch k.Resource {
 	case "namespaces":
-		return r.state.cache.setNamespace(r.view, k)
+		return r.state.cache.setNamespace(r.view, k) | copiesChanged
 	case "nodes":
 		what := r.state.cache.setNode(r.view, k)
 		if what != 0 {

@@ -58,11 +58,14 @@ func (cache *clusterCache) imageRoom() *volumeutil.Room {
 		cache.diskRoom = volumeutil.NewRoom(cache.view)
 		for o := range cache.view.ByIndex(volumeutil.Claims, kinds.ByVolume, "") {
 			c := o.Value.(*corev1.PersistentVolumeClaim)
-			if node := c.Annotations[selectednode.Annotation]; node != "" && c.DeletionTimestamp == nil {
-				// A claim whose order is invalid cannot be provisioned, so it takes no room.
-				if order, err := orderOf(cache.view, c); order != nil && err == nil {
-					order.Place(cache.diskRoom, node)
-				}
+			node := volumeutil.Node(cache.view, c.Annotations[selectednode.Annotation])
+			if node == nil || c.DeletionTimestamp != nil {
+				continue
+			}
+			// A claim that the provisioner will reject takes no room, or it could block the space that is kept for others.
+			order, err := orderOf(cache.view, c)
+			if order != nil && err == nil && order.Refusal(cache.diskRoom, node) == "" {
+				order.Place(cache.diskRoom, node.Name)
 			}
 		}
 	}
@@ -150,6 +153,9 @@ func (s *volumes) refuseOrders(node *corev1.Node, found []*corev1.PersistentVolu
 		asked += order.Request()
 		if asked > s.room().Free(node.Name) {
 			return cannotPrefix + "reserve the pod's volumes together"
+		}
+		if order.CheckShare(s.room(), node.Name, asked) != nil {
+			return cannotPrefix + "reserve the pod's volumes together within the namespace's share"
 		}
 	}
 	return ""

@@ -192,3 +192,15 @@ func TestOneWaitingCopyOutweighsAllPrimaries(t *testing.T) {
 	w.Create(podUsing("p", "v", "w", "x"))
 	w.want(map[string]string{"p": "b"})
 }
+
+func TestAPodWaitsForItsNamespacesShareOfANode(t *testing.T) {
+	w := imageWorld(t, map[string]int64{"a": 2})
+	w.Put(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "shop"}})
+	w.Put(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "default"}})
+	w.Create(claimOf("x", "sized", corev1.ReadWriteOnce), podUsing("x", "x"), claimOf("y", "sized", corev1.ReadWriteOnce), podUsing("y", "y"))
+	w.says("y", "0/1 nodes are available: 1 node(s) cannot reserve space for the volume within the namespace's share.")
+	ct.Edit(w.Cluster, "default", func(ns *corev1.Namespace) { volumeutil.Annotate(ns, "limits.holt.dev/volume-share", "2Gi") })
+	if got := w.selected("y"); got != "a" {
+		t.Errorf("with a larger share the selected node is %q", got)
+	}
+}

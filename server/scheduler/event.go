@@ -27,7 +27,7 @@ const (
 	namespaceChanged
 	budgetChanged
 	storageChanged
-	copiesChanged  // a record of disk images, a volume snapshot, or the offer or the readiness of a node
+	copiesChanged  // a record of disk images, a volume snapshot, a namespace's share, or the offer or the readiness of a node
 	limitsChanged  // the drivers of a node, or its attached volumes
 	devicesChanged // devices were published, deallocated or untainted
 	searchResumed  // a search for devices may go on

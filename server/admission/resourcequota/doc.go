@@ -17,6 +17,8 @@
 //   - The log rejects a write outside the term that admitted it, because another leader may have admitted more.
 //   - The quota's status may lag, so it has no part in the decision.
 //   - Resources that a write frees are available once the store shows the write.
+//   - Volume snapshots are read from the store when a claim is admitted. Their controller checks the quota itself, so a
+//     snapshot and a claim of the same moment can exceed it together.
 //
 // Step is safe for concurrent use. No lock is held during a proposal.
 package resourcequota

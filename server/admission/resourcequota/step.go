@@ -141,19 +141,22 @@ func (t *usage) admit(name string, c *reservation) error {
 		return errors.New("quota usage is negative for resource(s): " + strings.Join(negative, ","))
 	}
 	more := t.more(c)
+	used := corev1.ResourceList{}
+	for n := range more {
+		used[n] = t.total(n)
+	}
+	if _, needsStorage := more[corev1.ResourceRequestsStorage]; needsStorage {
+		quota.Add(used, quota.SnapshotCharge(t.store.View(), &t.spec, c.key.Namespace))
+	}
 	var exceeded []corev1.ResourceName
 	for n, amount := range more {
-		total := t.total(n)
+		total := used[n].DeepCopy()
 		total.Add(amount)
 		if total.Cmp(t.spec.Hard[n]) > 0 {
 			exceeded = append(exceeded, n)
 		}
 	}
 	if len(exceeded) > 0 {
-		used := corev1.ResourceList{}
-		for _, n := range exceeded {
-			used[n] = t.total(n)
-		}
 		return fmt.Errorf("%s: %s, requested: %s, used: %s, limited: %s", problem.TextQuotaExceeded, name,
 			quota.Show(more, exceeded), quota.Show(used, exceeded), quota.Show(t.spec.Hard, exceeded))
 	}

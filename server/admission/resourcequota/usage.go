@@ -10,7 +10,11 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/objects/quota"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
+
+// classesOf has the kinds whose charge depends on a class, each with the kind of that class.
+var classesOf = map[string]string{quota.ResourceClaims: quota.DeviceClasses, volumeutil.Claims: volumeutil.Classes}
 
 // usage holds the amounts that count against one quota. The ledger's lock guards it.
 type usage struct {
@@ -23,9 +27,9 @@ type usage struct {
 	watches map[string]*fsm.Watch
 	// used is the usage of the stored objects that the watches have delivered, without expired objects.
 	used corev1.ResourceList
-	// classes follows the DeviceClasses if ResourceClaims count, and is nil otherwise.
-	classes *fsm.Watch
-	// claims has the share of each ResourceClaim in used. It depends on other objects, so it cannot be computed again.
+	// classes follows the classes of the kinds of claims that count.
+	classes []*fsm.Watch
+	// claims has the share of each claim in used. It depends on other objects, so it cannot be computed again.
 	claims map[fsm.Key]corev1.ResourceList
 	// terminating holds the pods that are being deleted. They stop counting at a certain time, without any event.
 	terminating map[fsm.Key]*terminatingPod
@@ -69,23 +73,29 @@ func open(store Store, q *corev1.ResourceQuota, now time.Time) (*usage, fsm.View
 			t.add(o)
 		}
 	}
-	if t.watches[quota.ResourceClaims] != nil {
-		var err error
-		if t.classes, err = store.Watch(quota.DeviceClasses, "", v.Revision()); err != nil {
-			return nil, v, fmt.Errorf("watch the device classes for quota %s: %w", q.Name, err)
+	for kind, classes := range classesOf {
+		if t.watches[kind] == nil {
+			continue
 		}
+		w, err := store.Watch(classes, "", v.Revision())
+		if err != nil {
+			return nil, v, fmt.Errorf("watch the %s for quota %s: %w", classes, q.Name, err)
+		}
+		t.classes = append(t.classes, w)
 	}
 	t.expire(now)
 	return t, v, nil
 }
 
-// reclassified reports whether a DeviceClass may have changed since the last call. The usage must then be rebuilt.
+// reclassified reports whether a class may have changed since the last call. The usage must then be rebuilt.
 func (t *usage) reclassified() bool {
-	if t.classes == nil {
-		return false
+	for _, w := range t.classes {
+		events, err := w.Poll()
+		if err != nil || len(events) > 0 {
+			return true
+		}
 	}
-	events, err := t.classes.Poll()
-	return err != nil || len(events) > 0
+	return false
 }
 
 // charge returns what an object of the kind counts at a time.
@@ -120,7 +130,7 @@ func (t *usage) catchUp(now time.Time) error {
 func (t *usage) add(o *fsm.Object) {
 	charge := t.charge(o.Resource, o.Value, time.Time{})
 	quota.Add(t.used, charge)
-	if o.Resource == quota.ResourceClaims {
+	if classesOf[o.Resource] != "" {
 		t.claims[o.Key] = charge
 	}
 	if at, expires := quota.Expires(o.Value); expires {

@@ -47,7 +47,11 @@ func (p provisioner) order(room *volumeutil.Room, c *corev1.PersistentVolumeClai
 		p.reselect(c, "is gone")
 		return nil, ""
 	default:
-		if why := order.Refusal(room, node); why != "" {
+		why, share := order.Explain(room, node)
+		if share != nil {
+			why += ": " + share.Error()
+		}
+		if why != "" {
 			p.reselect(c, why)
 			return nil, ""
 		}

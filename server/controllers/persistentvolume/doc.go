@@ -20,6 +20,8 @@
 // One key plans all new records and all growth, so no two claims get the same bytes or the same port. Volume snapshots and
 // moves take room in other plans. If they collide with a claim, the agent's reservation fails, and its copy has a Problem.
 //
+// New records and growth must also fit the namespace's shares of the nodes' space and of the ports (limits.Share).
+//
 // A claim gets neither a volume nor a record while its data may exist on some node (see Hold), because a volume's name comes
 // from the claim's UID, which a restore brings back. Only holt volume adopt attaches such data, by creating the volume itself.
 //

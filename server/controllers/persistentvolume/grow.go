@@ -13,17 +13,18 @@ import (
 )
 
 // grown returns a copy of the record with the claim's larger request, or nil if the record must stay as it is. If a node
-// lacks the space, it also records an Event.
+// lacks the space, or the namespace's share does, it also records an Event.
 func (p provisioner) grown(room *volumeutil.Room, c *corev1.PersistentVolumeClaim, record *copies.VolumeCopies) *copies.VolumeCopies {
 	want := volumeutil.ImageSize(c, record.Spec.FSType)
 	if want <= record.Spec.Request || c.DeletionTimestamp != nil || record.DeletionTimestamp != nil || record.Spec.Arriving() != nil {
 		return nil
 	}
 	for _, one := range record.Spec.Copies {
-		if one.State != copies.Retired && room.Free(one.Node) < want-max(record.Spec.Request, one.Size) {
-			p.events.recordOnClaim(c, corev1.EventTypeWarning, "VolumeResizeFailed", fmt.Sprintf("node %s has no room for the volume to grow to %s; "+
-				"request a smaller size, move a volume off that node with holt volume move, or delete volumes whose data you no longer need",
-				one.Node, new(requestOf(c))))
+		if one.State == copies.Retired {
+			continue
+		}
+		if err := checkGrowth(room, c, one.Node, want-max(record.Spec.Request, one.Size)); err != nil {
+			p.events.recordOnClaim(c, corev1.EventTypeWarning, "VolumeResizeFailed", err.Error())
 			p.plan.At(p.now.Add(retryInterval))
 			return nil
 		}
@@ -31,6 +32,19 @@ func (p provisioner) grown(room *volumeutil.Room, c *corev1.PersistentVolumeClai
 	next := record.DeepCopy()
 	next.Spec.Request = want
 	return next
+}
+
+// checkGrowth returns an error for users unless the claim's disk image on the node can get more bytes.
+func checkGrowth(room *volumeutil.Room, c *corev1.PersistentVolumeClaim, node string, more int64) error {
+	if room.Free(node) < more {
+		return fmt.Errorf("node %s has no room for the volume to grow to %s; "+
+			"request a smaller size, move a volume off that node with holt volume move, or delete volumes whose data you no longer need",
+			node, new(requestOf(c)))
+	}
+	if err := room.CheckShare(c.Namespace, node, more); err != nil {
+		return fmt.Errorf("the volume cannot grow to %s on node %s: %w", new(requestOf(c)), node, err)
+	}
+	return nil
 }
 
 // grow takes the next step of an expansion. As with a CSI driver, the volume's capacity follows the disk images, and the

@@ -33,7 +33,7 @@ func (p provisioner) reserve() {
 		pv := volumeutil.Volume(p.view, record.Name)
 		if c := volumeutil.BoundClaim(p.view, pv); c != nil && volumeutil.RecordOf(p.view, pv) != nil {
 			if grown := p.grown(room, c, record); grown != nil {
-				room.Take(record.Name, &grown.Spec)
+				room.TakeFor(c.Namespace, record.Name, &grown.Spec)
 				p.plan.Update(copies.Store, grown)
 			}
 		}

@@ -7,8 +7,10 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/quota"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 const resource = "resourcequotas"
@@ -21,7 +23,18 @@ func New(namespaced []string) controllers.Controller {
 	}
 	watches[resource] = func(v fsm.View, o *fsm.Object) []fsm.Key { return append(counting(v, o), o.Key) }
 	watches[quota.DeviceClasses] = func(v fsm.View, _ *fsm.Object) []fsm.Key { return limiting(v, "", quota.ResourceClaims) }
+	watches[volumeutil.Classes] = func(v fsm.View, _ *fsm.Object) []fsm.Key { return limiting(v, "", volumeutil.Claims) }
+	watches[copies.Store] = ofRecord
 	return controllers.Controller{Name: "resourcequota-controller", Watches: watches, Plan: plan}
+}
+
+// ofRecord returns the quotas that a volume snapshot's record may count against. Its namespace is unknown once the snapshot
+// has been deleted, so these are the quotas of all namespaces.
+func ofRecord(v fsm.View, o *fsm.Object) []fsm.Key {
+	if !o.Value.(*copies.VolumeCopies).Spec.Snapshot {
+		return nil
+	}
+	return limiting(v, "", volumeutil.Claims)
 }
 
 // counting returns the quotas that objects like o count against.
@@ -29,7 +42,11 @@ func counting(v fsm.View, o *fsm.Object) []fsm.Key {
 	if o.Namespace == "" { // a cluster-scoped custom object
 		return nil
 	}
-	return limiting(v, o.Namespace, o.Resource)
+	keys := limiting(v, o.Namespace, o.Resource)
+	if o.Resource == volumeutil.Snapshots {
+		keys = append(keys, limiting(v, o.Namespace, volumeutil.Claims)...)
+	}
+	return keys
 }
 
 // limiting returns the quotas that limit a kind: those of all namespaces if namespace is empty.
@@ -58,6 +75,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 			}
 		}
 	}
+	quota.Add(want.Used, quota.SnapshotCharge(v, &q.Spec, q.Namespace))
 	if !equality.Semantic.DeepEqual(q.Status, want) {
 		next := q.DeepCopy()
 		next.Status = want

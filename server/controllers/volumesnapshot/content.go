@@ -119,7 +119,16 @@ func (p *planner) createRecord(c *content, name string) error {
 		p.At(p.now.Add(spaceRetryDelay))
 		return fmt.Errorf("node %s %s; move the volume, or delete volumes or volume snapshots on that node that you do not need", source.Node, refusal)
 	}
-	room.Take(name, &record.Spec)
+	namespace := c.Spec.VolumeSnapshotRef.Namespace
+	if err := room.CheckShare(namespace, source.Node, record.Spec.Request); err != nil {
+		p.At(p.now.Add(spaceRetryDelay))
+		return fmt.Errorf("on node %s, %w", source.Node, err)
+	}
+	if err := p.quotas.take(p.view, namespace, record.Spec.Request); err != nil {
+		p.At(p.now.Add(spaceRetryDelay))
+		return err
+	}
+	room.TakeFor(namespace, name, &record.Spec)
 	p.Create(copies.Store, record)
 	return nil
 }

@@ -30,6 +30,7 @@ type controller struct {
 	// untaken maps each claim to its volume snapshots that have not been taken yet.
 	untaken readers
 	room    volumeutil.SharedRoom
+	quotas  storageQuotas
 }
 
 // New returns the controller. Its keys are volume snapshots, contents, and the claims that have claimFinalizer.

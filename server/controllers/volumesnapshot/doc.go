@@ -10,6 +10,7 @@
 //
 //   - The objects of other drivers are never written.
 //   - A record is created once for a content. A later copy would capture a different point in time.
+//   - A new record fits its node, the namespace's share of that node, and the namespace's storage quotas.
 //   - Only a deleted content with the policy Delete deletes a record, and never the record of a volume.
 //   - A claim stays until its volume snapshots are taken. A volume snapshot stays while a claim waits to be restored from it.
 package volumesnapshot

@@ -16,6 +16,8 @@ import (
 	"github.com/holt-project/holt/server/objects/quota"
 )
 
+var emptyView = fsm.New(fsm.NewSchema(nil), 1).View()
+
 func amounts(text string) corev1.ResourceList {
 	l := corev1.ResourceList{}
 	for _, pair := range strings.Fields(text) {
@@ -148,7 +150,7 @@ func TestOtherObjectsAreCharged(t *testing.T) {
 		"event":           {"count/events", "events", &corev1.Event{}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if d := cmp.Diff(c.want, text(quota.Charge(fsm.View{}, limits(c.names), c.kind, c.obj, time.Time{}))); d != "" {
+			if d := cmp.Diff(c.want, text(quota.Charge(emptyView, limits(c.names), c.kind, c.obj, time.Time{}))); d != "" {
 				t.Error(d)
 			}
 		})
@@ -174,11 +176,11 @@ func TestClaimsHaveAttributesClasses(t *testing.T) {
 		{ScopeName: corev1.ResourceQuotaScopeVolumeAttributesClass, Operator: corev1.ScopeSelectorOpIn, Values: []string{"fast"}}}}
 	for class, want := range map[string]bool{"fast": true, "slow": false, "": false} {
 		c := &corev1.PersistentVolumeClaim{Spec: corev1.PersistentVolumeClaimSpec{VolumeAttributesClassName: &class}}
-		if got := len(quota.Charge(fsm.View{}, spec, "persistentvolumeclaims", c, time.Time{})) > 0; got != want {
+		if got := len(quota.Charge(emptyView, spec, "persistentvolumeclaims", c, time.Time{})) > 0; got != want {
 			t.Errorf("class %q: %v", class, got)
 		}
 		c.Status.ModifyVolumeStatus = &corev1.ModifyVolumeStatus{TargetVolumeAttributesClassName: "fast"}
-		if len(quota.Charge(fsm.View{}, spec, "persistentvolumeclaims", c, time.Time{})) == 0 {
+		if len(quota.Charge(emptyView, spec, "persistentvolumeclaims", c, time.Time{})) == 0 {
 			t.Errorf("class %q, on its way to fast, is not charged", class)
 		}
 	}

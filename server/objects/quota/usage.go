@@ -10,6 +10,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // usage returns an object's usage of the limited resources, and perhaps of others. A pod that has ended or expired counts only
@@ -29,7 +30,7 @@ func usage(v fsm.View, kind string, obj fsm.Value, limited corev1.ResourceList, 
 	case *corev1.Service:
 		useService(u, obj)
 	case *corev1.PersistentVolumeClaim:
-		useClaim(u, obj)
+		useClaim(v, u, obj)
 	case *resourcev1.ResourceClaim:
 		useDevices(v, u, obj)
 	}
@@ -60,12 +61,9 @@ func useService(u corev1.ResourceList, svc *corev1.Service) {
 }
 
 // useClaim counts a claim's requested size, or the size to which its volume is being expanded. It counts it for the claim's
-// class too.
-func useClaim(u corev1.ResourceList, c *corev1.PersistentVolumeClaim) {
-	class, annotated := c.Annotations[corev1.BetaStorageClassAnnotation]
-	if !annotated && c.Spec.StorageClassName != nil {
-		class = *c.Spec.StorageClassName
-	}
+// class too. The request for a disk image is rounded up as the image will be, so the result depends on the StorageClass.
+func useClaim(v fsm.View, u corev1.ResourceList, c *corev1.PersistentVolumeClaim) {
+	class := volumeutil.ClassName(c)
 	put := func(name corev1.ResourceName, amount resource.Quantity) {
 		u[name] = amount
 		if class != "" {
@@ -79,6 +77,9 @@ func useClaim(u corev1.ResourceList, c *corev1.PersistentVolumeClaim) {
 	}
 	if expanded := c.Status.AllocatedResources[corev1.ResourceStorage]; expanded.Cmp(size) > 0 {
 		size = expanded
+	}
+	if image := volumeutil.ImageSizeInClass(v, c); image > 0 && size.CmpInt64(image) < 0 {
+		size = *resource.NewQuantity(image, resource.BinarySI)
 	}
 	size = size.DeepCopy()
 	size.RoundUp(0) // whole bytes

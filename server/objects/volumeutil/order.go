@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/transfer"
 )
 
 const (
@@ -33,6 +34,8 @@ type Order struct {
 	source *Source
 	// standbys lists up to two nodes that could hold the second copy. It is nil until Refusal needs it.
 	standbys []string
+	// standbyShare is the error of a node that could hold the second copy, if it were not for the namespace's share.
+	standbyShare error
 }
 
 // OrderOf returns what a claim asks of a class of Holt's driver. The error is shown to users.
@@ -46,14 +49,11 @@ func OrderOf(v fsm.View, c *corev1.PersistentVolumeClaim, class *storagev1.Stora
 	case ptr.Deref(c.Spec.VolumeAttributesClassName, "") != "":
 		return nil, errors.New("a disk image does not support volume attributes: create the claim without volumeAttributesClassName")
 	}
-	o = &Order{Claim: c, Class: class, spec: copies.Spec{FSType: "ext4"}}
+	o = &Order{Claim: c, Class: class, spec: copies.Spec{FSType: fsTypeOf(c, class)}}
 	for _, key := range slices.Sorted(maps.Keys(class.Parameters)) {
 		if err := o.set(key, class.Parameters[key]); err != nil {
 			return nil, fmt.Errorf("class %q: %w", class.Name, err)
 		}
-	}
-	if ptr.Deref(c.Spec.VolumeMode, "") == corev1.PersistentVolumeBlock {
-		o.spec.FSType = ""
 	}
 	o.spec.Request = ImageSize(c, o.spec.FSType)
 	o.source, err = SourceOf(v, c)
@@ -84,7 +84,6 @@ func (o *Order) set(key, value string) error {
 		}
 	case "fsType", "csi.storage.k8s.io/fstype":
 		allowed = []string{"ext4", "xfs"}
-		o.spec.FSType = value
 	case "mayPause": // AsSource reads it
 		allowed = []string{"true", "false"}
 	default:
@@ -109,34 +108,91 @@ func ImageSize(c *corev1.PersistentVolumeClaim, fsType string) int64 {
 	return max(least, (request.Value()+mib-1)/mib*mib)
 }
 
+// ImageSizeInClass returns the size of the disk image that the claim's class creates for it, or 0 if the class does not belong
+// to Holt's driver.
+func ImageSizeInClass(v fsm.View, c *corev1.PersistentVolumeClaim) int64 {
+	class := Class(v, ClassName(c))
+	if class == nil || class.Provisioner != copies.Driver {
+		return 0
+	}
+	return ImageSize(c, fsTypeOf(c, class))
+}
+
+// fsTypeOf returns the file system of the claim's disk image, or "" for a block device.
+func fsTypeOf(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) string {
+	if ptr.Deref(c.Spec.VolumeMode, "") == corev1.PersistentVolumeBlock {
+		return ""
+	}
+	return cmp.Or(class.Parameters["fsType"], class.Parameters["csi.storage.k8s.io/fstype"], "ext4")
+}
+
 // Request returns the bytes of each copy.
 func (o *Order) Request() int64 { return o.spec.Request }
 
-// Refusal returns why the node cannot hold the volume's first copy, or "". The text follows the words "node NAME".
-// The room must be the same in all calls.
+// Refusal returns why the node cannot hold the volume's first copy, or "". The text follows the words "node NAME", and has no
+// amounts that differ between nodes. The room must be the same in all calls.
 func (o *Order) Refusal(r *Room, node *corev1.Node) string {
+	why, _ := o.Explain(r, node) // the amounts of a share differ between nodes
+	return why
+}
+
+// Explain is like Refusal. If the reason is one of the namespace's shares, it also returns that share's error.
+func (o *Order) Explain(r *Room, node *corev1.Node) (why string, share error) {
 	switch {
 	case o.source != nil && o.source.Node != node.Name:
-		return "cannot read the data source, which is on node " + o.source.Node
+		return "cannot read the data source, which is on node " + o.source.Node, nil
 	case !Allows(o.Class, node):
-		return "cannot match the allowedTopologies of class " + o.Class.Name
+		return "cannot match the allowedTopologies of class " + o.Class.Name, nil
 	}
-	if why := r.Refusal(node.Name, &o.spec); why != "" || o.spec.Mirror == nil {
-		return why
+	if why := r.Refusal(node.Name, &o.spec); why != "" {
+		return why, nil
 	}
-	if o.standbys == nil {
-		o.standbys = []string{}
-		for other := range r.candidates(&o.spec, o.Class) {
-			o.standbys = append(o.standbys, other.Name)
-			if len(o.standbys) == 2 {
-				break
-			}
+	if err := o.CheckShare(r, node.Name, o.spec.Request); err != nil {
+		return "cannot reserve space for the volume within the namespace's share", err
+	}
+	if o.spec.Mirror == nil {
+		return "", nil
+	}
+	if err := r.checkPortShare(o.Claim.Namespace); err != nil && !o.isImport() {
+		return "cannot replicate the volume within the namespace's share of the ports", err
+	}
+	o.findStandbys(r)
+	switch {
+	case slices.ContainsFunc(o.standbys, func(other string) bool { return other != node.Name }):
+		return "", nil
+	case o.standbyShare != nil:
+		return "cannot replicate the volume within the namespace's share of a second node", o.standbyShare
+	}
+	return "cannot replicate the volume: it needs a second node that is Ready and not cordoned, with the DRBD kernel module and enough free disk space", nil
+}
+
+// CheckShare is Room.CheckShare for the claim's namespace.
+func (o *Order) CheckShare(r *Room, node string, more int64) error {
+	if o.isImport() {
+		return nil
+	}
+	return r.CheckShare(o.Claim.Namespace, node, more)
+}
+
+// isImport reports whether the volume is created for holt volume import. No share may block that, because it restores data.
+// Admission keeps the namespace's own users from setting the mark.
+func (o *Order) isImport() bool { return o.Claim.Annotations[transfer.IncompleteAnnotation] != "" }
+
+func (o *Order) findStandbys(r *Room) {
+	if o.standbys != nil {
+		return
+	}
+	o.standbys = []string{}
+	for node := range r.candidates(&o.spec, o.Class) {
+		if err := o.CheckShare(r, node.Name, o.spec.Request); err != nil {
+			o.standbyShare = err
+			continue
+		}
+		o.standbys = append(o.standbys, node.Name)
+		if len(o.standbys) == 2 {
+			return
 		}
 	}
-	if slices.ContainsFunc(o.standbys, func(other string) bool { return other != node.Name }) {
-		return ""
-	}
-	return "cannot replicate the volume: it needs a second node that is Ready and not cordoned, with the DRBD kernel module and enough free disk space"
 }
 
 // Place takes the room for the volume with its first copy on a node that Refusal has accepted. It returns the new record's
@@ -146,11 +202,12 @@ func (o *Order) Place(r *Room, node string) *copies.Spec {
 	spec.Copies = []copies.Copy{{Node: node, ID: 1, State: copies.Current}}
 	if spec.Mirror != nil {
 		spec.Mirror.Primary = node
-		if standby := r.Standby(&spec, o.Claim); standby != "" {
+		withinShare := func(other string) bool { return o.CheckShare(r, other, spec.Request) == nil }
+		if standby := r.standby(&spec, o.Claim, withinShare); standby != "" {
 			spec.Copies = append(spec.Copies, copies.Copy{Node: standby, ID: 2, State: copies.Stale})
 		}
 	}
-	r.Take(VolumeName(o.Claim), &spec)
+	r.TakeFor(o.Claim.Namespace, VolumeName(o.Claim), &spec)
 	return &spec
 }
 
@@ -167,9 +224,13 @@ func (o *Order) Fits(r *Room) bool {
 // Roomiest returns the available node with the most room that can get the first copy. Otherwise the error has the nodes' reasons.
 func (o *Order) Roomiest(r *Room) (best *corev1.Node, err error) {
 	nodeByReason := map[string]string{} // the first node of each reason
+	shareText := ""
 	for stored := range r.view.List("nodes", "") {
 		node := stored.Value.(*corev1.Node)
-		why := o.Refusal(r, node)
+		why, share := o.Explain(r, node)
+		if share != nil && shareText == "" {
+			shareText = fmt.Sprintf(". On node %s, %v", node.Name, share)
+		}
 		if why == "" && !Available(node) {
 			why = "is not Ready, or is cordoned"
 		}
@@ -186,7 +247,7 @@ func (o *Order) Roomiest(r *Room) (best *corev1.Node, err error) {
 	for _, why := range slices.Sorted(maps.Keys(nodeByReason))[:min(len(nodeByReason), maxReasons)] {
 		text += fmt.Sprintf(". Node %s %s", nodeByReason[why], why)
 	}
-	return nil, problem.Wrap(problem.NoNodeForVolume, errors.New(text))
+	return nil, problem.Wrap(problem.NoNodeForVolume, errors.New(text+shareText))
 }
 
 // maxReasons bounds the length of an Event.

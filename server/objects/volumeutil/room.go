@@ -12,13 +12,20 @@ import (
 // It is not safe for concurrent use.
 type Room struct {
 	view    fsm.View
-	offers  map[string]*copies.Offer // Bytes is what is left
+	offers  map[string]*nodeOffer
 	planned map[string]*copies.Spec
+	held    *holdings
+}
+
+// nodeOffer is a node's offer, in which Bytes is what is left of size.
+type nodeOffer struct {
+	copies.Offer
+	size int64
 }
 
 // NewRoom returns the room in a view. It reads a node's offer and records when it first needs them.
 func NewRoom(v fsm.View) *Room {
-	return &Room{view: v, offers: map[string]*copies.Offer{}, planned: map[string]*copies.Spec{}}
+	return &Room{view: v, offers: map[string]*nodeOffer{}, planned: map[string]*copies.Spec{}, held: newHoldings()}
 }
 
 // SharedRoom lets the plans of one view see the space that the others took. It keeps no view alive. The zero value is ready.
@@ -33,7 +40,7 @@ func (s *SharedRoom) In(v fsm.View) *Room {
 		s.revision = v.Revision()
 		s.counts = *NewRoom(fsm.View{})
 	}
-	return &Room{view: v, offers: s.counts.offers, planned: s.counts.planned}
+	return &Room{view: v, offers: s.counts.offers, planned: s.counts.planned, held: s.counts.held}
 }
 
 // Reserved returns the bytes that the disk images on a node have, or are about to get.
@@ -44,12 +51,13 @@ func Reserved(v fsm.View, node string) (bytes int64) {
 	return bytes
 }
 
-func (r *Room) offer(node string) *copies.Offer {
+func (r *Room) offer(node string) *nodeOffer {
 	if r.offers[node] == nil {
-		var offer copies.Offer
+		var offer nodeOffer
 		if n := Node(r.view, node); n != nil {
-			offer = copies.OfferOf(n)
+			offer.Offer = copies.OfferOf(n)
 		}
+		offer.size = offer.Bytes
 		offer.Bytes -= Reserved(r.view, node)
 		r.offers[node] = &offer
 	}

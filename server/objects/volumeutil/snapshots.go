@@ -20,6 +20,22 @@ const (
 	SnapshotClasses  = kinds.CustomObjects + "volumesnapshotclasses." + snapshotv1.GroupName
 )
 
+// The names of a volume snapshot's content and record are its UID with these prefixes, unless it was pre-provisioned.
+const (
+	contentPrefix  = "snapcontent-"
+	snapshotPrefix = "snapshot-"
+)
+
+// SnapshotBytes returns the space that nodes reserve for the volume snapshots that a namespace has taken.
+func SnapshotBytes(v fsm.View, namespace string) (bytes int64) {
+	for o := range v.List(Snapshots, namespace) {
+		if record := Record(v, snapshotPrefix+string(o.Value.GetUID())); record != nil {
+			bytes += record.Spec.Request
+		}
+	}
+	return bytes
+}
+
 // Decode returns a custom object as a T that the caller owns. It returns nil if the object is missing or does not fit T.
 func Decode[T any](v fsm.View, key fsm.Key) *T {
 	stored := get[*kinds.CustomObject](v, key)
@@ -35,7 +51,7 @@ func Decode[T any](v fsm.View, key fsm.Key) *T {
 
 // ContentKey returns the key of a volume snapshot's content. Kubernetes' snapshot controller chooses the same name.
 func ContentKey(s *snapshotv1.VolumeSnapshot) fsm.Key {
-	return fsm.Key{Resource: SnapshotContents, Name: ptr.Deref(s.Spec.Source.VolumeSnapshotContentName, "snapcontent-"+string(s.UID))}
+	return fsm.Key{Resource: SnapshotContents, Name: ptr.Deref(s.Spec.Source.VolumeSnapshotContentName, contentPrefix+string(s.UID))}
 }
 
 // ContentIsOf reports whether the content is bound to the volume snapshot. Only that gives a namespace access to the data.
@@ -46,7 +62,7 @@ func ContentIsOf(c *snapshotv1.VolumeSnapshotContent, s *snapshotv1.VolumeSnapsh
 
 // ContentRecordKey returns the key of the record that has a content's data.
 func ContentRecordKey(c *snapshotv1.VolumeSnapshotContent) fsm.Key {
-	return fsm.Key{Resource: copies.Store, Name: cmp.Or(ptr.Deref(c.Spec.Source.SnapshotHandle, ""), "snapshot-"+string(c.Spec.VolumeSnapshotRef.UID))}
+	return fsm.Key{Resource: copies.Store, Name: cmp.Or(ptr.Deref(c.Spec.Source.SnapshotHandle, ""), snapshotPrefix+string(c.Spec.VolumeSnapshotRef.UID))}
 }
 
 // SnapshotRecord returns the record of a VolumeSnapshot that is ready to use. The error is shown to users.

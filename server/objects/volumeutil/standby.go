@@ -20,7 +20,12 @@ import (
 //  2. these pods select and tolerate,
 //  3. is in another zone than the primary,
 //  4. has the most room.
-func (r *Room) Standby(spec *copies.Spec, c *corev1.PersistentVolumeClaim) (name string) {
+func (r *Room) Standby(spec *copies.Spec, c *corev1.PersistentVolumeClaim) string {
+	return r.standby(spec, c, func(string) bool { return true })
+}
+
+// standby is Standby among the nodes that are allowed.
+func (r *Room) standby(spec *copies.Spec, c *corev1.PersistentVolumeClaim, allowed func(node string) bool) (name string) {
 	var class *storagev1.StorageClass
 	var pods []*corev1.Pod
 	if c != nil {
@@ -38,6 +43,9 @@ func (r *Room) Standby(spec *copies.Spec, c *corev1.PersistentVolumeClaim) (name
 	}
 	var best []int64
 	for node := range r.candidates(spec, class) {
+		if !allowed(node.Name) {
+			continue
+		}
 		unwanted := slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return !admits(node, pod) })
 		rank := []int64{beside[node.Name], point(!unwanted), point(node.Labels[corev1.LabelTopologyZone] != zone), r.Free(node.Name)}
 		if slices.Compare(rank, best) > 0 {
