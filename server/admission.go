@@ -56,6 +56,7 @@ func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, stor
 		},
 		Completing: []admission.Step{
 			admission.CompletePod(),
+			admission.ClaimPlacement(authz),
 			admission.VolumePhaseTime(time.Now),
 			admission.DeviceTaintTime(time.Now),
 			admission.Certificates(authz, time.Now),
