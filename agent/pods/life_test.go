@@ -411,3 +411,33 @@ func TestASidecarComesFirstAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestASidecarRestartsAllContainersOfAPodThatNeverRestarts(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	sidecar := container("helper", "sleep")
+	sidecar.RestartPolicy = new(corev1.ContainerRestartPolicyAlways)
+	sidecar.RestartPolicyRules = []corev1.ContainerRestartRule{{Action: corev1.ContainerRestartRuleActionRestartAllContainers,
+		ExitCodes: &corev1.ContainerRestartRuleOnExitCodes{Operator: corev1.ContainerRestartRuleOnExitCodesOpIn, Values: []int32{137}}}}
+	pod := newPod("p", container("main", "sleep"))
+	pod.Spec.RestartPolicy = corev1.RestartPolicyNever
+	pod.Spec.InitContainers = []corev1.Container{container("init", "exit", "0"), sidecar}
+	n.api.create(pod)
+	n.waitReady("p")
+
+	all := n.shim(pod).Containers
+	i := slices.IndexFunc(all, func(c protocol.ContainerStatus) bool { return strings.HasPrefix(c.ID, "helper") })
+	if err := unix.Kill(all[i].PID, unix.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	got := n.waitPod("p", "restarted or finished", func(p *corev1.Pod) bool {
+		main := p.Status.ContainerStatuses[0]
+		finished := p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
+		return finished || (main.RestartCount > 0 && main.Ready)
+	})
+	for _, c := range slices.Concat(got.Status.InitContainerStatuses, got.Status.ContainerStatuses) {
+		if c.RestartCount != 1 || c.LastTerminationState.Terminated == nil {
+			t.Errorf("the pod is %s, and container %s has restarted %d times; want once", got.Status.Phase, c.Name, c.RestartCount)
+		}
+	}
+}

@@ -14,7 +14,7 @@ import (
 // stopping, restartAll returns when it must be called again. Afterwards it returns 0.
 func (s *starter) restartAll(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
 	facts := &s.state.rec.Facts
-	if !facts.RestartAll && !needsRestartAll(pod, facts) {
+	if !facts.MustRestartAll(pod) {
 		return 0, nil
 	}
 	if !facts.RestartAll {
@@ -72,20 +72,6 @@ func (s *starter) reset(ctx context.Context, c *corev1.Container, f *status.Cont
 	f.NextAttempt()
 	f.ID = ""
 	return nil
-}
-
-// needsRestartAll reports whether a container's exit code matches a RestartAllContainers rule.
-func needsRestartAll(pod *corev1.Pod, facts *status.Facts) bool {
-	asks := false
-	eachContainer(pod, func(c *corev1.Container, _ bool) {
-		f := facts.Containers[c.Name]
-		if f == nil || f.Ended == nil {
-			return
-		}
-		action, _ := status.Rule(c, f.Ended.ExitCode)
-		asks = asks || action == corev1.ContainerRestartRuleActionRestartAllContainers
-	})
-	return asks
 }
 
 // markForRestart marks a container to be stopped within grace, or within the pod's grace period if grace is nil. The

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -158,9 +159,25 @@ func (f *Facts) Initialized(pod *corev1.Pod) bool {
 	return true
 }
 
+// MustRestartAll reports whether all containers are being restarted, or an exit code matches a RestartAllContainers rule.
+func (f *Facts) MustRestartAll(pod *corev1.Pod) bool {
+	matches := func(c corev1.Container) bool {
+		fact := f.Containers[c.Name]
+		if fact == nil || fact.Ended == nil {
+			return false
+		}
+		action, _ := Rule(&c, fact.Ended.ExitCode)
+		return action == corev1.ContainerRestartRuleActionRestartAllContainers
+	}
+	return f.RestartAll || slices.ContainsFunc(pod.Spec.InitContainers, matches) || slices.ContainsFunc(pod.Spec.Containers, matches)
+}
+
 // Complete reports whether the pod's work is over, because every container has exited for good or an init container has
 // failed for good. Sidecars may still be running.
 func (f *Facts) Complete(pod *corev1.Pod) bool {
+	if f.MustRestartAll(pod) { // even containers with the restart policy Never run again
+		return false
+	}
 	for i := range pod.Spec.InitContainers {
 		c := &pod.Spec.InitContainers[i]
 		fact := f.Containers[c.Name]
