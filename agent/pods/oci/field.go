@@ -69,8 +69,7 @@ func formatMap(m map[string]string) string {
 	return strings.TrimSuffix(out.String(), "\n")
 }
 
-// resourceField returns a request or limit, rounded up to the divisor. A limit that is not set is all
-// that the node has for pods.
+// resourceField returns a request or limit, rounded up to the divisor. A limit that is not set has its default.
 func resourceField(pod *corev1.Pod, c *corev1.Container, ref *corev1.ResourceFieldSelector, at Surroundings) (string, error) {
 	if ref.ContainerName != "" && ref.ContainerName != c.Name {
 		c = findContainer(pod, ref.ContainerName)
@@ -86,9 +85,9 @@ func resourceField(pod *corev1.Pod, c *corev1.Container, ref *corev1.ResourceFie
 	if kind == "limits" {
 		list = c.Resources.Limits
 	}
-	quantity, ok := list[corev1.ResourceName(name)]
-	if !ok && kind == "limits" {
-		quantity = at.Allocatable[corev1.ResourceName(name)]
+	quantity := list[corev1.ResourceName(name)]
+	if quantity.IsZero() && kind == "limits" {
+		quantity = defaultLimit(pod, corev1.ResourceName(name), at)
 	}
 	divisor := ref.Divisor
 	if divisor.IsZero() {
@@ -98,6 +97,19 @@ func resourceField(pod *corev1.Pod, c *corev1.Container, ref *corev1.ResourceFie
 		return strconv.FormatInt(int64(math.Ceil(float64(quantity.MilliValue())/float64(divisor.MilliValue()))), 10), nil
 	}
 	return strconv.FormatInt(int64(math.Ceil(float64(quantity.Value())/float64(divisor.Value()))), 10), nil
+}
+
+// defaultLimit returns what a container without a limit may use: the pod's own CPU or memory limit, or else all that the node
+// has for pods.
+func defaultLimit(pod *corev1.Pod, name corev1.ResourceName, at Surroundings) resource.Quantity {
+	inherited := name == corev1.ResourceCPU || name == corev1.ResourceMemory
+	if inherited && pod.Spec.Resources != nil {
+		limit := pod.Spec.Resources.Limits[name]
+		if !limit.IsZero() {
+			return limit
+		}
+	}
+	return at.Allocatable[name]
 }
 
 func findContainer(pod *corev1.Pod, name string) *corev1.Container {

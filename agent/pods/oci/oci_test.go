@@ -321,3 +321,30 @@ func TestUser(t *testing.T) {
 		}
 	}
 }
+
+func TestAMissingLimitIsThePodsBeforeTheNodes(t *testing.T) {
+	memory := func(amount string) corev1.ResourceList {
+		return corev1.ResourceList{corev1.ResourceMemory: resource.MustParse(amount)}
+	}
+	ref := &corev1.ResourceFieldSelector{Resource: "limits.memory", Divisor: resource.MustParse("1Mi")}
+	for name, test := range map[string]struct {
+		container, pod corev1.ResourceList
+		want           string
+	}{
+		"both limits":          {memory("32Mi"), memory("64Mi"), "32"},
+		"only the pod's limit": {nil, memory("64Mi"), "64"},
+		"a limit of zero":      {memory("0"), memory("64Mi"), "64"},
+		"no limit":             {nil, nil, "1024"},
+	} {
+		pod := &corev1.Pod{Spec: corev1.PodSpec{Resources: &corev1.ResourceRequirements{Limits: test.pod}}}
+		c := &corev1.Container{Resources: corev1.ResourceRequirements{Limits: test.container},
+			Env: []corev1.EnvVar{{Name: "LIMIT", ValueFrom: &corev1.EnvVarSource{ResourceFieldRef: ref}}}}
+		env, err := oci.Env(t.Context(), pod, c, oci.Surroundings{Allocatable: memory("1Gi")}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := env.Lookup("LIMIT"); got != test.want {
+			t.Errorf("%s: got %s, want %s", name, got, test.want)
+		}
+	}
+}
