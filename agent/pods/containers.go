@@ -262,6 +262,7 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 		return 0, err
 	}
 	failpoint.Here(failpoint.Started)
+	s.box.attempt.succeed()
 	f.Waiting = nil
 	s.puller.used(c.Name)
 	s.launched = isMainContainer(pod, c.Name)
@@ -341,6 +342,7 @@ func (s *starter) postpone(c *corev1.Container, f *status.Container, reason stri
 	if errors.Is(err, context.Canceled) {
 		return 0, err
 	}
+	s.box.attempt.fail()
 	f.Waiting = waitFor(reason, problem.Tag(err))
 	s.state.event(c.Name, corev1.EventTypeWarning, "Failed", "Error: "+err.Error())
 	s.retryAt[c.Name] = time.Now().Add(s.m.cfg.Timing.Pull)
@@ -350,6 +352,7 @@ func (s *starter) postpone(c *corev1.Container, f *status.Container, reason stri
 // startFailed records an attempt whose command could not be started. The restart policy decides whether another follows.
 // err goes into the status, and only a failure to save the record is returned.
 func (s *starter) startFailed(c *corev1.Container, f *status.Container, err error) error {
+	s.box.attempt.fail()
 	s.state.event(c.Name, corev1.EventTypeWarning, "Failed", "Error: "+err.Error())
 	s.puller.used(c.Name)
 	s.state.recordExit(f, &corev1.ContainerStateTerminated{

@@ -26,6 +26,7 @@ type metrics struct {
 	podStarts                             prometheus.Histogram
 	steps, runtimeTimes, cgroups, storage *prometheus.HistogramVec
 	runtimeCalls, runtimeErrors, exits    *prometheus.CounterVec
+	allPods, userNamespacedPods           startCounters
 }
 
 func newMetrics() *metrics {
@@ -37,6 +38,8 @@ func newMetrics() *metrics {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 	}
 	return &metrics{
+		allPods:            newStartCounters("kubelet_started_pods", "a pod"),
+		userNamespacedPods: newStartCounters("kubelet_started_user_namespaced_pods", "a pod with a user namespace"),
 		podStarts: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "kubelet_pod_start_duration_seconds", Help: "Time from when the agent first sees a pod until all its containers have started.",
 			Buckets: []float64{0.5, 1, 2, 3, 4, 5, 6, 8, 10, 20, 30, 45, 60, 120, 180, 240, 300, 360, 480, 600, 900, 1200, 1800, 2700, 3600},
@@ -86,6 +89,44 @@ func (m *metrics) volumeSetUp(plugin string, began time.Time, err error) {
 		result = "fail-unknown"
 	}
 	m.storage.WithLabelValues(plugin, "volume_mount", result, "false").Observe(time.Since(began).Seconds())
+}
+
+// startCounters count the attempts to start a kind of pod, and the attempts that failed.
+type startCounters struct{ attempts, failures prometheus.Counter }
+
+func newStartCounters(prefix, what string) startCounters {
+	return startCounters{
+		attempts: prometheus.NewCounter(prometheus.CounterOpts{Name: prefix + "_total", Help: "Attempts to start " + what + "."}),
+		failures: prometheus.NewCounter(prometheus.CounterOpts{Name: prefix + "_errors_total", Help: "Failed attempts to start " + what + "."}),
+	}
+}
+
+func (c startCounters) collect(out chan<- prometheus.Metric) {
+	out <- c.attempts
+	out <- c.failures
+}
+
+// startAttempt is one attempt to start a pod, from the creation of its sandbox until its first container has started. It is
+// empty at other times, when failures are not counted.
+type startAttempt struct{ counters []startCounters }
+
+func (a *startAttempt) begin(m *metrics, pod *corev1.Pod) {
+	a.counters = []startCounters{m.allPods}
+	if hasUserNamespace(pod) {
+		a.counters = append(a.counters, m.userNamespacedPods)
+	}
+	for _, c := range a.counters {
+		c.attempts.Inc()
+	}
+}
+
+func (a *startAttempt) succeed() { a.counters = nil }
+
+func (a *startAttempt) fail() {
+	for _, c := range a.counters {
+		c.failures.Inc()
+	}
+	a.counters = nil
 }
 
 // countedImages counts pulls.
@@ -213,6 +254,8 @@ func (m *Manager) Collect(out chan<- prometheus.Metric) {
 	for _, counted := range []prometheus.Collector{c.podStarts, c.steps, c.runtimeTimes, c.cgroups, c.storage, c.runtimeCalls, c.runtimeErrors, c.exits} {
 		counted.Collect(out)
 	}
+	c.allPods.collect(out)
+	c.userNamespacedPods.collect(out)
 	var sandboxes, running, exited int
 	wanted := map[string]int{}
 	mounted := map[string]int{}

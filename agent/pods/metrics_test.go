@@ -53,3 +53,16 @@ func TestMetricsCountEachEventOnce(t *testing.T) {
 		t.Errorf("the next agent counts old exits again:\n%s", text)
 	}
 }
+
+func TestMetricsCountStartsAndFailedStarts(t *testing.T) {
+	n := newNode(t)
+	n.api.create(newPod("good", container("main", "sleep")))
+	n.waitReady("good")
+	bad := newPod("bad", container("main"))
+	bad.Spec.RestartPolicy = corev1.RestartPolicyNever
+	bad.Spec.HostUsers = new(false)
+	bad.Spec.Containers[0].Command = []string{"/missing"}
+	n.api.create(bad)
+	n.awaitMetrics(`kubelet_started_pods_errors_total 1`, `kubelet_started_pods_total 2`,
+		`kubelet_started_user_namespaced_pods_errors_total 1`, `kubelet_started_user_namespaced_pods_total 1`)
+}

@@ -28,6 +28,7 @@ type sandbox struct {
 	files    *podFiles
 	permit   permit
 	deadline *shimDeadline
+	attempt  startAttempt
 	shim     *client.Shim  // nil if there is none
 	watching chan struct{} // closed when the watch of the shim has ended; nil if there is none
 	linked   bool          // the link was attached by this agent
@@ -38,6 +39,7 @@ type sandbox struct {
 // created so far stay, until the next call continues or the pod is released.
 func (box *sandbox) up(ctx context.Context, pod *corev1.Pod, meanwhile func()) error {
 	if box.shim == nil {
+		box.attempt.begin(box.m.metrics, pod)
 		if err := box.startShim(ctx, pod); err != nil {
 			return err
 		}
@@ -318,6 +320,7 @@ func (box *sandbox) failed(err error) error {
 	if errors.Is(err, context.Canceled) {
 		return err
 	}
+	box.attempt.fail()
 	message := fmt.Sprintf("Failed to create pod sandbox: %s", err)
 	box.state.problemEvent("", corev1.EventTypeWarning, "FailedCreatePodSandBox", message, problem.Of(err))
 	return fmt.Errorf("sandbox: %w", err)

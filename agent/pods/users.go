@@ -3,6 +3,7 @@ package pods
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 
@@ -19,6 +20,7 @@ const (
 	firstPodUser = 0x7000_0000
 	lastPodUser  = 0x7fff_ffff
 	usersPerPod  = 1 << 16
+	rangeCount   = (lastPodUser - firstPodUser + 1) / usersPerPod
 )
 
 // idRanges tracks which host IDs belong to which pod. No two pods share a range, even if only files are left of one of
@@ -30,7 +32,8 @@ type idRanges struct {
 	unknown []types.UID
 }
 
-// take allocates a free range to the pod, and returns its first ID.
+// take allocates a free range to the pod, and returns its first ID. As in the kubelet, the search begins at a random range,
+// so that a pod rarely has the IDs of an earlier pod, or of a pod on another node.
 func (r *idRanges) take(uid types.UID) (uint32, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -38,7 +41,10 @@ func (r *idRanges) take(uid types.UID) (uint32, error) {
 		return 0, fmt.Errorf("hostUsers=false: the node cannot tell which user IDs are free, because it cannot read its record of "+
 			"the pod with UID %s; check the node's disk, or delete that pod", r.unknown[0])
 	}
-	for first := uint32(firstPodUser); first < lastPodUser; first += usersPerPod {
+	start := rand.Uint32N(rangeCount)
+	for i := range uint32(rangeCount) {
+		index := (start + i) % rangeCount
+		first := firstPodUser + index*usersPerPod
 		if _, taken := r.pods[first]; !taken {
 			r.pods[first] = uid
 			return first, nil
@@ -71,10 +77,12 @@ func (r *idRanges) release(first uint32) {
 	delete(r.pods, first)
 }
 
+func hasUserNamespace(pod *corev1.Pod) bool { return pod.Spec.HostUsers != nil && !*pod.Spec.HostUsers }
+
 // allocateUsers allocates a range of IDs if the pod has hostUsers: false. The range is recorded with the sandbox, and stays
 // the same when the sandbox is recreated.
 func (box *sandbox) allocateUsers(pod *corev1.Pod) (err error) {
-	if pod.Spec.HostUsers == nil || *pod.Spec.HostUsers || box.state.rec.Users != 0 {
+	if !hasUserNamespace(pod) || box.state.rec.Users != 0 {
 		return nil
 	}
 	box.state.rec.Users, err = box.m.users.take(box.state.uid)
