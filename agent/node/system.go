@@ -35,7 +35,21 @@ func systemInfo(version string) corev1.NodeSystemInfo {
 		Architecture:            runtime.GOARCH,
 		ContainerRuntimeVersion: "holt://" + version,
 		KubeletVersion:          KubeVersion,
+		RunningInUserNamespace:  inUserNamespace("/proc/self/ns/user"),
 	}
+}
+
+// initialUserNamespace is the inode number that the kernel reserves for the machine's own user namespace.
+const initialUserNamespace = 0xEFFFFFFD
+
+// inUserNamespace reports whether the file refers to a user namespace other than the machine's. It returns nil if that is
+// unknown.
+func inUserNamespace(file string) *bool {
+	var stat unix.Stat_t
+	if err := unix.Stat(file, &stat); err != nil {
+		return nil
+	}
+	return new(stat.Ino != initialUserNamespace)
 }
 
 func firstLine(path string) string {

@@ -1,0 +1,22 @@
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestTheNodeReportsWhetherItRunsInAUserNamespace(t *testing.T) {
+	if got := inUserNamespace(filepath.Join(t.TempDir(), "missing")); got != nil {
+		t.Errorf("got %t for a namespace that cannot be read", *got)
+	}
+	link, err := os.Readlink("/proc/self/ns/user")
+	if err != nil {
+		t.Skip("the kernel has no user namespaces:", err)
+	}
+	want := link != "user:[4026531837]"
+	got := systemInfo("test").RunningInUserNamespace
+	if got == nil || *got != want {
+		t.Errorf("in the namespace %s, runningInUserNamespace is not %t", link, want)
+	}
+}
