@@ -124,9 +124,19 @@ func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node
 			p.At(now.Add(copyInterval))
 		}
 	default:
-		p.Delete("pods", pod)
+		p.Delete("pods", disrupted(pod, now))
 		p.Report("pods", pod, corev1.EventTypeNormal, "TaintManagerEviction", "Deleting pod from node "+node.Name)
 	}
+}
+
+// disrupted returns a copy of the pod with the DisruptionTarget condition, so that a Job's podFailurePolicy can tell the
+// eviction from a failure of the pod itself.
+func disrupted(pod *corev1.Pod, now time.Time) *corev1.Pod {
+	next := pod.DeepCopy()
+	podutil.SetCondition(next, corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue,
+		Reason: "DeletionByTaintManager", Message: "Taint manager: deleting due to NoExecute taint",
+		ObservedGeneration: pod.Generation, LastTransitionTime: metav1.NewTime(now.Truncate(time.Second))})
+	return next
 }
 
 // replace deletes a fenced pod, and so frees its name, once none of its processes can still be running. Until then the pod
@@ -156,7 +166,7 @@ func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, no
 	case pod.DeletionTimestamp == nil:
 		// The node may return while this is written, and start the pod again. So only a later plan frees the name: it sees
 		// the node still lost after the deletion has begun, and no agent starts a pod that is being deleted.
-		p.Delete("pods", pod)
+		p.Delete("pods", disrupted(pod, now))
 		p.Report("pods", pod, corev1.EventTypeNormal, "TaintManagerEviction",
 			"Deleting pod from node "+node.Name+", where it has already stopped running")
 	case ptr.Deref(pod.DeletionGracePeriodSeconds, 0) > 0: // otherwise only finalizers hold the pod

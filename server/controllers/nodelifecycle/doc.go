@@ -1,8 +1,8 @@
 // Package nodelifecycle evicts the pods of nodes that are lost or tainted.
 //
 // The plan for a pod marks it not ready when its node is lost. It deletes the pod when its toleration of a NoExecute
-// taint expires. Evictions for a node's health are held back during and after an outage; see outage.go.
-// Package podgc deletes the pods of nodes that no longer exist.
+// taint expires, and sets its DisruptionTarget condition in the same write. Evictions for a node's health are held back
+// during and after an outage; see outage.go. Package podgc deletes the pods of nodes that no longer exist.
 //
 // A StatefulSet's pod must not run twice, so a fenced pod stays until its lost node must have killed it (see
 // internal/contract/fence). Its CSI volumes are then marked, so that package attachdetach detaches them at once. A pod

@@ -86,6 +86,10 @@ func TestEvictsWhatDoesNotTolerate(t *testing.T) {
 	if len(events) != 1 || events[0].Reason != "TaintManagerEviction" || events[0].Count != 1 {
 		t.Errorf("events %v", events)
 	}
+	c := podutil.Condition(ct.Get[*corev1.Pod](w.Cluster, "p"), corev1.DisruptionTarget)
+	if c == nil || c.Status != corev1.ConditionTrue || c.Reason != "DeletionByTaintManager" {
+		t.Errorf("the DisruptionTarget condition is %v", c)
+	}
 }
 
 func TestTolerationSeconds(t *testing.T) {
