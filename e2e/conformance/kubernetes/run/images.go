@@ -100,6 +100,10 @@ func recipes(suite string) (map[string]recipe, error) {
 	if err != nil {
 		return nil, err
 	}
+	registry, err := registryLayer()
+	if err != nil {
+		return nil, fmt.Errorf("packing the image of agnhost's registry: %w", err)
+	}
 	program := func(name, as string, mode int64) ociarchive.Layer {
 		return ociarchive.Layer{as: {Source: filepath.Join(suite, name), Mode: mode}}
 	}
@@ -109,7 +113,7 @@ func recipes(suite string) (map[string]recipe, error) {
 	coredns := program("coredns", "/coredns", 0o755)
 	agnhost := recipe{
 		config: ociv1.ImageConfig{Env: environment, Entrypoint: []string{"/agnhost"}, Cmd: []string{"pause"}},
-		layers: []ociarchive.Layer{base, network, coredns, program("agnhost", "/agnhost", 0o755), {
+		layers: []ociarchive.Layer{base, network, coredns, registry, program("agnhost", "/agnhost", 0o755), {
 			"/agnhost-2":     {Link: "agnhost"},
 			"/uploads/":      {},
 			"/localhost.crt": source("agnhost/porter/localhost.crt"),
