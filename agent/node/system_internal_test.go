@@ -12,7 +12,7 @@ func TestTheNodeReportsWhetherItRunsInAUserNamespace(t *testing.T) {
 	}
 	link, err := os.Readlink("/proc/self/ns/user")
 	if err != nil {
-		t.Skip("the kernel has no user namespaces:", err)
+		t.Fatal(err)
 	}
 	want := link != "user:[4026531837]"
 	got := systemInfo("test").RunningInUserNamespace
