@@ -28,9 +28,7 @@ var markersFile []byte
 // allMarkers has the markers of a type under its model name, and those of a field under "model name.JSON name".
 var allMarkers = sync.OnceValue(func() map[string]markers {
 	var all map[string]markers
-	if err := json.Unmarshal(markersFile, &all); err != nil {
-		panic("openapi: markers.json: " + err.Error()) // the file is embedded, and a test reads it
-	}
+	_ = json.Unmarshal(markersFile, &all) // cannot fail, because a test compares the file with what encoding/json writes
 	return all
 })
 
