@@ -73,6 +73,9 @@ func parse(args []string) (options, error) {
 	}
 	o.size.LoadBalancers = true
 	o.size.AgentFlags = map[string]string{"allowed-external-ips": "203.0.113.0/24,2001:db8::/32"} // which the tests use
+	if crun, err := exec.LookPath("crun"); err == nil {
+		o.size.AgentFlags["runtime"] = "test-handler=" + crun // a test of RuntimeClasses expects this handler
+	}
 	if o.cloud {
 		o.size.Agents = max(o.size.Agents, cloudAgents)
 		o.size.IPFamily = localcluster.IPv4
