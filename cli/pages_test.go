@@ -14,8 +14,10 @@ import (
 
 // lookalikes are code spans that look like a command or flag of holt, each with what it is instead.
 var lookalikes = map[string]string{
-	"--kube-reserved": "a flag of the kubelet",
-	"holt pods":       "the comment of firewall rules",
+	"--kube-reserved":               "a flag of the kubelet",
+	"--terminated-pod-gc-threshold": "a flag of kube-controller-manager",
+	"--iidfile":                     "a flag of docker build",
+	"holt pods":                     "the comment of firewall rules",
 }
 
 func TestPagesNameRealCommands(t *testing.T) {
