@@ -80,6 +80,17 @@ func split(path string) (dirs []string, name string, err error) {
 
 // open opens a directory, and makes the directories that the archive has not listed.
 func (x *extractor) open(dirs []string) (*os.File, error) {
+	// One call usually does it. Descending level by level for each entry would make a deep tree very slow.
+	how := unix.OpenHow{Flags: unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS}
+	fd, err := unix.Openat2(int(x.root.Fd()), "./"+strings.Join(dirs, "/"), &how)
+	if err == nil {
+		return os.NewFile(uintptr(fd), "directory"), nil
+	}
+	return x.descend(dirs)
+}
+
+// descend is open for a path that is incomplete, invalid, or too long for the kernel.
+func (x *extractor) descend(dirs []string) (*os.File, error) {
 	at, err := openAt(x.root, ".", unix.O_DIRECTORY)
 	// The first error stops the descent, and is returned below.
 	for _, name := range dirs {

@@ -49,6 +49,20 @@ func TestAnArchiveWithLongPathsIsImportedWithFewOpenFiles(t *testing.T) {
 	}
 }
 
+// Each directory that is opened takes an allocation, so opening every level again for each entry would take millions.
+func TestAnImportDoesNotOpenEachLevelForEachEntry(t *testing.T) {
+	testkit.RequireRoot(t)
+	const levels = 1000
+	dir := t.TempDir()
+	must(t, os.MkdirAll(filepath.Join(dir, strings.Repeat("d/", levels)), 0o755))
+	var archive bytes.Buffer
+	must(t, WriteDir(&archive, dir))
+	allocations := testing.AllocsPerRun(1, func() { must(t, extract(t, archive.Bytes(), t.TempDir())) })
+	if allocations > 300*levels {
+		t.Errorf("the import of %d levels took %.0f allocations", levels, allocations)
+	}
+}
+
 // scattered creates a sparse file with a mark at each multiple of step.
 func scattered(t *testing.T, path string, marks int, step int64) *os.File {
 	f, err := os.Create(path)
