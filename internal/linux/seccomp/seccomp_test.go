@@ -1,12 +1,12 @@
 package seccomp
 
 import (
-	"runtime"
 	"testing"
 
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/linux/thread"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -18,10 +18,12 @@ func TestAFilterDoesNotForceSpeculationMitigations(t *testing.T) {
 		Fail(unix.EPERM),
 		Allow,
 	}
-	runtime.LockOSThread() // never unlocked, so the thread and its filters exit with the test
-	testkit.Must(t, unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
-	testkit.Must(t, Load(requireFlag, 0))
-	if err := Load([]bpf.Instruction{Allow}, 0); err != nil {
+	err := thread.Run(func() error {
+		testkit.Must(t, unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
+		testkit.Must(t, Load(requireFlag, 0))
+		return Load([]bpf.Instruction{Allow}, 0)
+	})
+	if err != nil {
 		t.Errorf("the filter was loaded without SPEC_ALLOW: %v", err)
 	}
 }
