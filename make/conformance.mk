@@ -57,7 +57,7 @@ REST_FLAGS_volumes          := -storage
 REST_FLAGS_waiting          := -parallel 10
 
 conformance-rest: build images kubectl test-packages suite suite-aggregator suite-autoscaling suite-storage ## Kubernetes' tests outside all other lists; REST='resize node' selects
-	$(call install,crun)
+	$(call install,crun iperf)
 	@failed=; $(foreach list,$(REST),go run ./$(LISTS) -suite $(SUITE) -covered-by $(LISTS) -isolated -servers 1 -parallel 8 \
 		$(REST_FLAGS_$(list)) -list $(LISTS)/rest/$(list).txt -out bin/conformance-$(list) || failed="$$failed $(list)";) \
 	[ -z "$$failed" ] || { echo "make: tests failed; repeat them with: make conformance-rest REST='$${failed# }'" >&2; exit 1; }

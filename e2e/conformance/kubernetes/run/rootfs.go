@@ -106,6 +106,11 @@ func debianLayers() (base, network ociarchive.Layer, err error) {
 	if err := debianimage.AddPrograms(network, networkPrograms); err != nil {
 		return nil, nil, err
 	}
+	if _, err := exec.LookPath("iperf"); err == nil { // only make conformance-rest installs it
+		if err := debianimage.AddPrograms(network, "iperf"); err != nil {
+			return nil, nil, err
+		}
+	}
 	maps.DeleteFunc(network, func(name string, _ ociarchive.File) bool { return base[name].Source != "" })
 	return base, network, nil
 }
