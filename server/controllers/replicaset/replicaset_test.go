@@ -233,8 +233,8 @@ func TestVictimOrder(t *testing.T) {
 			{name: "x", node: "c", phase: corev1.PodRunning, ready: true, cost: "10"}},
 		"crowded node first": {
 			{name: "y", node: "a", phase: corev1.PodRunning, ready: true},
-			{name: "z", node: "a", phase: corev1.PodRunning, ready: true},
-			{name: "zz", node: "b", phase: corev1.PodRunning, ready: true}},
+			{name: "x", node: "b", phase: corev1.PodRunning, ready: true},
+			{name: "z", node: "a", phase: corev1.PodRunning, ready: true}},
 		"ready for a shorter time": {
 			{name: "z", node: "a", phase: corev1.PodRunning, ready: true, since: time.Minute},
 			{name: "y", node: "b", phase: corev1.PodRunning, ready: true, since: time.Hour}},
@@ -246,7 +246,8 @@ func TestVictimOrder(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := ct.New(t)
 			c.Create(set("web", int32(len(order)-1)))
-			for _, p := range order {
+			// Creation times have whole seconds and break ties, so a new second must not put the later victims first.
+			for _, p := range slices.Backward(order) {
 				obj := ct.Pod(p.name, app)
 				obj.Spec.NodeName = p.node
 				if p.cost != "" {
