@@ -68,6 +68,22 @@ func (b boundary) escape(path string) string {
 	return ""
 }
 
+// isMissing reports whether a path certainly leads to no file. It opens nothing, and does not examine a network share.
+func isMissing(path string) bool {
+	if isShare(path) {
+		return false
+	}
+	for _, target := range targets(path) {
+		if !filepath.IsAbs(target) || isShare(target) {
+			return false
+		}
+		if _, err := os.Lstat(target); !errors.Is(err, fs.ErrNotExist) {
+			return false
+		}
+	}
+	return true
+}
+
 // isPersonal reports whether a target is or contains the settings in the user's home directory, such as ~/.ssh. They do not
 // become part of a project just because its Compose file was saved in the home directory.
 func (b boundary) isPersonal(target string) bool {

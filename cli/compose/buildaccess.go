@@ -2,6 +2,7 @@ package compose
 
 import (
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -25,9 +26,12 @@ func requestBuildAccess(at key, b *types.BuildConfig) {
 	}
 	for _, name := range sorted(b.AdditionalContexts) {
 		context := b.AdditionalContexts[name]
+		image, isImage := strings.CutPrefix(context, "docker-image://")
 		switch {
-		case strings.HasPrefix(context, "docker-image://"), strings.HasPrefix(context, types.ServicePrefix):
-		case isRemote(context): // oci-layout:// is a local path, and Git uses the SSH agent
+		case isImage && isPlainImage(image), strings.HasPrefix(context, types.ServicePrefix):
+		// oci-layout:// is a local path, and Git uses the SSH agent. Only Podman and Buildah take container-image:// for an
+		// image, so it needs consent even with a plain name.
+		case isRemote(context):
 			at.at("additional_contexts", name).requestForDeploy("lets a build fetch %s with your files and logins", withoutLogin(context))
 		default:
 			at.at("additional_contexts", name).mayBuildWith(context, "an additional context")
@@ -37,6 +41,9 @@ func requestBuildAccess(at key, b *types.BuildConfig) {
 		cache := engine.ParseCache(text)
 		switch cache.Type {
 		case engine.RegistryCache, engine.InlineCache: // this is like a FROM instruction
+			if cache.Image != "" && !isPlainImage(cache.Image) {
+				at.at("cache_from").requestForDeploy("reads the build cache %s with your files and logins", cache)
+			}
 		case engine.LocalCache:
 			at.at("cache_from").mayBuildWith(cache.Source, "a cache")
 		default:
@@ -50,6 +57,23 @@ func requestBuildAccess(at key, b *types.BuildConfig) {
 			at.at("cache_to").requestForDeploy("writes the build cache %s", cache)
 		}
 	}
+}
+
+// imageSyntax matches [HOST[:PORT]/]NAME[:TAG][@DIGEST].
+var imageSyntax = regexp.MustCompile(`^(\w[\w.-]*(:\d+)?/)?\w[\w.-]*(/\w[\w.-]*)*(:\w[\w.-]*)?(@\w+:[[:xdigit:]]+)?$`)
+
+// transports are the prefixes with which Podman and Buildah read an image from somewhere other than a registry. The transport
+// "docker" is not listed, because it needs a following "//", and docker:27 is an ordinary image.
+var transports = []string{
+	"atomic", "containers-storage", "dir", "docker-archive", "docker-daemon", "oci", "oci-archive", "ostree", "sif", "tarball",
+}
+
+// isPlainImage reports whether every builder takes a text for the name of an image. The syntax alone does not settle that,
+// because oci-archive:link.tar looks like a name with a tag.
+func isPlainImage(text string) bool {
+	prefix, _, hasColon := strings.Cut(text, ":")
+	hasTransport := hasColon && slices.Contains(transports, prefix)
+	return imageSyntax.MatchString(text) && !hasTransport
 }
 
 func requestSSH(at key, ssh types.SSHKey) {

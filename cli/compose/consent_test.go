@@ -292,3 +292,65 @@ func TestPathThatIsTooLongToExamine(t *testing.T) {
 	save(t, project, "compose.yaml", "services: {a: {image: x, env_file: "+path+"/key}}")
 	expect(t, firstRequests(t, Options{Dir: project}), "reads an unknown location")
 }
+
+func TestOnlyPlainImagesNeedNoConsent(t *testing.T) {
+	requests := func(option string) string {
+		_, project := newHome(t, buildWith+option+"}}}")
+		return firstRequests(t, Options{Dir: project})
+	}
+	check := func(image string, asks bool) {
+		for _, option := range []string{
+			"additional_contexts: {a: 'docker-image://" + image + "'}",
+			"cache_from: ['" + image + "']",
+			"cache_from: ['type=registry,ref=" + image + "']",
+		} {
+			if got := requests(option); strings.Contains(got, image) != asks {
+				t.Errorf("%s: the requests are %q", option, got)
+			}
+		}
+	}
+	for _, image := range []string{
+		"oci-archive:../../out/a.tar", "oci-archive:link.tar", "docker-archive:a.tar", "oci:a", "oci:5000/a", "dir:a", "sif:a.sif",
+		"containers-storage:a", "docker-daemon:a", "tarball:a.tar", "ostree:a", "atomic:a", "future:/a", "future:1/../../a",
+	} {
+		check(image, true)
+		expect(t, requests("additional_contexts: {a: 'container-image://"+image+"'}"), image)
+	}
+	for _, image := range []string{"a", "oci", "docker:27", "dir/a:1", "a.test:5000/b/c_d:1.2-x", "a:1@sha256:" + strings.Repeat("0f", 32)} {
+		check(image, false)
+	}
+}
+
+func TestOptionalEnvFileNeedsConsentOnlyIfItExists(t *testing.T) {
+	for envFile, asks := range map[string]bool{
+		"{path: ../missing, required: false}":  false,
+		"{path: dangling, required: false}":    false,
+		"{path: ../.ssh/key, required: false}": true,
+		"{path: link, required: false}":        true,
+		"{path: ../missing}":                   true,
+	} {
+		_, project := newHome(t, "services: {web: {image: x, env_file: ["+envFile+"]}}\n"+
+			"-- dangling --\n-> ../missing\n-- link --\n-> ../.ssh/key")
+		if got := firstRequests(t, Options{Dir: project}); (got != "") != asks {
+			t.Errorf("%s: the requests are %q", envFile, got)
+		}
+	}
+}
+
+func TestComposeFileIsAttributedToDotEnv(t *testing.T) {
+	home, project := newHome(t, web+"-- .env --\nCOMPOSE_FILE=../.ssh/base.yaml")
+	want := ".env: reads " + home + "/.ssh/base.yaml"
+	if got := firstRequests(t, Options{Dir: project}); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestSelectedReadsNothingOutside(t *testing.T) {
+	home, project := newHome(t, web+"-- a/.env --\n-> ../../.ssh/key")
+	wasOpened := watchOpens(t, filepath.Join(home, ".ssh"))
+	selected, notes := Selected(Options{Dir: filepath.Join(project, "a")})
+	expectMessages(t, notes, []string{".env: Holt did not look for COMPOSE_FILE in this file, because it leads outside"})
+	if selected || wasOpened() {
+		t.Errorf("selected is %t, or a file in ~/.ssh was opened", selected)
+	}
+}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
@@ -40,6 +41,44 @@ type Options struct {
 
 // Found reports whether a directory has a Compose file under one of the usual names.
 func Found(dir string) bool { return len(existing(dir, cli.DefaultFileNames...)) > 0 }
+
+// Selected reports whether o.Dir, an absolute path, is a Compose project: it has a Compose file, or COMPOSE_FILE is set.
+// It asks for no consent. If it therefore cannot read a file of variables, or fails to, a note says so.
+func Selected(o Options) (selected bool, notes []string) {
+	if len(o.Files) > 0 || Found(o.Dir) {
+		return true, nil
+	}
+	if list, ok := types.NewMapping(o.Env)[consts.ComposeFilePath]; ok {
+		return list != "", nil
+	}
+	const unchecked = "Holt did not look for COMPOSE_FILE in this file, because %v: to deploy a Compose file, pass it with -f"
+	r := &report{dir: o.Dir}
+	_, envFiles := r.begin(o)
+	for _, file := range envFiles {
+		at := position{file: file}
+		if !r.mayRead(at, file) {
+			r.noteAt(at, unchecked, "it leads outside the project")
+			continue
+		}
+		text, err := readText(file)
+		if err != nil {
+			r.noteAt(at, unchecked, fmt.Errorf("it cannot be read (%w)", err))
+		} else if setsComposeFile(text) {
+			return true, nil
+		}
+	}
+	return false, r.lines(r.notes)
+}
+
+// setsComposeFile reports whether a file of variables may set COMPOSE_FILE. An invalid file counts if it contains that name,
+// so that Load reports the error.
+func setsComposeFile(text string) bool {
+	if !strings.Contains(text, consts.ComposeFilePath) {
+		return false
+	}
+	variables, err := dotenv.UnmarshalWithLookup(text, func(string) (string, bool) { return "set", true })
+	return err != nil || variables[consts.ComposeFilePath] != ""
+}
 
 // Load reads and translates a project. The error has one line for each problem.
 func Load(ctx context.Context, o Options) (*Project, error) {
@@ -109,22 +148,37 @@ func (r *report) attempt(ctx context.Context, o Options) (*Project, error) {
 	return p, nil
 }
 
-// open reads the variables and the Compose files.
-func (r *report) open(o Options) types.ConfigDetails {
-	files := inDirectory(r.dir, o.Files...)
+// begin sets the boundary. It returns the Compose files that the user has named, and the files of variables.
+func (r *report) begin(o Options) (files, envFiles []string) {
+	files = inDirectory(r.dir, o.Files...)
 	home := r.dir
 	if len(files) > 0 {
 		home = filepath.Dir(files[0])
 	}
-	envFiles := inDirectory(r.dir, o.EnvFiles...)
+	envFiles = inDirectory(r.dir, o.EnvFiles...)
 	r.boundary = newBoundary(home)
 	r.choose(home, slices.Concat(files, envFiles))
 	if len(envFiles) == 0 {
 		envFiles = existing(home, ".env")
 	}
+	return files, envFiles
+}
+
+// open reads the variables and the Compose files.
+func (r *report) open(o Options) types.ConfigDetails {
+	files, envFiles := r.begin(o)
 	variables := types.Mapping{}
+	listedIn := "" // the file of variables whose COMPOSE_FILE chooses the Compose files
 	for _, file := range envFiles {
+		before := variables[consts.ComposeFilePath]
 		r.readVariables(position{file: file}, types.EnvFile{Path: file, Required: true}, variables)
+		if variables[consts.ComposeFilePath] != before {
+			listedIn = file
+		}
+	}
+	_, isSetInShell := r.shell[consts.ComposeFilePath]
+	if isSetInShell || len(files) > 0 {
+		listedIn = ""
 	}
 	r.env.Merge(variables)
 	if len(files) == 0 {
@@ -133,7 +187,7 @@ func (r *report) open(o Options) types.ConfigDetails {
 	details := types.ConfigDetails{Environment: r.env}
 	for _, file := range files {
 		details.WorkingDir = filepath.Dir(files[0])
-		if s := r.addLayer(position{file: file}, file, details.WorkingDir); s != nil {
+		if s := r.addLayer(position{file: cmp.Or(listedIn, file)}, file, details.WorkingDir); s != nil {
 			details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: file, Content: []byte(s.text)})
 			r.main = cmp.Or(r.main, file)
 		}

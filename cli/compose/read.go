@@ -61,6 +61,9 @@ func (r *report) unreadable(from position, path string, err error) {
 // optional file. Any other problem is recorded in r, and makes Load fail.
 func (r *report) readVariables(from position, file types.EnvFile, variables types.Mapping) {
 	r.envFiles = append(r.envFiles, file.Path)
+	if !bool(file.Required) && isMissing(file.Path) { // there is nothing to ask about, even outside the project
+		return
+	}
 	if file.Path == os.DevNull || !r.mayRead(from, file.Path) {
 		return
 	}

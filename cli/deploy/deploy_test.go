@@ -131,3 +131,49 @@ func TestBeforeTheYes(t *testing.T) {
 		}
 	}
 }
+
+func TestComposeFileVariableSelectsCompose(t *testing.T) {
+	const (
+		asCompose   = "image: from-compose"
+		asManifests = "name: note"
+		setting     = "COMPOSE_FILE=stack.txt"
+	)
+	for _, c := range []struct {
+		name, shell, dotEnv, want string
+		source                    deploy.Source
+	}{
+		{name: "the shell", shell: setting, want: asCompose},
+		{name: ".env", dotEnv: "A=1\nexport " + setting, want: asCompose},
+		{name: "--env-file", source: deploy.Source{EnvFiles: []string{"other.env"}}, want: asCompose},
+		{name: "a missing file", dotEnv: "COMPOSE_FILE=lost.yaml", want: ".env: cannot read lost.yaml"},
+		{name: "an invalid .env", dotEnv: setting + "\nA='", want: ".env:2: the line is not valid"},
+		{name: "emptied by the shell", shell: "COMPOSE_FILE=", dotEnv: setting, want: asManifests},
+		{name: "a comment", dotEnv: "# " + setting, want: asManifests},
+		{name: "an unrelated .env", dotEnv: "A='", want: asManifests},
+		{name: "an unreadable .env", dotEnv: "\x00", want: "did not look for COMPOSE_FILE"},
+		{name: "a manifest as PATH", shell: setting, source: deploy.Source{Path: "shop/note.yaml"}, want: asManifests},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			testkit.Must(t, os.CopyFS(".", fstest.MapFS{
+				"shop/stack.txt": {Data: []byte("services: {web: {image: from-compose}}")},
+				"shop/note.yaml": {Data: []byte("# a test\n" + note)},
+				"shop/.env":      {Data: []byte(c.dotEnv)},
+				"other.env":      {Data: []byte(setting)},
+			}))
+			if name, value, ok := strings.Cut(c.shell, "="); ok {
+				t.Setenv(name, value)
+			}
+			c.source.Path = cmp.Or(c.source.Path, "shop")
+			var out strings.Builder
+			p, err := deploy.Load(t.Context(), c.source)
+			if err == nil {
+				fmt.Fprintln(&out, p.Notes)
+				err = p.Print(&out)
+			}
+			if got := fmt.Sprint(&out, err); !strings.Contains(got, c.want) {
+				t.Errorf("want %q in: %s", c.want, got)
+			}
+		})
+	}
+}

@@ -38,7 +38,7 @@ type Source struct {
 
 // Project is the content of a project's files. It can be passed to Run only once.
 type Project struct {
-	// Notes describe where a Compose file behaves differently in a cluster than in Docker.
+	// Notes describe where a Compose file behaves differently in a cluster than in Docker, or which file was not read.
 	Notes []string
 
 	name string
@@ -66,34 +66,47 @@ func Load(ctx context.Context, s Source) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	// compose.Found counts a file that it cannot examine as present, so loadCompose reports the problem.
+	s.EnvFiles = slices.Clone(s.EnvFiles)
+	for i, file := range s.EnvFiles {
+		s.EnvFiles[i], err = filepath.Abs(file)
+		if err != nil {
+			return nil, err
+		}
+	}
 	info, err := os.Stat(path)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, fmt.Errorf("%w: specify a compose.yaml, its directory, or a directory of manifests", err)
-	case !info.IsDir() && strings.Contains(info.Name(), "compose"):
+	}
+	if !info.IsDir() && strings.Contains(info.Name(), "compose") {
 		s.Files = []string{path}
 		return loadCompose(ctx, s, filepath.Dir(path))
-	case len(s.Files) > 0 || compose.Found(path):
-		return loadCompose(ctx, s, path)
-	case len(s.EnvFiles)+len(s.Profiles) > 0:
+	}
+	var notes []string
+	if info.IsDir() {
+		// A Compose file that cannot be examined counts as present, so loadCompose reports the problem.
+		var selected bool
+		selected, notes = compose.Selected(compose.Options{Dir: path, Files: s.Files, EnvFiles: s.EnvFiles, Env: os.Environ()})
+		if selected {
+			return loadCompose(ctx, s, path)
+		}
+	}
+	if len(s.EnvFiles)+len(s.Profiles) > 0 {
 		return nil, errors.New("--env-file and --profile need a Compose file: pass it with -f")
 	}
-	return loadManifests(s, path)
+	p, err := loadManifests(s, path)
+	if err != nil {
+		return nil, err
+	}
+	p.Notes = notes
+	return p, nil
 }
 
 func loadCompose(ctx context.Context, s Source, dir string) (*Project, error) {
 	o := compose.Options{Dir: dir, Files: s.Files, Profiles: s.Profiles, Name: cmp.Or(s.Namespace, s.Name), Env: os.Environ()}
+	o.EnvFiles = s.EnvFiles
 	o.Preview = s.Preview
 	if s.Allow != nil {
 		o.Allow = askOnce(s.Allow)
-	}
-	for _, file := range s.EnvFiles {
-		file, err := filepath.Abs(file)
-		if err != nil {
-			return nil, err
-		}
-		o.EnvFiles = append(o.EnvFiles, file)
 	}
 	c, err := compose.Load(ctx, o)
 	if err != nil {
