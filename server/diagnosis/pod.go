@@ -190,6 +190,7 @@ func (v visit) placed(pod *corev1.Pod) {
 	if ready.Status != corev1.ConditionTrue && len(v.d.Findings) == before {
 		v.unready(pod, ready)
 	}
+	v.stuckResize(pod)
 	v.resizesOf(pod)
 	v.egress(pod)
 }
