@@ -154,6 +154,9 @@ func TestARequiredProxyIsNeverBypassed(t *testing.T) {
 	if !errors.Is(err, ErrNoAnswer) || !strings.Contains(message, address) || !strings.Contains(message, "407") || strings.Contains(message, "guess") {
 		t.Errorf("got %v", err)
 	}
+	if !errors.Is(err, ErrProxyLogin) || strings.Contains(message, "dial tcp") {
+		t.Errorf("the error does not blame the login alone: %v", err)
+	}
 }
 
 func TestAnOptionalProxyThatCannotReachTheCluster(t *testing.T) {

@@ -24,6 +24,17 @@ var proxyPorts = map[string]string{"http": "80", "https": "443", "socks5": "1080
 
 var errTunnel = errors.New("the proxy did not connect to the server")
 
+// ErrProxyLogin matches the error of a request for which a proxy has demanded a valid user and password.
+var ErrProxyLogin = errors.New("it returned 407; put a valid user and password into its URL, as in http://USER:PASSWORD@HOST:PORT")
+
+// tunnelError is a failed dial, because the server is unreachable and has not received the request. Its message leaves out
+// "dial tcp", because the connection to the proxy has succeeded.
+type tunnelError struct{ dial *net.OpError }
+
+func (e tunnelError) Error() string { return e.dial.Err.Error() }
+
+func (e tunnelError) Unwrap() error { return e.dial }
+
 // openTunnel returns a connection to address through the dialer's proxy.
 func (d *dialer) openTunnel(ctx context.Context, p *peer, network, address string) (net.Conn, error) {
 	proxyURL := d.proxy.urlFor(address)
@@ -53,8 +64,7 @@ func (d *dialer) openTunnel(ctx context.Context, p *peer, network, address strin
 	})
 	if err != nil {
 		conn.Close()
-		// As after any failed dial, the server is unreachable and has not received the request.
-		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%w: %w", errTunnel, err)}
+		return nil, tunnelError{&net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%w: %w", errTunnel, err)}}
 	}
 	return tunnel, nil
 }
@@ -77,7 +87,7 @@ func requestConnect(conn net.Conn, user *url.Userinfo, address string) error {
 	case err != nil:
 		return err
 	case response.StatusCode == http.StatusProxyAuthRequired:
-		return errors.New("it returned 407; put a valid user and password into its URL, as in http://USER:PASSWORD@HOST:PORT")
+		return ErrProxyLogin
 	case response.StatusCode/100 != 2:
 		return fmt.Errorf("it returned %d; check that it can reach %s and allows CONNECT to that port", response.StatusCode, address)
 	}
