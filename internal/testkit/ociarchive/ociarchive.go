@@ -80,6 +80,8 @@ func Write(w io.Writer, spec Spec) error {
 			return fmt.Errorf("image %s, layer %d: %w", spec.Name, i+1, err)
 		}
 		image.RootFS.DiffIDs = append(image.RootFS.DiffIDs, digest.FromBytes(plain))
+		// Podman cannot build on an image whose history does not list every layer.
+		image.History = append(image.History, ociv1.History{Created: &epoch})
 		manifest.Layers = append(manifest.Layers, b.add(mediaType, packed))
 	}
 	var err error

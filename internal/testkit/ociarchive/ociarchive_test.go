@@ -96,6 +96,9 @@ func TestWriteMakesALayoutWithMatchingDigests(t *testing.T) {
 	if len(m.Layers) != 2 || len(image.RootFS.DiffIDs) != 2 {
 		t.Errorf("%d layers, %d diff IDs; want 2", len(m.Layers), len(image.RootFS.DiffIDs))
 	}
+	if len(image.History) != 2 {
+		t.Errorf("the history has %d entries; want one for each layer", len(image.History))
+	}
 }
 
 func TestWriteTakesFilesOfTheHost(t *testing.T) {
