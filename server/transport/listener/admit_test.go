@@ -131,7 +131,8 @@ func (p testPort) dial(user, protocol string) *tls.Conn {
 
 func TestOnlyAValidCertificateGetsOurHTTP2(t *testing.T) {
 	p := newTestPort(t, func(w http.ResponseWriter, r *http.Request) {
-		writerPackage, _, _ := strings.Cut(fmt.Sprintf("%T", w), ".")
+		inner := w.(interface{ Unwrap() http.ResponseWriter }).Unwrap() // package stall wraps every writer
+		writerPackage, _, _ := strings.Cut(fmt.Sprintf("%T", inner), ".")
 		fmt.Fprintln(w, r.Proto, writerPackage, len(r.TLS.VerifiedChains))
 	})
 	for _, c := range []struct {
