@@ -131,6 +131,9 @@ func explainUnreachable(cmd *cobra.Command, err error) error {
 		next = "This command uses only that address. Run holt status, which also tries the kubeconfig's other addresses, " +
 			"or select another server with --context."
 	}
+	if errors.Is(err, client.ErrProxyLogin) {
+		next = "Correct the proxy's user and password in the kubeconfig's proxy-url or in HTTPS_PROXY."
+	}
 	return fmt.Errorf("cannot reach the cluster at %s\n%w\nThe address comes from the context %q in %s (%s).\n%s",
 		strings.Join(addresses, ", "), err, selected.Name, cluster.kubeconfig, kubeconfigOrigin(cmd), next)
 }

@@ -49,7 +49,9 @@ func Selected(o Options) (selected bool, notes []string) {
 		return true, nil
 	}
 	if list, ok := types.NewMapping(o.Env)[consts.ComposeFilePath]; ok {
-		return list != "", nil
+		// The shell's variable does not override a directory of manifests that the user has named.
+		isCurrentDir := isSameFile(realPath(o.Dir), realPath(absolute(".")))
+		return list != "" && isCurrentDir, nil
 	}
 	const unchecked = "Holt did not look for COMPOSE_FILE in this file, because %v: to deploy a Compose file, pass it with -f"
 	r := &report{dir: o.Dir}

@@ -142,7 +142,8 @@ func TestComposeFileVariableSelectsCompose(t *testing.T) {
 		name, shell, dotEnv, want string
 		source                    deploy.Source
 	}{
-		{name: "the shell", shell: setting, want: asCompose},
+		{name: "the shell", shell: setting, source: deploy.Source{Path: "."}, want: asCompose},
+		{name: "the shell, and another directory as PATH", shell: setting, want: asManifests},
 		{name: ".env", dotEnv: "A=1\nexport " + setting, want: asCompose},
 		{name: "--env-file", source: deploy.Source{EnvFiles: []string{"other.env"}}, want: asCompose},
 		{name: "a missing file", dotEnv: "COMPOSE_FILE=lost.yaml", want: ".env: cannot read lost.yaml"},
@@ -163,6 +164,9 @@ func TestComposeFileVariableSelectsCompose(t *testing.T) {
 			}))
 			if name, value, ok := strings.Cut(c.shell, "="); ok {
 				t.Setenv(name, value)
+			}
+			if c.source.Path == "." {
+				t.Chdir("shop")
 			}
 			c.source.Path = cmp.Or(c.source.Path, "shop")
 			var out strings.Builder
