@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/kinds"
@@ -57,6 +58,8 @@ type source struct {
 	// constants has the string constants by name, and values has them by the name of their type.
 	constants map[string]string
 	values    map[string][]string
+	// coreValues has the values that a type takes from the core group, as the names of the constants there.
+	coreValues map[string][]string
 }
 
 // comment has the values of the markers in one comment. A marker such as +optional has an empty value.
@@ -84,7 +87,8 @@ func readSource(t *testing.T, importPath string) *source {
 	testkit.Must(t, err)
 	names, err := filepath.Glob(filepath.Join(strings.TrimSpace(string(dir)), "*.go"))
 	testkit.Must(t, err)
-	src := &source{comments: map[string]comment{}, constants: map[string]string{}, values: map[string][]string{}}
+	src := &source{comments: map[string]comment{}, constants: map[string]string{}, values: map[string][]string{},
+		coreValues: map[string][]string{}}
 	for _, name := range names {
 		if strings.Contains(filepath.Base(name), "generated") || strings.HasSuffix(name, "_test.go") {
 			continue
@@ -128,14 +132,20 @@ func (src *source) addFields(typeName string, structure *ast.StructType) {
 }
 
 func (src *source) addConstant(spec *ast.ValueSpec) {
-	literal, ok := spec.Values[0].(*ast.BasicLit)
-	if !ok || literal.Kind != token.STRING {
-		return
+	typeName := fmt.Sprint(spec.Type)
+	expression := spec.Values[0]
+	if conversion, ok := expression.(*ast.CallExpr); ok {
+		typeName = fmt.Sprint(conversion.Fun)
+		expression = conversion.Args[0]
 	}
-	value, _ := strconv.Unquote(literal.Value) // the parser has checked it
-	src.constants[spec.Names[0].Name] = value
-	if named, ok := spec.Type.(*ast.Ident); ok {
-		src.values[named.Name] = append(src.values[named.Name], value)
+	switch expression := expression.(type) {
+	case *ast.SelectorExpr:
+		src.coreValues[typeName] = append(src.coreValues[typeName], expression.Sel.Name)
+	case *ast.BasicLit:
+		if value, err := strconv.Unquote(expression.Value); err == nil {
+			src.constants[spec.Names[0].Name] = value
+			src.values[typeName] = append(src.values[typeName], value)
+		}
 	}
 }
 
@@ -166,7 +176,12 @@ func (r *markerReader) readType(t reflect.Type) {
 	own := src.comments[t.Name()]
 	found := markers{MapType: own.value("structType")}
 	if own.has("enum") || own.has("k8s:enum") {
-		for _, value := range slices.Compact(slices.Sorted(slices.Values(src.values[t.Name()]))) {
+		values := slices.Clone(src.values[t.Name()])
+		for _, name := range src.coreValues[t.Name()] {
+			values = append(values, r.sourceOf(reflect.TypeFor[corev1.Pod]()).constants[name])
+		}
+		slices.Sort(values)
+		for _, value := range slices.Compact(values) {
 			found.Enum = append(found.Enum, value)
 		}
 	}
