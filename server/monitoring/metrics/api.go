@@ -60,6 +60,8 @@ func newAPI(r *prometheus.Registry) *API {
 		durations: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "apiserver_request_duration_seconds", Help: "Request latency in seconds, excluding watches and streams.",
 			Buckets: []float64{0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60},
+			// As in Kubernetes, a scraper that asks for protobuf also gets a native histogram.
+			NativeHistogramBucketFactor: 1.1, NativeHistogramMaxBucketNumber: 160,
 		}, dryLabels),
 		indicators: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "apiserver_request_sli_duration_seconds", Help: "Same as apiserver_request_duration_seconds, for dashboards and SLOs that use this name.",
