@@ -44,8 +44,8 @@ func ClaimPlacement(authz auth.Rules) Step {
 			if stored[key] != "" {
 				c.Annotations[key] = stored[key]
 			}
-			a.Warn(fmt.Sprintf("the annotation %s is ignored, because only the scheduler and holt volume import can set it; "+
-				"to choose the volume's node, give its pod a nodeSelector", key))
+			a.Warn(fmt.Sprintf("the annotation %s is ignored, because you may not choose the node of a volume directly; "+
+				"give the volume's pod a nodeSelector instead", key))
 		}
 		return nil
 	}
