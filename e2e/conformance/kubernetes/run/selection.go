@@ -13,7 +13,8 @@ type selection struct {
 	list  string // a file of full names
 }
 
-// differenceMark begins the line of a listed test that fails for a true difference. The comment above the line explains it.
+// differenceMark begins the line of a listed test that fails for a true difference. The comment above the line explains it,
+// and also the marked lines that follow directly.
 const differenceMark = "differs:"
 
 // selected is what a selection amounts to. Only a list has names and differences.
@@ -48,8 +49,9 @@ func (s selection) read() (selected, error) {
 				return selected{}, fmt.Errorf("%s: explain the difference in a comment directly above %q", s.list, line)
 			}
 			out.differences[name] = comment
+		} else {
+			comment = ""
 		}
-		comment = ""
 		out.names = append(out.names, name)
 		quoted = append(quoted, regexp.QuoteMeta(name))
 	}
