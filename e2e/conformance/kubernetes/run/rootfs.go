@@ -20,7 +20,7 @@ const busybox = "/bin/busybox"
 
 // basePrograms are the Debian programs that stand in for the base image, which is Alpine or Debian.
 const basePrograms = `[ awk base64 basename bash blockdev cat chgrp chmod chown cp cut date dd df dirname du echo env expr false find
-	getent grep gzip head hostname id ipcmk ipcs kill ln ls md5sum mkdir mkfifo mktemp mount mv nohup nproc nsenter od pgrep
+	getent grep gzip head hostname id ipcmk ipcs kill ln ls md5sum mkdir mkfifo mknod mktemp mount mv nohup nproc nsenter od pgrep
 	printenv printf ps pwd readlink realpath rm rmdir sed seq sha256sum sleep sort stat stty sync sysctl tail tar tee test
 	timeout touch tr true tty umount uname uniq wc whoami xargs yes`
 
