@@ -57,7 +57,14 @@ func checkHostPath(v *corev1.HostPathVolumeSource) error {
 		}
 		return f.Close()
 	}
-	info, err := os.Stat(v.Path)
+	if err := checkFileType(v.Path, kind); err != nil {
+		return fmt.Errorf("hostPath type check failed: %w", err) // the kubelet's words, which users search for
+	}
+	return nil
+}
+
+func checkFileType(path string, kind corev1.HostPathType) error {
+	info, err := os.Stat(path)
 	if err != nil {
 		return err
 	}
@@ -70,7 +77,7 @@ func checkHostPath(v *corev1.HostPathVolumeSource) error {
 		corev1.HostPathBlockDev:  m&os.ModeDevice != 0 && m&os.ModeCharDevice == 0,
 	}
 	if !ok[kind] {
-		return fmt.Errorf("hostPath %s is not of type %s", v.Path, kind)
+		return fmt.Errorf("%s is not of type %s", path, kind)
 	}
 	return nil
 }
