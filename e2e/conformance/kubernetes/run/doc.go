@@ -12,6 +12,9 @@
 // -storage is for the tests of volumes, and needs `make suite-storage`. It installs the CSI test driver with the real side
 // containers. The cluster and the suite then have processes, mounts and a network of their own.
 //
+// -isolated gives any run such namespaces. -autoscaling starts enough agents for the CPU that those tests request.
+// -covered-by first checks that every test of the suite is in a list, or has a reason in left-out.txt.
+//
 // The command prints one line for each test, and leaves the whole output and a JUnit file in the folder of -out. It exits
 // with 1 if a test has failed, or if the list names an unknown test.
 package main
