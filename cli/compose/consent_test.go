@@ -202,7 +202,7 @@ func TestRejectedEvenWithConsent(t *testing.T) {
 }
 
 func TestBoundary(t *testing.T) {
-	const text = "services: {web: {image: x, env_file: ../shared.env}}"
+	const text = "services: {web: {image: x, env_file: ../common.env}}"
 	for _, c := range []struct {
 		name, git, project string
 		asks               bool
@@ -223,13 +223,13 @@ func TestBoundary(t *testing.T) {
 				save(t, root, c.git, "[core]\nworktree = /\n")
 			}
 			save(t, root, c.project+"/compose.yaml", text)
-			save(t, root, c.project+"/../shared.env", "A=1")
+			save(t, root, c.project+"/../common.env", "A=1")
 			o := Options{Dir: filepath.Join(root, c.project)}
 			if got := firstRequests(t, o); (got != "") != c.asks {
 				t.Errorf("the requests are %q", got)
 			}
 			t.Setenv("HOME", "")
-			expect(t, firstRequests(t, o), "shared.env")
+			expect(t, firstRequests(t, o), "common.env")
 		})
 	}
 }
