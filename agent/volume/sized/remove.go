@@ -7,11 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -228,6 +230,7 @@ func (m *Manager) withUnused(ctx context.Context, name string, f func(*volume) e
 	}
 	m.mu.Unlock()
 	defer v.wake.raise()
+	m.awaitRemovalOfRecord(ctx, name)
 	_, err := inTurn(ctx, v, func() (struct{}, error) {
 		marks, err := readMarkers(v.dir)
 		if err != nil {
@@ -288,4 +291,22 @@ func (v *volume) erase(ctx context.Context) error {
 	v.m.resized.raise()
 	v.m.cfg.Log.Info("removed a disk image", "volume", v.name)
 	return datadir.Sync(v.m.cfg.Dir)
+}
+
+// awaitRemovalOfRecord waits briefly if this node still has a record that the servers have dropped. That happens just after a
+// restore, until the agent has listed the records again.
+func (m *Manager) awaitRemovalOfRecord(ctx context.Context, name string) {
+	const timeout = 10 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		_, cached := m.find(name)
+		if m.own(cached) == nil {
+			return
+		}
+		_, err := m.read(ctx, name)
+		if err == nil || !sleep.For(ctx, minRetryDelay) {
+			return
+		}
+	}
 }
