@@ -40,6 +40,10 @@ vm-volumes: build images kubectl vm-packages postgresql ## the classes sized and
 	go run ./e2e/vm/postgresimage bin/postgres.tar
 	e2e/vm/run.sh volumes $(STEPS)
 
+vm-conformance: build images kubectl vm-packages suite ## Kubernetes' tests that need cgroup v2 or CAP_SYS_RESOURCE
+	go build -ldflags '-s -w' -o bin/suite ./e2e/conformance/kubernetes/run
+	HOLT_SUITE=$(SUITE) e2e/vm/run.sh conformance $(STEPS)
+
 VAGRANT_BOX := bin/debian.box
 
 vagrant-packages:

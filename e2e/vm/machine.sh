@@ -50,6 +50,18 @@ copy_archive() {
 	on "$1" 'cat >/srv/whoami.tar' <bin/images/whoami.tar
 }
 
+# install_by_hand starts machine 1 as both server and agent, without networkd's drop-in. It also copies the example's images.
+install_by_hand() {
+	tar -c bin/holt bin/images packaging | on 1 'tar -x
+		install bin/holt /usr/local/bin/
+		install -Dm644 -t /etc/systemd/system packaging/systemd/holt@.service
+		install -Dm644 -t /etc/systemd/logind.conf.d packaging/logind/holt.conf
+		systemctl restart systemd-logind
+		mkdir /etc/holt
+		echo "agent: true" >/etc/holt/server.yaml
+		systemctl enable --now holt@server'
+}
+
 fetch_kubeconfig() { on "${1:-1}" 'cat /var/lib/holt/server/admin.kubeconfig' >"$KUBECONFIG"; }
 
 # runs N FILE ROLE... succeeds if the file is installed on a machine, and the roles' units are active and run it.

@@ -7,19 +7,11 @@ main_steps='example logs seccomp volumes site push limits series oom refusal age
 
 default_steps() { echo "$main_steps"; }
 
-# The files are installed by hand, without networkd's drop-in.
 step_install() {
 	power_on 1
 	eventually on 1 true
 	add_swap
-	tar -c bin/holt bin/images packaging | on 1 'tar -x
-		install bin/holt /usr/local/bin/
-		install -Dm644 -t /etc/systemd/system packaging/systemd/holt@.service
-		install -Dm644 -t /etc/systemd/logind.conf.d packaging/logind/holt.conf
-		systemctl restart systemd-logind
-		mkdir /etc/holt
-		echo "agent: true" >/etc/holt/server.yaml
-		systemctl enable --now holt@server'
+	install_by_hand
 	start_pods
 }
 

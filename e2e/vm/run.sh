@@ -8,6 +8,7 @@
 #   run.sh upgrade [STEP...]   three machines with the last release: the steps of upgrade.sh
 #   run.sh drivers [STEP...]   two machines with an NFS server and a log collector: the steps of drivers.sh
 #   run.sh volumes [STEP...]   two or three agents with disk images and DRBD: the steps of volumes.sh
+#   run.sh conformance [STEP...]   one machine, and some of Kubernetes' own tests: the steps of conformance.sh
 #   run.sh quickstart   one machine, and the commands of docs/start/quickstart.md
 #
 # The machines live in network and PID namespaces of this script. They reach nothing else, and end when it ends.
@@ -19,7 +20,7 @@ case ${1:-} in
 1) scenario=one ;;
 arm64) scenario=arm64 arch=arm64 packages=nftables,e2fsprogs ;;
 3) scenario=three ;;
-install | upgrade | quickstart) scenario=$1 ;;
+install | upgrade | quickstart | conformance) scenario=$1 ;;
 drivers) scenario=drivers packages=nfs-kernel-server,rsyslog ;;
 volumes) scenario=volumes packages=drbd-utils,e2fsprogs,xfsprogs,fio,nftables,dmsetup ;;
 *) echo 'make vm: MACHINES is 1 or 3' >&2; exit 2 ;;

@@ -15,6 +15,9 @@
 // -isolated gives any run such namespaces. -autoscaling starts enough agents for the CPU that those tests request.
 // -covered-by first checks that every test of the suite is in a list, or has a reason in left-out.txt.
 //
+// -kubeconfig tests an existing cluster, such as the virtual machine of `make vm-conformance`. Its nodes must have imported the
+// images, which -pack prepares.
+//
 // The command prints one line for each test, and leaves the whole output and a JUnit file in the folder of -out. It exits
 // with 1 if a test has failed, or if the list names an unknown test.
 package main

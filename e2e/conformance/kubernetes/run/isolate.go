@@ -39,7 +39,7 @@ func runIsolated(ctx context.Context, args []string) (err error) {
 		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET, Setpgid: true, Pdeathsig: syscall.SIGTERM,
 	}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = 2 * patience
+	cmd.WaitDelay = 2 * stopTimeout
 	return cmd.Run()
 }
 

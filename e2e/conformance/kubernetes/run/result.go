@@ -16,9 +16,9 @@ func (s selection) beginResult() figures.Result {
 
 // saveResult keeps the outcomes for make figures, because the next run removes the JUnit file. The quick list that
 // CI runs is not kept: in a fresh checkout its few tests would replace the published totals.
-// Isolated runs are not kept either, because they use another cluster than the totals describe.
+// Runs with -isolated or -kubeconfig are not kept either, because they use another cluster than the totals describe.
 func (o options) saveResult(run figures.Result, r report) error {
-	if o.isolated || filepath.Base(o.list) == "quick.txt" {
+	if o.isolated || o.kubeconfig != "" || filepath.Base(o.list) == "quick.txt" {
 		return nil
 	}
 	run.Outcomes = map[string]string{}

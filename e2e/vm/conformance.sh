@@ -1,0 +1,29 @@
+# shellcheck shell=bash
+# Kubernetes' own tests that need cgroup v2 or all of root's capabilities, on one machine that is both server and agent.
+
+: "${work:?}" "${HOLT_SUITE:?make vm-conformance sets it}" # work is from run.sh
+
+default_steps() { echo pod_resources restart_on_resize; }
+
+# The tests run only the busybox image.
+step_install() {
+	local images
+	power_on 1
+	images=$(bin/suite -suite "$HOLT_SUITE" -pack)
+	eventually on 1 true
+	install_by_hand
+	cat "$images"/*_busybox_*.tar | on 1 'cat >busybox.tar; holt image import busybox.tar'
+	fetch_kubeconfig
+	eventually node_is_ready 1
+}
+
+# run_list NAME runs a list of tests, and prints its totals outside the step's log too.
+run_list() {
+	bin/suite -suite "$HOLT_SUITE" -kubeconfig "$KUBECONFIG" -agents 1 -parallel 3 \
+		-list "e2e/conformance/kubernetes/run/vm/$1.txt" -out "bin/conformance-$1" | tee "$work/$1.txt"
+	grep ' passed, ' "$work/$1.txt" >&3
+}
+
+step_pod_resources() { run_list pod-resources; }
+
+step_restart_on_resize() { run_list restart-on-resize; }
