@@ -98,6 +98,36 @@ func TestEachPathHasItsSessionCookie(t *testing.T) {
 	}
 }
 
+func TestPathsOfEqualLength(t *testing.T) {
+	const catchAll = "ImplementationSpecific h/(.*) second"
+	for _, lines := range [][]string{
+		{catchAll, "Prefix h/auth first"},
+		{"Prefix h/auth first", catchAll},
+		{"ImplementationSpecific h/(.*)/v1x second", "ImplementationSpecific h/api/(.*) first"},
+		{"ImplementationSpecific h/(a|b) first", "ImplementationSpecific h/[a-z] second"},
+	} {
+		older := ingresstest.New("a", lines[0], "use-regex: true")
+		newer := ingresstest.New("b", lines[1], "use-regex: true")
+		rules := new(Translator).Translate([]*networkingv1.Ingress{older, newer}, noObjects).HTTP.Hosts[0].Rules
+		if got := rules[0].Backends[0].Endpoints.Service; got != "first" {
+			t.Errorf("%q: the first rule has the Service %q", lines, got)
+		}
+	}
+}
+
+func TestLocationsKeepTheirOrder(t *testing.T) {
+	for snippet, want := range map[string]string{
+		"location /a.b { deny all; }":                               "/a.b",
+		"location ~ .env { deny all; } location ~ /a { deny all; }": ".env",
+	} {
+		in := ingresstest.New("i", "Prefix h/abc a", "use-regex: true", "server-snippet: "+snippet)
+		first := new(Translator).Translate([]*networkingv1.Ingress{in}, noObjects).HTTP.Hosts[0].Rules[0]
+		if !strings.Contains(first.Match.Path, want) {
+			t.Errorf("%s: the first rule matches %q, want %q", snippet, first.Match.Path, want)
+		}
+	}
+}
+
 func FuzzAnnotation(f *testing.F) {
 	f.Add("proxy-body-size", "1k", "x")
 	f.Add("use-regex", "true", "(")

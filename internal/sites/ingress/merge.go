@@ -3,6 +3,7 @@ package ingress
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 
@@ -134,6 +135,20 @@ func (p path) rank(hostHasRegex bool) int {
 	return len(p.text)
 }
 
+// tieBreak orders paths of the same rank, highest first. The path that begins with more literal text is the more specific
+// one, so /auth comes before /(.*). Locations come before both, and keep the order of their server-snippet.
+func (p path) tieBreak() int {
+	switch {
+	case p.location:
+		return math.MaxInt
+	case p.key().exact: // exact paths never overlap
+		return 0
+	case p.rule.Match.PathType == routing.PathRegex:
+		return len(literalPrefix(p.text))
+	}
+	return len(p.text)
+}
+
 // mergePaths returns a host's paths in the order of precedence, and the canaries of these paths.
 // A location wins a tie, unless the path is an older one of another namespace.
 func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, canaries map[pathKey]path) {
@@ -182,7 +197,13 @@ func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, ca
 	if !regex {
 		paths = append(paths, slashRedirects(paths)...)
 	}
-	slices.SortStableFunc(paths, func(a, b path) int { return cmp.Compare(b.rank(regex), a.rank(regex)) })
+	slices.SortStableFunc(paths, func(a, b path) int {
+		order := cmp.Compare(b.rank(regex), a.rank(regex))
+		if order != 0 {
+			return order
+		}
+		return cmp.Compare(b.tieBreak(), a.tieBreak())
+	})
 	return paths, canaries
 }
 
