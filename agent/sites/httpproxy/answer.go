@@ -113,6 +113,7 @@ func (r *request) serveErrorPage(status int) bool {
 	o := &outbound{method: http.MethodGet, host: r.in.Host, target: "/", hops: r.out.hops, header: []field{
 		{"X-Code", strconv.Itoa(status)}, {"X-Format", first(r.in.Header, "Accept")}, {"X-Original-Uri", r.target()}, {"X-Request-Id", r.id},
 		{"X-Namespace", escapePath(rule.spec.Source.Namespace)}, {"X-Ingress-Name", escapePath(rule.spec.Source.Name)},
+		{"X-Forwarded-For", r.origin.text},
 	}}
 	if r.backend != nil {
 		o.add("X-Service-Name", escapePath(r.backend.spec.Endpoints.Service))

@@ -252,6 +252,7 @@ func TestErrorPages(t *testing.T) {
 	s.get("/x").want(503, "Got-X-Code: 503", "Got-X-Original-URI: /x")
 	s.pods("web", http.NotFound)
 	s.get("/", "Cookie: a=b").want(404, "Pod: pages", "Got-Cookie")
+	s.get("/", "X-Forwarded-For: 192.0.2.1").want(404, "Got-X-Forwarded-For: 127.0.0.1")
 }
 
 func TestHashing(t *testing.T) {
