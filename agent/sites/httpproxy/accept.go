@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/httpserver"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
@@ -79,13 +80,17 @@ var errNoListener = errors.New("no listener matches this port and host name")
 
 // dispatch reads the PROXY header and the TLS handshake, and passes the connection to the code for its protocol. If it
 // fails, the caller must close the connection.
-func (p *Proxy) dispatch(c *clientConn) (err error) {
+func (p *Proxy) dispatch(c *clientConn) error {
 	c.SetDeadline(time.Now().Add(httpserver.HeaderTimeout)) // fails only on a closed connection, whose reads fail too
 	settings := p.settings.Load()
 	if inRanges(settings.ProxyProtocolFrom, c.peer) {
-		if c.peer, c.unread, err = readProxyHeader(c.Conn, c.peer); err != nil {
+		header, unread, err := readProxyHeader(c.Conn, c.peer)
+		if err != nil {
 			return err
 		}
+		c.peer = header.client
+		c.unread = unread
+		c.viaHTTPSPort = header.port == ports.HTTPS && c.local.Port() != ports.HTTPS
 	}
 	if !inRanges(settings.TrustedProxies, c.peer) && !p.clients.assign(c) {
 		return errors.New("the client has too many connections")

@@ -40,6 +40,9 @@ type clientConn struct {
 	serverName string
 	protocol   routing.Protocol
 	clientAuth *routing.ClientAuth // the check that the client has passed
+
+	// viaHTTPSPort is set if the PROXY header says that a load balancer forwards its port 443 to another port.
+	viaHTTPSPort bool
 }
 
 func (c *clientConn) Read(p []byte) (int, error) {

@@ -24,6 +24,9 @@ type origin struct {
 // malformed values.
 func originOf(in *http.Request, c *clientConn, trusted []netip.Prefix) origin {
 	o := origin{trusted: inRanges(trusted, c.peer), addr: c.peer, text: c.peerText, scheme: c.scheme(), host: in.Host, port: c.local.Port()}
+	if c.offloaded() {
+		o.port = usualPort(o.scheme)
+	}
 	if !o.trusted {
 		return o
 	}
@@ -58,8 +61,12 @@ func originOf(in *http.Request, c *clientConn, trusted []netip.Prefix) origin {
 	return o
 }
 
+// offloaded reports whether a load balancer has terminated TLS. A TCP load balancer cannot add X-Forwarded-Proto, so the
+// only sign is that plain HTTP arrives from its port 443. ingress-nginx draws the same conclusion.
+func (c *clientConn) offloaded() bool { return c.viaHTTPSPort && !c.secure }
+
 func (c *clientConn) scheme() string {
-	if c.secure {
+	if c.secure || c.offloaded() {
 		return "https"
 	}
 	return "http"

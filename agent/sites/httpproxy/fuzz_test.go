@@ -60,8 +60,9 @@ func FuzzProxyHeader(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, input string) {
 		source := strings.NewReader(input)
-		if client, rest, err := readProxyHeader(source, netip.IPv6Loopback()); err == nil {
-			equal(t, "the address is plain", client.IsValid() && client.Zone() == "", true)
+		header, rest, err := readProxyHeader(source, netip.IPv6Loopback())
+		if err == nil {
+			equal(t, "the address is plain", header.client.IsValid() && header.client.Zone() == "", true)
 			equal(t, "the rest is kept", strings.HasSuffix(input[:len(input)-source.Len()], string(rest)), true)
 		}
 	})

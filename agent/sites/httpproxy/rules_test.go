@@ -1,6 +1,7 @@
 package httpproxy
 
 import (
+	"bufio"
 	"compress/gzip"
 	"fmt"
 	"io"
@@ -178,6 +179,34 @@ var proxyHeaders = map[string]string{
 	proxySignature + "\x21\x11\x00\x0f\xc0\x00\x02\x01addrports\x00\x00": "192.0.2.1",
 	proxySignature + "\x20\x00\x00\x00":                                  "127.0.0.1",
 	proxySignature + "\x21\x21\x00\x01x":                                 "",
+}
+
+func TestTLSTerminatedByLoadBalancer(t *testing.T) {
+	s := newSite(t, Config{})
+	s.pods("web", echo(""))
+	s.route(&routing.Rule{Backends: to("web"), RedirectToHTTPS: true})
+	s.proxy.SetSettings(Settings{ProxyProtocolFrom: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
+	const (
+		get     = "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n"
+		line    = "PROXY TCP4 192.0.2.1 192.0.2.2 "
+		port80  = "\x00\x50"
+		port443 = "\x01\xbb"
+	)
+	block4 := proxySignature + "\x21\x11\x00\x0c" + strings.Repeat("\x20", 2*4)
+	block6 := proxySignature + "\x21\x21\x00\x24" + strings.Repeat("\x20", 2*16)
+	for _, header := range []string{line + "80 443\r\n", block4 + port80 + port443, block6 + port80 + port443} {
+		s.raw(header+get).want(200, "Got-X-Forwarded-Proto: https", "Got-X-Forwarded-Port: 443")
+	}
+	// The client chooses the source port, so that port must not count.
+	for _, header := range []string{line + "443 80\r\n", block4 + port443 + port80, block6 + port443 + port80, "PROXY UNKNOWN\r\n"} {
+		s.raw(header+get).want(308, "Location: https://a.test/")
+	}
+
+	s.listen(routing.Listener{Port: 443, Protocol: routing.HTTP, Hosts: []routing.Host{{Rules: []*routing.Rule{{Backends: to("web")}}}}})
+	conn := s.dial("443")
+	io.WriteString(conn, line+"80 443\r\n"+get)
+	answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	s.read("a plain HTTP listener on port 443", answer, err).want(200, "Got-X-Forwarded-Proto: http")
 }
 
 func TestCORS(t *testing.T) {
