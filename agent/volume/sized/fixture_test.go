@@ -1,7 +1,6 @@
 package sized_test
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -145,15 +144,9 @@ func (n *node) wantError(err error, text string) {
 	}
 }
 
-// release repeats a busy unmount, as a pod's worker does. Until its exec, the child of a parallel test holds this test's open files.
 func (n *node) release(pod types.UID, name string) {
 	n.Helper()
-	var err error
-	n.await("the volume is not busy", func() bool {
-		err = n.Release(n.Context(), pod, name)
-		return !errors.Is(err, unix.EBUSY)
-	})
-	testkit.Must(n.T, err)
+	testkit.Must(n.T, n.Release(n.Context(), pod, name))
 }
 
 // isOpen reports whether the volume is mounted or has a loop device.

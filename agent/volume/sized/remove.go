@@ -13,7 +13,6 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/linux/datadir"
-	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -230,7 +229,7 @@ func (m *Manager) withUnused(ctx context.Context, name string, f func(*volume) e
 	}
 	m.mu.Unlock()
 	defer v.wake.raise()
-	m.awaitRemovalOfRecord(ctx, name)
+	v.awaitRemovalOfRecord(ctx)
 	_, err := inTurn(ctx, v, func() (struct{}, error) {
 		marks, err := readMarkers(v.dir)
 		if err != nil {
@@ -295,17 +294,26 @@ func (v *volume) erase(ctx context.Context) error {
 
 // awaitRemovalOfRecord waits briefly if this node still has a record that the servers have dropped. That happens just after a
 // restore, until the agent has listed the records again.
-func (m *Manager) awaitRemovalOfRecord(ctx context.Context, name string) {
+func (v *volume) awaitRemovalOfRecord(ctx context.Context) {
 	const timeout = 10 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
-		_, cached := m.find(name)
-		if m.own(cached) == nil {
+		var cached *copies.VolumeCopies
+		var changed <-chan struct{}
+		v.locked(func() {
+			cached = v.record
+			changed = v.changed
+		})
+		if v.m.own(cached) == nil {
 			return
 		}
-		_, err := m.read(ctx, name)
-		if err == nil || !sleep.For(ctx, minRetryDelay) {
+		if _, err := v.m.read(ctx, v.name); !errors.Is(err, errNoCopy) {
+			return // the record is in use, or no server can say otherwise
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/volume/sized"
@@ -436,4 +437,36 @@ func TestLeftoversOfACrashAreRemovedWithoutARecord(t *testing.T) {
 			return os.IsNotExist(err)
 		})
 	}
+}
+
+// lateWatch tells the agent about a dropped record only after the agent has asked the server for that record.
+type lateWatch struct {
+	sized.API
+	notFound func()
+}
+
+func (w lateWatch) Get(ctx context.Context, name string) (*copies.VolumeCopies, error) {
+	record, err := w.API.Get(ctx, name)
+	if apierrors.IsNotFound(err) {
+		w.notFound()
+	}
+	return record, err
+}
+
+func TestAnImageCanBeRenamedBeforeTheAgentHasNoticedARestore(t *testing.T) {
+	asked := make(chan struct{})
+	n := withData(t, 1, func(cfg *sized.Config) { cfg.API = lateWatch{cfg.API, sync.OnceFunc(func() { close(asked) })} })
+	n.wantError(n.Rename(t.Context(), "v", "adopted"), "using the disk image")
+
+	record := n.Forget("v")
+	renamed := make(chan error, 1)
+	go func() { renamed <- n.Rename(t.Context(), "v", "adopted") }()
+	select {
+	case err := <-renamed:
+		t.Fatalf("Rename did not wait for the agent's records: %v", err)
+	case <-asked:
+	}
+	n.Observe(record, nil)
+	testkit.Must(t, <-renamed)
+	n.wantText(n.ImagePath("adopted"), "kept")
 }

@@ -123,6 +123,15 @@ func (n *Node) Change(name string, change func(*copies.VolumeCopies)) {
 	n.store(next)
 }
 
+// Forget removes a record from the server without telling the agent, as a restore does, and returns the record.
+func (n *Node) Forget(name string) *copies.VolumeCopies {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	record := n.records[name]
+	delete(n.records, name)
+	return record
+}
+
 func (n *Node) store(record *copies.VolumeCopies) {
 	n.revision++
 	record.ResourceVersion = strconv.Itoa(n.revision)
