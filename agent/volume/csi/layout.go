@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/linux/datadir"
@@ -83,6 +84,12 @@ func readRecord(dir string) (*record, error) {
 		return nil, fmt.Errorf("the record %s is unreadable: %w; unmount the volume by hand, and remove the file", file, err)
 	}
 	return r, nil
+}
+
+// IsInline reports whether dir is the directory of a pod's inline volume. It returns false if it cannot tell.
+func IsInline(dir string) bool {
+	r, err := readRecord(dir)
+	return err == nil && r != nil && r.Mode == string(storagev1.VolumeLifecycleEphemeral)
 }
 
 // write puts the record into dir, unless the same record is there. It reports whether dir had no record.

@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
@@ -185,8 +186,9 @@ var otherPlugins = []string{
 	"kubernetes.io~image", "kubernetes.io~nfs", "kubernetes.io~projected", "kubernetes.io~secret", "kubernetes.io~unsupported",
 }
 
-// mountPoints returns the paths in PodsDir that match */volume*/*/NAME, except in otherPlugins. Unlike filepath.Glob, it fails
-// if a directory cannot be read, because overlooking a mount would let an import overwrite a volume that is in use.
+// mountPoints returns the paths in PodsDir that match */volume*/*/NAME, except for inline CSI volumes and those in otherPlugins.
+// Unlike filepath.Glob, it fails if a directory cannot be read, because overlooking a mount would let an import overwrite a
+// volume that is in use.
 func (s *Service) mountPoints(name string) ([]string, error) {
 	paths := []string{s.PodsDir}
 	for _, pattern := range []string{"*", "volume*", "*", name} {
@@ -208,7 +210,12 @@ func (s *Service) mountPoints(name string) ([]string, error) {
 		}
 		paths = matches
 	}
-	return paths, nil
+	return slices.DeleteFunc(paths, isInlineCSIVolume), nil
+}
+
+// isInlineCSIVolume looks only into CSI directories, because in other directories the record could be a file of the volume.
+func isInlineCSIVolume(dir string) bool {
+	return filepath.Base(filepath.Dir(dir)) == csi.Plugin && csi.IsInline(dir)
 }
 
 func (s *Service) record(ctx context.Context, name string) (*copies.VolumeCopies, error) {

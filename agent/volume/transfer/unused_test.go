@@ -90,3 +90,23 @@ func TestAPodsOwnVolumeNamesDoNotBlockATransfer(t *testing.T) {
 		}
 	}
 }
+
+func TestAnInlineCSIVolumeDoesNotBlockATransfer(t *testing.T) {
+	for _, c := range []struct {
+		plugin, record string
+		blocks         bool
+	}{
+		{"kubernetes.io~csi", `{"volumeLifecycleMode":"Ephemeral"}`, false},
+		{"kubernetes.io~csi", `{"volumeLifecycleMode":"Persistent"}`, true},
+		{"kubernetes.io~csi", `{"volumeLifecycleMode":"Ephem`, true},
+		{"kubernetes.io~local-volume", `{"volumeLifecycleMode":"Ephemeral"}`, true},
+	} {
+		s := &Service{PodsDir: t.TempDir()}
+		dir := filepath.Join(s.PodsDir, "pod", "volumes", c.plugin, "pv")
+		testkit.Must(t, os.MkdirAll(dir, 0o700))
+		testkit.Must(t, os.WriteFile(filepath.Join(dir, "vol_data.json"), []byte(c.record), 0o600))
+		if got, err := s.mountPoints("pv"); err != nil || (len(got) > 0) != c.blocks {
+			t.Errorf("%s with %s: got %q, %v", c.plugin, c.record, got, err)
+		}
+	}
+}
