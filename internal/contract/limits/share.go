@@ -75,9 +75,13 @@ func (s *Share) Check(t Tenant, pool Pool, more int64) error {
 	if s.Bytes {
 		example = "SIZE"
 	}
-	return fmt.Errorf("namespace %s would exceed its share of %s (it uses %s of %s, and needs %s more; %s): %s, "+
-		"or ask the cluster's operator to run `kubectl annotate --overwrite namespace %[1]s %[8]s=%[9]s`",
-		t.Namespace, s.What, s.format(used), s.format(share), s.format(more), reason, s.Advice, Prefix+s.Name, example)
+	usage := fmt.Sprintf("it uses %s of %s, and needs %s more", s.format(used), s.format(share), s.format(more))
+	if used > share {
+		usage = fmt.Sprintf("its share is %s, and it already uses %s", s.format(share), s.format(used))
+	}
+	return fmt.Errorf("namespace %s would exceed its share of %s (%s; %s): %s, "+
+		"or ask the cluster's operator to run `kubectl annotate --overwrite namespace %[1]s %[6]s=%[7]s`",
+		t.Namespace, s.What, usage, reason, s.Advice, Prefix+s.Name, example)
 }
 
 // format rounds bytes down to a whole unit, so that small changes of the pool do not change the text of an Event.

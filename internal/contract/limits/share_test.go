@@ -58,3 +58,13 @@ func TestTheErrorShowsTheShareAndTheNextStep(t *testing.T) {
 		}
 	}
 }
+
+func TestTheErrorOfANamespaceThatIsAboveItsShare(t *testing.T) {
+	tenant := limits.Tenant{Namespace: "shop", Annotations: map[string]string{limits.Prefix + "node-port-share": "3"}}
+	pool := limits.Pool{Size: 1000, Free: 996, Used: func() int64 { return 4 }}
+	err := limits.NodePortShare.Check(tenant, pool, 1)
+	const want = "its share is 3, and it already uses 4"
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
