@@ -8,6 +8,7 @@ import (
 	"time"
 
 	authorizationv1 "k8s.io/api/authorization/v1"
+	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -147,4 +148,23 @@ func TestRoleTables(t *testing.T) {
 	if len(list.Items) != 1 || list.Items[0].Subjects[0].APIGroup != rbacv1.GroupName {
 		t.Errorf("%+v", list)
 	}
+}
+
+// The node authorizer lets a node get an object that does not exist. Here the object appears right after that decision.
+func TestANodeCannotReadAnObjectThatAppearsDuringItsRequest(t *testing.T) {
+	c := newCluster(t, func(cfg *api.Config) { cfg.Auth = inNodesGroup{} })
+	foreign := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "foreign", UID: "u"}}
+	kind := c.cfg.Kinds.Of(foreign)
+	raw, err := kind.Encode(foreign)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.authz.forbid = func(auth.Attributes) bool {
+		_, exists := c.store.View().Get(kind.Key("default", "foreign"))
+		if !exists {
+			c.put(kind, "default", "foreign", raw)
+		}
+		return exists
+	}
+	c.must("GET", configMaps+"/foreign", "", 403, "Test-User", "system:node:a")
 }
