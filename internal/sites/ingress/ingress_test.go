@@ -128,6 +128,30 @@ func TestLocationsKeepTheirOrder(t *testing.T) {
 	}
 }
 
+func TestAnAliasThatBypassesAccessRulesIsReported(t *testing.T) {
+	const (
+		alias   = "server-alias: other.example"
+		guarded = "allowlist-source-range: 10.0.0.0/8"
+	)
+	for name, c := range map[string]struct {
+		admin    []string
+		reported bool
+	}{
+		"a guarded path without the alias": {[]string{"Prefix h/admin b", guarded}, true},
+		"a guarded path with the alias":    {[]string{"Prefix h/admin b", guarded, alias}, false},
+		"an open path":                     {[]string{"Prefix h/admin b"}, false},
+		"another host":                     {[]string{"Prefix g/admin b", guarded}, false},
+	} {
+		shop := ingresstest.New("shop", "Prefix h/ a", alias)
+		admin := ingresstest.New("admin", c.admin...)
+		problems := new(Translator).Translate([]*networkingv1.Ingress{shop, admin}, noObjects).Problems[shop]
+		reported := len(problems) == 1 && strings.Contains(problems[0].Cause, "Ingress admin apply to h, but not to its alias other.example")
+		if reported != c.reported || len(problems) > 0 && !reported {
+			t.Errorf("%s: the problems are %v", name, problems)
+		}
+	}
+}
+
 func FuzzAnnotation(f *testing.F) {
 	f.Add("proxy-body-size", "1k", "x")
 	f.Add("use-regex", "true", "(")

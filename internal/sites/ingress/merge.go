@@ -51,6 +51,7 @@ func mergeHost(name string, sites []*site) *mergedHost {
 			clientAuthSite = s
 		}
 	}
+	m.checkAliases(name)
 	snippets, locations := m.serverSnippets(name)
 	paths, canaries := m.mergePaths(name, locations)
 	var passthrough *routing.Rule

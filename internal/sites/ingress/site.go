@@ -33,6 +33,7 @@ type site struct {
 	exactHosts                      bool // its access rules work only for hosts without a wildcard
 
 	paths              map[string][]path // by host; a host may have no paths
+	aliases            map[string]string // the host that each alias stands for
 	fallback           *routing.Rule     // of the default backend
 	pathless           *routing.Rule     // for pathlessHosts; may be nil
 	pathlessHosts      map[string]bool   // the hosts of rules without paths
@@ -56,6 +57,7 @@ func newSite(in *networkingv1.Ingress, lookup Lookup) *site {
 		tls:      indexTLS(in),
 		notes:    newAnnotations(in),
 		paths:    map[string][]path{},
+		aliases:  aliases(in),
 		template: routing.Rule{Source: routing.Source{Kind: "Ingress", Namespace: in.Namespace, Name: in.Name}},
 	}
 	s.readTraffic()
@@ -70,7 +72,7 @@ func newSite(in *networkingv1.Ingress, lookup Lookup) *site {
 	for _, rule := range in.Spec.Rules {
 		s.addRule(rule)
 	}
-	for alias, host := range aliases(in) {
+	for alias, host := range s.aliases {
 		s.paths[alias] = s.paths[host]
 		if s.pathlessHosts[host] {
 			s.pathlessHosts[alias] = true
