@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/holt-project/holt/agent/fence"
 	"github.com/holt-project/holt/agent/pods"
@@ -264,5 +265,40 @@ func TestProbesEndWithTheShim(t *testing.T) {
 	n.await("two more periods", func() bool { return failures("clock") > 2 })
 	if failures("waiting") != before {
 		t.Errorf("the dead container is still probed: %q", n.api.eventList())
+	}
+}
+
+// Without the change, the third attempt would wait for an hour.
+func TestANewImageOrNewResourcesEndTheBackOff(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, func(c *pods.Config) {
+		c.Timing.Restart = time.Hour
+		c.Timing.RestartMax = time.Hour
+	})
+	names := n.store.List()[0].Names
+	otherImage := names[slices.IndexFunc(names, func(name string) bool { return strings.Contains(name, "@") })]
+	memory := func(limit string) corev1.ResourceRequirements {
+		return corev1.ResourceRequirements{Limits: corev1.ResourceList{corev1.ResourceMemory: resource.MustParse(limit)}}
+	}
+	for name, change := range map[string]func(*corev1.Container){
+		"image":     func(c *corev1.Container) { c.Image = otherImage },
+		"resources": func(c *corev1.Container) { c.Resources = memory("128Mi") },
+	} {
+		awaitBackOff := func(restarts int32) {
+			n.waitPod(name, "backing off", func(p *corev1.Pod) bool {
+				if len(p.Status.ContainerStatuses) == 0 {
+					return false
+				}
+				s := p.Status.ContainerStatuses[0]
+				return s.RestartCount == restarts && s.State.Waiting != nil && s.State.Waiting.Reason == "CrashLoopBackOff"
+			})
+		}
+		pod := newPod(name, container("main", "exit", "1"))
+		pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+		pod.Spec.Containers[0].Resources = memory("64Mi")
+		n.api.create(pod)
+		awaitBackOff(1)
+		n.api.change(name, func(p *corev1.Pod) { change(&p.Spec.Containers[0]) })
+		awaitBackOff(2)
 	}
 }

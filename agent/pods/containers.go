@@ -180,6 +180,10 @@ func (s *starter) ensure(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 		if !status.Restarts(pod, c, init, f) {
 			return forever, s.cleanUpContainer(ctx, f)
 		}
+		// As in the kubelet, a new image or new resources end the backoff, because they may be what fixes the crash.
+		if imageChanged || needsResize(pod, c, f) {
+			f.Delay = 0
+		}
 		if wait := time.Until(f.Ended.FinishedAt.Add(f.Delay)); wait > 0 && f.Delay > 0 {
 			if cause := s.failed[c.Name]; cause != nil && wait > f.Delay/2 { // a kubelet also shows the cause first
 				f.Waiting = cause
