@@ -49,12 +49,14 @@ suite-autoscaling:
 LISTS := e2e/conformance/kubernetes/run
 REST  ?= $(basename $(notdir $(wildcard $(LISTS)/rest/*.txt)))
 # The clusters of the lists that need a special one, and how many of their tests run at once.
-REST_FLAGS_autoscaling      := -autoscaling -parallel 4
-REST_FLAGS_dual-stack       := -ip-family dual
-REST_FLAGS_local-volumes    := -storage
-REST_FLAGS_network-policies := -parallel 4
-REST_FLAGS_volumes          := -storage
-REST_FLAGS_waiting          := -parallel 10
+REST_FLAGS_autoscaling-heavy := -autoscaling -parallel 1
+REST_FLAGS_autoscaling-slow  := -autoscaling -parallel 4
+REST_FLAGS_autoscaling-up    := -autoscaling -parallel 2
+REST_FLAGS_dual-stack        := -ip-family dual
+REST_FLAGS_local-volumes     := -storage
+REST_FLAGS_network-policies  := -parallel 4
+REST_FLAGS_volumes           := -storage
+REST_FLAGS_waiting           := -parallel 10
 
 conformance-rest: build images kubectl test-packages suite suite-aggregator suite-autoscaling suite-storage ## Kubernetes' tests outside all other lists; REST='resize node' selects
 	$(call install,crun iperf)

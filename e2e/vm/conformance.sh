@@ -5,16 +5,19 @@
 
 default_steps() { echo pod_resources restart_on_resize; }
 
-# The tests run only the busybox image.
+# The tests run only the busybox images.
 step_install() {
-	local images
+	local images archive
 	power_on 1
 	images=$(bin/suite -suite "$HOLT_SUITE" -pack)
 	eventually on 1 true
 	install_by_hand
-	cat "$images"/*_busybox_*.tar | on 1 'cat >busybox.tar; holt image import busybox.tar'
+	for archive in "$images"/*_busybox_*.tar; do
+		on 1 'cat >busybox.tar; holt image import busybox.tar' <"$archive"
+	done
 	fetch_kubeconfig
 	eventually node_is_ready 1
+	kubectl apply -f e2e/vm/conformance.yaml
 }
 
 # run_list NAME runs a list of tests, and prints its totals outside the step's log too.

@@ -1,0 +1,25 @@
+# Before each test of pod-level resources, the suite starts a pod to find out whether the node has cgroup v2. That pod is limited
+# to 1% of a CPU, so an emulated machine would need minutes to start it. This policy removes the limit of only that pod.
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata:
+  name: quick-cgroup-check
+spec:
+  reinvocationPolicy: Never
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
+  matchConditions:
+  - name: is-the-check
+    expression: object.spec.containers[0].name == "cgroupv2-check"
+  mutations:
+  - patchType: JSONPatch
+    jsonPatch:
+      expression: '[JSONPatch{op: "remove", path: "/spec/containers/0/resources/limits"}]'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  name: quick-cgroup-check
+spec:
+  policyName: quick-cgroup-check
