@@ -64,6 +64,9 @@ func (e unknownError) Error() string        { return "the outcome of the write i
 func (e unknownError) Unwrap() error        { return e.err }
 func (e unknownError) UnknownOutcome() bool { return true }
 
+// errUnreadableBody is the client's fault. As an internal error, it would let any client fill the server's log.
+var errUnreadableBody = errors.New("the request body could not be read")
+
 // retrySeconds is the Retry-After of temporary errors.
 const retrySeconds = 1
 
@@ -98,6 +101,8 @@ func statusOf(err error) metav1.Status {
 		return apierrors.NewRequestEntityTooLargeError(fmt.Sprintf("limit is %d", maxBytes.Limit)).ErrStatus
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, os.ErrDeadlineExceeded):
 		return apierrors.NewTimeoutError("the request was not finished in time: "+err.Error(), retrySeconds).ErrStatus
+	case errors.Is(err, errUnreadableBody):
+		return apierrors.NewBadRequest(err.Error()).ErrStatus
 	}
 	return apierrors.NewInternalError(err).ErrStatus
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"time"
@@ -246,7 +247,7 @@ func readBody(r *http.Request, q *fairness.Quota, flow fairness.Flow) (body []by
 			return buf.Bytes(), release, nil
 		case err != nil:
 			release()
-			return nil, nil, err
+			return nil, nil, fmt.Errorf("%w: %w", errUnreadableBody, err)
 		}
 	}
 }

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -128,6 +130,17 @@ func TestBodyBytes(t *testing.T) {
 	for range 20 { // what was counted is given back
 		c.busy("POST", configMaps, big, "jane")
 		c.must("PUT", configMaps+"/fits", fits, 200, "Test-User", "jane")
+	}
+}
+
+func TestABodyThatBreaksOffIsNoInternalError(t *testing.T) {
+	c := newCluster(t)
+	r := httptest.NewRequestWithContext(t.Context(), "POST", configMaps, iotest.ErrReader(io.ErrUnexpectedEOF))
+	r.Header.Set("Content-Type", "application/json")
+	w := httptest.NewRecorder()
+	c.handler().ServeHTTP(w, r)
+	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "body could not be read") {
+		t.Errorf("got %d: %s", w.Code, w.Body)
 	}
 }
 
