@@ -24,25 +24,73 @@ import (
 
 const consoleStreamPath = "/holt/v1/console/live"
 
+// The twelve accounts together try to open 32,472 watches. With 384 consoles and logs, that exceeds the 32,768 streams of a server.
+const (
+	hogAccounts           = 12
+	connectionsPerAccount = 11
+	watchesPerConnection  = 246
+)
+
 // hog is a namespace whose service accounts keep every seat that they get.
 type hog struct {
-	url            string
-	loops          sync.WaitGroup
-	consoles, logs atomic.Int32 // open streams
+	url                     string
+	loops                   sync.WaitGroup
+	consoles, logs, watches atomic.Int32 // open streams
+}
+
+// newTokenClient returns a client without the administrator's certificate. Its window is so small that a response of 100 KB
+// stalls.
+func newTokenClient(t *testing.T, config *tls.Config) *http.Client {
+	config = config.Clone()
+	config.Certificates = nil
+	config.GetClientCertificate = nil
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true, DisableCompression: true,
+		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 16 << 10}}}
+	t.Cleanup(client.CloseIdleConnections)
+	return client
+}
+
+// addWatches opens a connection, and keeps as many watches on it as it can carry. A watch that is rejected or closed comes back.
+func (h *hog) addWatches(ctx context.Context, t *testing.T, config *tls.Config, token string) {
+	client := newTokenClient(t, config)
+	get := func(path string, open *atomic.Int32) {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, h.url+path, nil)
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		req.Header.Set("Authorization", "Bearer "+token)
+		resp, err := client.Do(req)
+		if err != nil {
+			return // the test checks that enough requests succeed
+		}
+		defer resp.Body.Close()
+		if resp.StatusCode == http.StatusOK {
+			open.Add(1)
+			defer open.Add(-1)
+			_, _ = io.Copy(io.Discard, resp.Body)
+		}
+	}
+	get("/version", new(atomic.Int32)) // opens the connection
+	for range watchesPerConnection {
+		h.loops.Go(func() {
+			for ctx.Err() == nil {
+				get("/api/v1/namespaces/hog/limitranges?watch=true", &h.watches)
+				sleep.For(ctx, time.Second)
+			}
+		})
+	}
 }
 
 // addAccount starts the requests of one service account. Twelve accounts together exceed each limit.
 func (h *hog) addAccount(ctx context.Context, t *testing.T, config *tls.Config, token string) {
-	config = config.Clone()
-	config.Certificates = nil
-	config.GetClientCertificate = nil
-	// With the small window, a response of 100 KB stalls.
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true, DisableCompression: true,
-		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 16 << 10}}}
-	t.Cleanup(client.CloseIdleConnections)
+	client := newTokenClient(t, config)
 	send := func(method, path string, use func(context.Context, io.Reader)) {
-		// The request is replaced before the server would cut it off.
-		ctx, cancel := context.WithTimeout(ctx, 50*time.Second)
+		timeout := 50 * time.Second // the request is replaced before the server would cut it off
+		if strings.HasPrefix(path, consoleStreamPath) || strings.HasPrefix(path, logsapi.Path) {
+			timeout = time.Hour // a stream that ended would lose its place to a watch
+		}
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		var body io.Reader
 		if method == http.MethodPost {
@@ -92,7 +140,20 @@ func (h *hog) addAccount(ctx context.Context, t *testing.T, config *tls.Config, 
 	keep(1, http.MethodPost, planapi.Path, leaveUnread)
 }
 
-// awaitFull waits until the namespace has all seats for reads, writes, consoles and logs.
+// awaitConsolesAndLogs waits until the namespace has all streams of these kinds. They count as watches too, so they must come first.
+func (h *hog) awaitConsolesAndLogs(t *testing.T) {
+	t.Helper()
+	testkit.Must(t, harness.Await(within(t, bound), "one namespace has every console and log stream", func(context.Context) error {
+		consoles := h.consoles.Load()
+		logs := h.logs.Load()
+		if consoles < 256 || logs < 128 {
+			return fmt.Errorf("it has %d consoles and %d logs", consoles, logs)
+		}
+		return nil
+	}))
+}
+
+// awaitFull waits until the namespace has all seats for reads, writes and streams.
 func (h *hog) awaitFull(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	testkit.Must(t, harness.AwaitCommand(within(t, bound), "one namespace has every seat", func(ctx context.Context) error {
@@ -111,10 +172,9 @@ func (h *hog) awaitFull(t *testing.T, c *harness.Cluster) {
 		}
 		reads := inFlight("readOnly")
 		writes := inFlight("mutating")
-		consoles := h.consoles.Load()
-		logs := h.logs.Load()
-		if reads < 512 || writes < 1024 || consoles < 256 || logs < 128 {
-			return fmt.Errorf("it has %d reads, %d writes, %d consoles and %d logs", reads, writes, consoles, logs)
+		streams := h.watches.Load() + h.consoles.Load() + h.logs.Load()
+		if reads < 512 || writes < 1024 || streams < 32_768 {
+			return fmt.Errorf("it has %d reads, %d writes and %d streams", reads, writes, streams)
 		}
 		return nil
 	}))
@@ -144,23 +204,33 @@ func openStream(t *testing.T, client *http.Client, url, user, want string) {
 	}
 }
 
-// TestANamespaceGetsOnlyItsShare lets the service accounts of one namespace take every seat for reads, writes, plans, consoles
-// and logs. Another namespace and the administrator must still be able to work.
+// TestANamespaceGetsOnlyItsShare lets one namespace take all that it can get: its shares of the images, of the node's disk and of
+// the node ports, and every seat for reads, writes, plans, consoles, logs and watches. Another namespace and the administrator
+// must still be able to deploy an app with an image, a volume and a node port, follow its logs and open the console.
 func TestANamespaceGetsOnlyItsShare(t *testing.T) {
-	sideBySide(t, medium)
-	c := ownCluster(t, harness.Size{Servers: 1, Agents: 1})
+	alone(t)
+	c := ownCluster(t, harness.Size{Servers: 1, Agents: 1, AgentFlags: roomyAgents,
+		ServerFlags: map[string]string{"image-quota": fmt.Sprint(hogImageQuota, "Mi")}})
+	_, err := c.MoveToDisks(within(t, bound), hogDiskSize<<20, c.Agents()...)
+	testkit.Must(t, err)
 	config, err := c.Identity().ClientTLS()
 	testkit.Must(t, err)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: config.Clone(), ForceAttemptHTTP2: true}}
 	defer client.CloseIdleConnections()
 	server := harness.URL(c.Servers()[0])
+	for _, namespace := range []string{"shop", "tools"} {
+		testkit.Must(t, c.NewNamespace(within(t, bound), namespace))
+	}
 
 	owner := tenant{t, c, client}
 	owner.enter("hog")
+	owner.fillImageShare("hog")
+	owner.fillVolumeShare("hog")
+	owner.fillNodePorts("hog")
 	testkit.Must(t, owner.create("hog", "configmaps", "metadata: {name: large}, data: {a: "+strings.Repeat("x", 100_000)+"}"))
 	kubectl(t, c, "create", "rolebinding", "-n", "hog", "accounts", "--clusterrole=edit", "--group=system:serviceaccounts:hog")
 	var tokens []string
-	for i := range 12 {
+	for i := range hogAccounts {
 		name := fmt.Sprint("s", i)
 		testkit.Must(t, owner.create("hog", "serviceaccounts", "metadata: {name: "+name+"}"))
 		tokens = append(tokens, strings.TrimSpace(kubectl(t, c, "create", "token", "-n", "hog", name)))
@@ -172,11 +242,21 @@ func TestANamespaceGetsOnlyItsShare(t *testing.T) {
 	for _, token := range tokens {
 		h.addAccount(ctx, t, config, token)
 	}
+	h.awaitConsolesAndLogs(t)
+	for _, token := range tokens {
+		for range connectionsPerAccount {
+			h.addWatches(ctx, t, config, token)
+		}
+	}
 	h.awaitFull(t, c)
 
-	manifest := t.TempDir() + "/whoami.yaml"
-	testkit.Must(t, writeWhoami(manifest, "nodePort: 30080", "", "replicas: 3", "replicas: 1"))
 	work := func(t *testing.T, namespace, kubeconfig, user string) {
+		manifest := t.TempDir() + "/whoami.yaml"
+		testkit.Must(t, writeWhoami(manifest, "nodePort: 30080", "", "replicas: 3", "replicas: 1",
+			"holt.local/default/", "holt.local/"+namespace+"/",
+			"      containers:\n      - name: whoami\n", "      volumes: [{name: data, ephemeral: {volumeClaimTemplate: {spec: {"+
+				sizedClaimSpec(16)+"}}}}]\n      containers:\n      - name: whoami\n        volumeMounts: [{name: data, mountPath: /data}]\n"))
+		holt(t, "push", programs.Images+"/whoami.tar", "-n", namespace, "--kubeconfig", kubeconfig)
 		holt(t, "deploy", manifest, "--yes", "-n", namespace, "--kubeconfig", kubeconfig)
 		// These are more streams than the reserves have, so the server must evict some.
 		for range 12 {
@@ -187,14 +267,10 @@ func TestANamespaceGetsOnlyItsShare(t *testing.T) {
 		}
 	}
 	t.Run("another namespace", func(t *testing.T) {
-		testkit.Must(t, c.NewNamespace(within(t, bound), "shop"))
-		kubeconfig := t.TempDir() + "/kubeconfig"
-		holt(t, "kubeconfig", "--user", "ann", "--role", "admin", "-n", "shop", "--file", kubeconfig, "--kubeconfig", c.Local.Kubeconfig())
-		work(t, "shop", kubeconfig, "ann")
+		work(t, "shop", namespaceAdmin(t, c, "shop", "ann"), "ann")
 	})
 	h.awaitFull(t, c)
 	t.Run("the administrator", func(t *testing.T) {
-		testkit.Must(t, c.NewNamespace(within(t, bound), "tools"))
 		work(t, "tools", c.Local.Kubeconfig(), "")
 	})
 	h.awaitFull(t, c)
