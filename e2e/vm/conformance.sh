@@ -3,7 +3,7 @@
 
 : "${work:?}" "${HOLT_SUITE:?make vm-conformance sets it}" # work is from run.sh
 
-default_steps() { echo pod_resources restart_on_resize; }
+default_steps() { echo container_resize pod_resize pod_resources; }
 
 # The tests run only the busybox images.
 step_install() {
@@ -20,13 +20,16 @@ step_install() {
 	kubectl apply -f e2e/vm/conformance.yaml
 }
 
-# run_list NAME runs a list of tests, and prints its totals outside the step's log too.
+# run_list NAME runs a list of tests, and prints its totals outside the step's log too. Many tests run at once, because their
+# pods are limited to 2% of the CPU, so that each exec takes most of a minute.
 run_list() {
-	bin/suite -suite "$HOLT_SUITE" -kubeconfig "$KUBECONFIG" -agents 1 -parallel 3 \
+	bin/suite -suite "$HOLT_SUITE" -kubeconfig "$KUBECONFIG" -agents 1 -parallel 14 \
 		-list "e2e/conformance/kubernetes/run/vm/$1.txt" -out "bin/conformance-$1" | tee "$work/$1.txt"
 	grep ' passed, ' "$work/$1.txt" >&3
 }
 
 step_pod_resources() { run_list pod-resources; }
 
-step_restart_on_resize() { run_list restart-on-resize; }
+step_container_resize() { run_list container-resize; }
+
+step_pod_resize() { run_list pod-resize; }
