@@ -173,7 +173,8 @@ func (h *hog) awaitFull(t *testing.T, c *harness.Cluster) {
 		reads := inFlight("readOnly")
 		writes := inFlight("mutating")
 		streams := h.watches.Load() + h.consoles.Load() + h.logs.Load()
-		if reads < 512 || writes < 1024 || streams < 32_768 {
+		// Each account's unfinished plan may hold a stream too, which the client cannot see because no response has begun.
+		if reads < 512 || writes < 1024 || streams < 32_768-hogAccounts {
 			return fmt.Errorf("it has %d reads, %d writes and %d streams", reads, writes, streams)
 		}
 		return nil
