@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -29,6 +30,10 @@ func runIsolated(t *testing.T) {
 	cmd.Stderr = t.Output()
 	cmd.Env = append(os.Environ(), isolatedEnv+"=1", "HOLT_SANDBOX_ROOT="+t.TempDir()+"/sandboxes")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
+	// Pdeathsig fires when the thread that started the child exits. Keep that thread, or another test could use it to enter a
+	// namespace and then discard it.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
 	testkit.Must(t, cmd.Run())
 }
 
