@@ -20,7 +20,7 @@ import (
 // TestDownLeavesNothing runs the commands as a user does, with an application on the cluster, and compares the machine
 // before and after. It does so in a network and a mount namespace of its own, where nobody else changes anything.
 func TestDownLeavesNothing(t *testing.T) {
-	sideBySide(t, medium)
+	alone(t) // its mount namespace would copy other tests' mounts, and keep their loop devices busy
 	if !isolated() {
 		runIsolated(t)
 		return
