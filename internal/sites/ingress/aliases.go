@@ -61,7 +61,7 @@ func (m *mergedHost) checkAliases(host string) {
 				continue
 			}
 			m.problem(s, Problem{
-				Reason: AnnotationIgnored,
+				Reason: AliasUnprotected,
 				Cause:  fmt.Sprintf("the access rules of the Ingress %s apply to %s, but not to its alias %s", other.ingress.Name, host, alias),
 				Next:   "put the same server-alias annotation on that Ingress",
 			})

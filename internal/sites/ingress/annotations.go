@@ -20,6 +20,7 @@ const nginxPrefix = "nginx.ingress.kubernetes.io/"
 // The reasons of problems.
 const (
 	AnnotationIgnored = "AnnotationIgnored"
+	AliasUnprotected  = "AliasUnprotected"
 	RoutesClosed      = "RoutesClosed"
 	SecretIgnored     = "SecretIgnored"
 	HostTaken         = "HostTaken"
@@ -35,6 +36,11 @@ type Problem struct {
 	Next string
 	// Rival is set if the cause mentions the object that has won a host or a path.
 	Rival problem.Rival
+}
+
+// IsWarning reports whether the Ingress still answers its requests despite the problem.
+func (p Problem) IsWarning() bool {
+	return p.Reason == AnnotationIgnored || p.Reason == AliasUnprotected || p.Reason == SecretIgnored
 }
 
 // Message returns the message of the problem's Event.

@@ -149,6 +149,9 @@ func TestAnAliasThatBypassesAccessRulesIsReported(t *testing.T) {
 		if reported != c.reported || len(problems) > 0 && !reported {
 			t.Errorf("%s: the problems are %v", name, problems)
 		}
+		if reported && (problems[0].Reason != "AliasUnprotected" || !problems[0].IsWarning()) {
+			t.Errorf("%s: the reason is %s, want the warning AliasUnprotected", name, problems[0].Reason)
+		}
 	}
 }
 

@@ -118,8 +118,7 @@ func (x *Examiner) Explain(in *networkingv1.Ingress, now time.Time) Explanation 
 	e.Hosts = ingress.Hosts(in)
 	e.Port = portOf(in)
 	for _, p := range x.problems[in] {
-		stillServed := p.Reason == ingress.AnnotationIgnored || p.Reason == ingress.SecretIgnored
-		e.add(Finding{Topic: whyapi.TopicRoutes, Rival: p.Rival, Partial: stillServed}, p.Cause, cmp.Or(p.Next, "correct the Ingress"))
+		e.add(Finding{Topic: whyapi.TopicRoutes, Rival: p.Rival, Partial: p.IsWarning()}, p.Cause, cmp.Or(p.Next, "correct the Ingress"))
 	}
 	for _, t := range x.unresolved[fsm.Key{Namespace: in.Namespace, Name: in.Name}] {
 		next := "correct the name, or add it to the DNS that the nodes use"
