@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -38,106 +39,97 @@ type hog struct {
 	consoles, logs, watches atomic.Int32 // open streams
 }
 
-// newTokenClient returns a client without the administrator's certificate. Its window is so small that a response of 100 KB
-// stalls.
-func newTokenClient(t *testing.T, config *tls.Config) *http.Client {
+// hogConnection is one HTTP/2 connection of a service account.
+type hogConnection struct {
+	t      *testing.T
+	hog    *hog
+	client *http.Client
+	token  string
+}
+
+// hogRequest is a request that holds a seat.
+type hogRequest struct {
+	method, path string
+	// open counts the responses that are being read. If it is nil, the response stays unread, and the request is replaced just
+	// before the server would cut it off.
+	open *atomic.Int32
+}
+
+// connect opens a connection without the administrator's certificate. Its window is so small that a response of 100 KB stalls.
+func (h *hog) connect(ctx context.Context, t *testing.T, config *tls.Config, token string) hogConnection {
 	config = config.Clone()
 	config.Certificates = nil
 	config.GetClientCertificate = nil
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true, DisableCompression: true,
 		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 16 << 10}}}
 	t.Cleanup(client.CloseIdleConnections)
-	return client
+	connection := hogConnection{t, h, client, token}
+	connection.send(ctx, hogRequest{http.MethodGet, "/version", new(atomic.Int32)})
+	return connection
 }
 
-// addWatches opens a connection, and keeps as many watches on it as it can carry. A watch that is rejected or closed comes back.
-func (h *hog) addWatches(ctx context.Context, t *testing.T, config *tls.Config, token string) {
-	client := newTokenClient(t, config)
-	get := func(path string, open *atomic.Int32) {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, h.url+path, nil)
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		req.Header.Set("Authorization", "Bearer "+token)
-		resp, err := client.Do(req)
-		if err != nil {
-			return // the test checks that enough requests succeed
-		}
-		defer resp.Body.Close()
-		if resp.StatusCode == http.StatusOK {
-			open.Add(1)
-			defer open.Add(-1)
-			_, _ = io.Copy(io.Discard, resp.Body)
-		}
+// send returns when the request is over. A POST never finishes its body.
+func (c hogConnection) send(ctx context.Context, r hogRequest) {
+	if r.open == nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, 50*time.Second)
+		defer cancel()
 	}
-	get("/version", new(atomic.Int32)) // opens the connection
-	for range watchesPerConnection {
-		h.loops.Go(func() {
+	var body io.Reader
+	if r.method == http.MethodPost {
+		unfinished, writer := io.Pipe()
+		context.AfterFunc(ctx, func() { _ = writer.CloseWithError(ctx.Err()) })
+		body = unfinished
+	}
+	req, err := http.NewRequestWithContext(ctx, r.method, c.hog.url+r.path, body)
+	if err != nil {
+		c.t.Error(err)
+		return
+	}
+	req.Header = http.Header{"Authorization": {"Bearer " + c.token}, "Content-Type": {"application/json"}}
+	resp, err := c.client.Do(req)
+	if err != nil {
+		return // the test checks that enough requests succeed
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return
+	}
+	if r.open == nil {
+		<-ctx.Done()
+		return
+	}
+	r.open.Add(1)
+	defer r.open.Add(-1)
+	_, _ = io.Copy(io.Discard, resp.Body)
+}
+
+// keep sends count requests at once, and repeats each one that is rejected or closed.
+func (c hogConnection) keep(ctx context.Context, count int, r hogRequest) {
+	for range count {
+		c.hog.loops.Go(func() {
 			for ctx.Err() == nil {
-				get("/api/v1/namespaces/hog/limitranges?watch=true", &h.watches)
+				c.send(ctx, r)
 				sleep.For(ctx, time.Second)
 			}
 		})
 	}
 }
 
-// addAccount starts the requests of one service account. Twelve accounts together exceed each limit.
-func (h *hog) addAccount(ctx context.Context, t *testing.T, config *tls.Config, token string) {
-	client := newTokenClient(t, config)
-	send := func(method, path string, use func(context.Context, io.Reader)) {
-		timeout := 50 * time.Second // the request is replaced before the server would cut it off
-		if strings.HasPrefix(path, consoleStreamPath) || strings.HasPrefix(path, logsapi.Path) {
-			timeout = time.Hour // a stream that ended would lose its place to a watch
-		}
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		var body io.Reader
-		if method == http.MethodPost {
-			unfinished, writer := io.Pipe()
-			context.AfterFunc(ctx, func() { _ = writer.CloseWithError(ctx.Err()) })
-			body = unfinished
-		}
-		req, err := http.NewRequestWithContext(ctx, method, h.url+path, body)
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		req.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}}
-		resp, err := client.Do(req)
-		if err != nil {
-			return // the test checks that enough requests succeed
-		}
-		defer resp.Body.Close()
-		if resp.StatusCode == http.StatusOK {
-			use(ctx, resp.Body)
-		}
-	}
-	keep := func(n int, method, path string, use func(context.Context, io.Reader)) {
-		for range n {
-			h.loops.Go(func() {
-				for ctx.Err() == nil {
-					send(method, path, use)
-					sleep.For(ctx, time.Second)
-				}
-			})
-		}
-	}
-	follow := func(open *atomic.Int32) func(context.Context, io.Reader) {
-		return func(_ context.Context, stream io.Reader) {
-			open.Add(1)
-			defer open.Add(-1)
-			_, _ = io.Copy(io.Discard, stream)
-		}
-	}
-	leaveUnread := func(ctx context.Context, _ io.Reader) { <-ctx.Done() }
+// addWatches opens a connection, and keeps as many watches on it as it can carry.
+func (h *hog) addWatches(ctx context.Context, t *testing.T, config *tls.Config, token string) {
+	c := h.connect(ctx, t, config, token)
+	c.keep(ctx, watchesPerConnection, hogRequest{http.MethodGet, "/api/v1/namespaces/hog/limitranges?watch=true", &h.watches})
+}
 
-	send(http.MethodGet, "/version", func(context.Context, io.Reader) {}) // opens the connection that all requests share
-	keep(24, http.MethodGet, consoleStreamPath+"?namespace=hog", follow(&h.consoles))
-	keep(12, http.MethodGet, logsapi.Path+"?app=hog/deployment/none&follow=true", follow(&h.logs))
-	keep(48, http.MethodGet, "/api/v1/namespaces/hog/configmaps/large", leaveUnread)
-	keep(92, http.MethodPost, "/api/v1/namespaces/hog/configmaps", leaveUnread)
-	keep(1, http.MethodPost, planapi.Path, leaveUnread)
+// addAccount starts the other requests of one service account. Twelve accounts together exceed each limit.
+func (h *hog) addAccount(ctx context.Context, t *testing.T, config *tls.Config, token string) {
+	c := h.connect(ctx, t, config, token)
+	c.keep(ctx, 24, hogRequest{http.MethodGet, consoleStreamPath + "?namespace=hog", &h.consoles})
+	c.keep(ctx, 12, hogRequest{http.MethodGet, logsapi.Path + "?app=hog/deployment/none&follow=true", &h.logs})
+	c.keep(ctx, 48, hogRequest{http.MethodGet, "/api/v1/namespaces/hog/configmaps/large", nil})
+	c.keep(ctx, 92, hogRequest{http.MethodPost, "/api/v1/namespaces/hog/configmaps", nil})
+	c.keep(ctx, 1, hogRequest{http.MethodPost, planapi.Path, nil})
 }
 
 // awaitConsolesAndLogs waits until the namespace has all streams of these kinds. They count as watches too, so they must come first.
@@ -205,6 +197,33 @@ func openStream(t *testing.T, client *http.Client, url, user, want string) {
 	}
 }
 
+// neighborApp needs an image, a volume and a node port. Its arguments are the namespace and the spec of the claim.
+const neighborApp = `apiVersion: apps/v1
+kind: Deployment
+metadata: {name: whoami}
+spec:
+  selector: {matchLabels: {app: whoami}}
+  template:
+    metadata: {labels: {app: whoami}}
+    spec:
+      containers:
+      - name: whoami
+        image: holt.local/%s/whoami:1
+        readinessProbe: {httpGet: {path: /healthz, port: 8080}, periodSeconds: 1, timeoutSeconds: 5}
+        volumeMounts: [{name: data, mountPath: /data}]
+      volumes:
+      - name: data
+        ephemeral: {volumeClaimTemplate: {spec: {%s}}}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: whoami}
+spec:
+  type: NodePort
+  selector: {app: whoami}
+  ports: [{port: 80, targetPort: 8080}]
+`
+
 // TestANamespaceGetsOnlyItsShare lets one namespace take all that it can get: its shares of the images, of the node's disk and of
 // the node ports, and every seat for reads, writes, plans, consoles, logs and watches. Another namespace and the administrator
 // must still be able to deploy an app with an image, a volume and a node port, follow its logs and open the console.
@@ -253,10 +272,7 @@ func TestANamespaceGetsOnlyItsShare(t *testing.T) {
 
 	work := func(t *testing.T, namespace, kubeconfig, user string) {
 		manifest := t.TempDir() + "/whoami.yaml"
-		testkit.Must(t, writeWhoami(manifest, "nodePort: 30080", "", "replicas: 3", "replicas: 1",
-			"holt.local/default/", "holt.local/"+namespace+"/",
-			"      containers:\n      - name: whoami\n", "      volumes: [{name: data, ephemeral: {volumeClaimTemplate: {spec: {"+
-				sizedClaimSpec(16)+"}}}}]\n      containers:\n      - name: whoami\n        volumeMounts: [{name: data, mountPath: /data}]\n"))
+		testkit.Must(t, os.WriteFile(manifest, fmt.Appendf(nil, neighborApp, namespace, sizedClaimSpec(16)), 0o600))
 		holt(t, "push", programs.Images+"/whoami.tar", "-n", namespace, "--kubeconfig", kubeconfig)
 		holt(t, "deploy", manifest, "--yes", "-n", namespace, "--kubeconfig", kubeconfig)
 		// These are more streams than the reserves have, so the server must evict some.
