@@ -23,3 +23,31 @@ metadata:
   name: quick-cgroup-check
 spec:
   policyName: quick-cgroup-check
+---
+# Holt applies a seccomp filter by default, and runc compiles it inside the container's cgroup at every exec. Under emulation and
+# with 2% of a CPU, that takes most of a minute. This policy gives pods Kubernetes' default instead, which is no filter.
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata:
+  name: quick-exec
+spec:
+  reinvocationPolicy: Never
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
+  matchConditions:
+  - name: has-no-profile
+    expression: "!has(object.spec.securityContext) || !has(object.spec.securityContext.seccompProfile)"
+  mutations:
+  - patchType: ApplyConfiguration
+    applyConfiguration:
+      expression: >
+        Object{spec: Object.spec{securityContext: Object.spec.securityContext{
+          seccompProfile: Object.spec.securityContext.seccompProfile{type: "Unconfined"}}}}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  name: quick-exec
+spec:
+  policyName: quick-exec
