@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -66,6 +67,8 @@ type run struct {
 	// skipped marks the existing Namespaces that the deploy leaves untouched.
 	skipped   map[key]bool
 	leftovers []leftover
+	// keepOldPods names the workloads that are done, although their own spec keeps some of their old pods.
+	keepOldPods []string
 }
 
 // Run deploys the project.
@@ -109,10 +112,18 @@ func Run(ctx context.Context, p *Project, o Options) error {
 	if err != nil {
 		return err
 	}
-	r.say("The project %s is deployed.", p.name)
+	r.printResult()
 	// printURLs prints its own errors, which do not fail the deploy.
 	r.printURLs(ctx)
 	return nil
+}
+
+func (r *run) printResult() {
+	if len(r.keepOldPods) > 0 {
+		r.say("The project %s is applied, but older pods still run in %s.", r.project.name, strings.Join(r.keepOldPods, ", "))
+		return
+	}
+	r.say("The project %s is deployed.", r.project.name)
 }
 
 // runSteps runs the steps in order, and stops at the first error.

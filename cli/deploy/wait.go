@@ -137,7 +137,7 @@ func (r *run) report(w *waiter, waited time.Duration) bool {
 
 func goal(u object) string {
 	switch {
-	case field[bool](u, "spec.suspend"), field[bool](u, "spec.paused"):
+	case isPaused(u):
 		return "paused"
 	case is(u, jobKind):
 		return "complete"

@@ -57,7 +57,7 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 			return o, err
 		}
 		// observe cannot fail. If the diagnosis does, the workload stays unready and is polled again.
-		o = r.observe(ctx, seen[u])
+		o = r.observe(ctx, u, seen[u])
 		wasUnready[u] = wasUnready[u] || !o.ready || o.restarts > 0
 		if wasUnready[u] && !is(u, jobKind) {
 			o.steady = steady
@@ -74,8 +74,11 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 		}
 		delete(seen, w.object)
 	}
-	for _, w := range seen {
-		r.rememberReady(w)
+	for _, u := range workloads {
+		if w, ready := seen[u]; ready {
+			r.rememberReady(w)
+			r.noteOldPods(w.live)
+		}
 	}
 	if len(pending) > 0 {
 		return fmt.Errorf("the deploy failed at %s, so nothing was pruned: fix the problem above and deploy again", names(pending))
@@ -89,9 +92,14 @@ func (r *run) rememberReady(w workload) {
 	}
 }
 
-func (r *run) observe(ctx context.Context, w workload) (o observation) {
-	o.ready = rolledOut(w.live)
-	if !o.ready {
+// observe judges a live workload. inFiles is the same workload as the project defines it.
+func (r *run) observe(ctx context.Context, inFiles object, w workload) (o observation) {
+	switch {
+	case rolledOut(w.live), isPaused(inFiles) && observed(w.live):
+		o.ready = true
+	case isStuckInPause(w.live):
+		o = r.pausedByHand(w.live)
+	default:
 		o = r.examine(ctx, w)
 	}
 	o.updated = int64(len(w.pods))
@@ -181,7 +189,7 @@ func observed(u object) bool {
 	return is(u, jobKind, podKind) || field[int64](u, "status.observedGeneration") >= u.GetGeneration()
 }
 
-// rolledOut reports whether a rollout has finished, or has gone as far as the spec allows, for example because it is paused.
+// rolledOut reports whether a rollout has finished, or has gone as far as its update strategy allows.
 func rolledOut(u object) bool {
 	count := func(name string) int64 { return field[int64](u, "status."+name) }
 	want := field[int64](u, "spec.replicas")
@@ -190,8 +198,7 @@ func rolledOut(u object) bool {
 	case !observed(u):
 		return false
 	case is(u, deploymentKind):
-		complete := count("updatedReplicas") == want && count("replicas") == want && count("availableReplicas") == want
-		return complete || field[bool](u, "spec.paused")
+		return count("updatedReplicas") == want && count("replicas") == want && count("availableReplicas") == want
 	case is(u, statefulSetKind):
 		held := field[int64](u, "spec.updateStrategy.rollingUpdate.partition")
 		return count("availableReplicas") == want && (onDelete || count("updatedReplicas") >= want-held)
@@ -199,7 +206,7 @@ func rolledOut(u object) bool {
 		want = count("desiredNumberScheduled")
 		return count("numberAvailable") >= want && (onDelete || count("updatedNumberScheduled") >= want)
 	case is(u, jobKind):
-		return field[bool](u, "spec.suspend") || hasCondition(u, "Complete")
+		return hasCondition(u, "Complete")
 	}
 	return hasCondition(u, "Ready") || field[string](u, "status.phase") == string(corev1.PodSucceeded)
 }

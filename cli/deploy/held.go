@@ -1,0 +1,69 @@
+package deploy
+
+import (
+	"fmt"
+
+	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
+)
+
+// isPaused reports whether an object is a paused Deployment or a suspended Job.
+func isPaused(u object) bool {
+	return field[bool](u, "spec.paused") || field[bool](u, "spec.suspend")
+}
+
+// hasOldPods reports whether a live workload's status counts pods that are not of its current template.
+func hasOldPods(u object) bool {
+	count := func(name string) int64 { return field[int64](u, "status."+name) }
+	switch {
+	case is(u, deploymentKind, statefulSetKind):
+		return count("replicas") > count("updatedReplicas")
+	case is(u, daemonSetKind):
+		return count("currentNumberScheduled") > count("updatedNumberScheduled")
+	}
+	return false
+}
+
+// isStuckInPause reports whether a live workload cannot finish its rollout until someone resumes it. A paused Deployment whose
+// pods are all current can still become ready.
+func isStuckInPause(u object) bool {
+	if !isPaused(u) || !observed(u) {
+		return false
+	}
+	return is(u, jobKind) || hasOldPods(u) || field[int64](u, "status.updatedReplicas") == 0
+}
+
+// pausedByHand fails a workload that is paused in the cluster, but not in the files. The deploy does not resume it, because
+// someone may have paused it to stop a bad release.
+func (r *run) pausedByHand(live object) observation {
+	finding := whyapi.Finding{
+		Severity: whyapi.Error,
+		Cause:    "it is paused in the cluster, but not in your files, so the new version does not start",
+		Next:     "resume it, and then deploy again",
+		Command:  r.command("rollout resume", live),
+	}
+	if is(live, jobKind) {
+		finding.Command = r.command("patch", live) + ` -p '{"spec":{"suspend":false}}'`
+	}
+	why := whyapi.Diagnosis{Object: apply.Name(live), Namespace: live.GetNamespace(), State: "paused", Findings: []whyapi.Finding{finding}}
+	return observation{failed: true, faulty: true, why: why}
+}
+
+// noteOldPods tells the user about a workload whose own spec keeps it from replacing its pods.
+func (r *run) noteOldPods(live object) {
+	if !hasOldPods(live) {
+		return
+	}
+	r.keepOldPods = append(r.keepOldPods, apply.Name(live))
+	var cause string
+	switch {
+	case isPaused(live):
+		cause = "your files pause it. To replace them, remove spec.paused and deploy again"
+	case field[string](live, "spec.updateStrategy.type") == "OnDelete":
+		cause = "its update strategy is OnDelete. To replace them, delete them"
+	default:
+		partition := field[int64](live, "spec.updateStrategy.rollingUpdate.partition")
+		cause = fmt.Sprintf("its partition is %d. To replace them, lower the partition", partition)
+	}
+	r.say("Warning: %s keeps pods of an older version, because %s.", apply.Name(live), cause)
+}

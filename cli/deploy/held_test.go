@@ -1,0 +1,71 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/yaml"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/testkit"
+)
+
+func parseWorkload(t *testing.T, kind, fields string) object {
+	t.Helper()
+	group := "apps"
+	if kind == "Job" {
+		group = "batch"
+	}
+	text := fmt.Sprintf("{apiVersion: %s/v1, kind: %s, metadata: {name: web, namespace: shop}, %s}", group, kind, fields)
+	u := new(unstructured.Unstructured)
+	testkit.Must(t, yaml.Unmarshal([]byte(text), &u.Object))
+	return u
+}
+
+func TestAHeldRolloutIsNotCalledDeployed(t *testing.T) {
+	const (
+		paused   = "spec: {replicas: 2, paused: true}"
+		oldPods  = ", status: {replicas: 2, availableReplicas: 2}"
+		deployed = "The project shop is deployed."
+		waits    = "the deploy keeps waiting"
+	)
+	for name, c := range map[string]struct{ kind, inFiles, live, want string }{
+		"paused by hand":             {"Deployment", "", paused + oldPods, "holt rollout resume deployment/web -n shop"},
+		"paused by hand, unchanged":  {"Deployment", "", paused + ", status: {replicas: 2, updatedReplicas: 2, availableReplicas: 2}", deployed},
+		"paused by hand, and broken": {"Deployment", "", paused + ", status: {replicas: 2, updatedReplicas: 2}", waits},
+		"suspended by hand":          {"Job", "", "spec: {suspend: true}", "holt patch job/web -n shop -p"},
+		"suspended in the files":     {"Job", "spec: {suspend: true}", "spec: {suspend: true}", deployed},
+		"paused in the files": {"Deployment", paused, paused + oldPods,
+			"remove spec.paused and deploy again.\nThe project shop is applied, but older pods still run in deployment/web."},
+		"OnDelete": {"StatefulSet", "", "spec: {replicas: 2, updateStrategy: {type: OnDelete}}" + oldPods, "its update strategy is OnDelete"},
+		"a partition": {"StatefulSet", "", "spec: {replicas: 2, updateStrategy: {rollingUpdate: {partition: 2}}}" + oldPods,
+			"its partition is 2"},
+		"a DaemonSet with OnDelete": {"DaemonSet", "",
+			"spec: {updateStrategy: {type: OnDelete}}, status: {desiredNumberScheduled: 1, currentNumberScheduled: 1, numberAvailable: 1}",
+			"older pods still run in daemonset/web"},
+	} {
+		var out strings.Builder
+		diagnose := func(context.Context, *client.Client, string, string, string) (whyapi.Diagnosis, error) {
+			return whyapi.Diagnosis{}, nil
+		}
+		r := &run{Options: Options{Out: &out, Diagnose: diagnose}, project: &Project{name: "shop"}}
+		live := parseWorkload(t, c.kind, c.live)
+		o := r.observe(t.Context(), parseWorkload(t, c.kind, c.inFiles), workload{live: live})
+		switch {
+		case o.ready:
+			r.noteOldPods(live)
+			r.printResult()
+		case o.failed:
+			out.WriteString(o.why.Findings[0].Command)
+		default:
+			out.WriteString(waits)
+		}
+		if !strings.Contains(out.String(), c.want) {
+			t.Errorf("%s: want %q in: %s", name, c.want, &out)
+		}
+	}
+}
