@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/distribution/reference"
 	corev1 "k8s.io/api/core/v1"
 )
 
@@ -16,6 +17,8 @@ type Build struct {
 	Service string
 	// Name is a valid repository within the project's namespace.
 	Name string
+	// Image is the name that Docker Compose would give the image. Another service's Dockerfile may refer to it by that name.
+	Image string
 	// Context and Dockerfile are absolute. Inline has the Dockerfile's text instead, if Dockerfile is empty.
 	Context, Dockerfile, Inline string
 	Target                      string
@@ -30,10 +33,21 @@ type Build struct {
 	Env []string
 }
 
+// SameImage reports whether two names stand for the same local image, as app and docker.io/library/app:latest do.
+func SameImage(a, b string) bool { return fullImageName(a) == fullImageName(b) }
+
+func fullImageName(text string) string {
+	name, err := reference.ParseDockerRef(strings.TrimPrefix(text, "localhost/")) // Podman's prefix for the images that it builds
+	if err != nil {
+		return text
+	}
+	return name.String()
+}
+
 func (s *service) image() {
 	s.pullPolicy()
 	builder := slices.IndexFunc(s.t.services, func(other *service) bool {
-		return other.Build != nil && strings.TrimSuffix(other.Image, ":latest") == strings.TrimSuffix(s.Image, ":latest")
+		return other.Build != nil && SameImage(other.Image, s.Image)
 	})
 	switch {
 	case s.Build != nil:
@@ -69,6 +83,7 @@ func (s *service) build() Build {
 	b := Build{
 		Service:   s.Name,
 		Name:      s.w.name,
+		Image:     cmp.Or(s.Image, s.t.in.Name+"-"+s.Name),
 		Context:   in.Context,
 		Inline:    in.DockerfileInline,
 		Target:    in.Target,

@@ -89,7 +89,7 @@ func Run(ctx context.Context, p *Project, o Options) error {
 	defer r.closeImages()
 
 	// These steps do not change the cluster.
-	err := runSteps(ctx, r.readKey, r.choosePlatforms, r.buildImages, r.render, r.pinImages,
+	err := runSteps(ctx, r.readKey, r.choosePlatforms, r.linkBuilds, r.buildImages, r.render, r.pinImages,
 		r.readRecord, r.compare, r.findLeftovers, r.showPlan)
 	if err != nil {
 		return err

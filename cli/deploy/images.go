@@ -23,6 +23,8 @@ import (
 type build struct {
 	compose.Build
 	platform string
+	// bases are the other builds whose images the Dockerfile uses.
+	bases []*build
 	// mixedPlatforms is set if the nodes have different platforms, so the image runs on only some of them.
 	mixedPlatforms bool
 	// pinned is the image reference that goes into the pod templates.

@@ -1,0 +1,98 @@
+package engine
+
+import (
+	"cmp"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	commentLine  = regexp.MustCompile(`(?m)^[ \t]*#.*\n`)
+	continuation = regexp.MustCompile(`\\[ \t]*\r?\n`)
+	// fromOption matches the --from of COPY, and the from= in a --mount of RUN.
+	fromOption = regexp.MustCompile(`^--(?:mount=(?:.*,)?)?from=([^,]+)`)
+)
+
+// ImagesUsed returns the images that a Dockerfile builds on or copies from, as it spells them. args are the build's arguments.
+// It does not validate the Dockerfile, which is left to the builder.
+func ImagesUsed(dockerfile string, args map[string]string) []string {
+	text := strings.TrimPrefix(dockerfile, "\ufeff")
+	text = commentLine.ReplaceAllString(text, "")
+	text = continuation.ReplaceAllString(text, "")
+	scan := imageScan{args: args, variables: map[string]string{}}
+	for line := range strings.Lines(text) {
+		words := strings.Fields(line)
+		if len(words) > 1 {
+			scan.instruction(strings.ToUpper(words[0]), words[1:])
+		}
+	}
+	isStage := func(name string) bool { return slices.Contains(scan.stages, strings.ToLower(name)) }
+	return slices.DeleteFunc(scan.names, isStage)
+}
+
+// imageScan collects the names in a Dockerfile that stand for an image or a stage.
+type imageScan struct {
+	args map[string]string
+	// variables are the ARGs before the first FROM. Later ones do not apply to a FROM.
+	variables map[string]string
+	names     []string
+	stages    []string
+}
+
+func (s *imageScan) instruction(name string, words []string) {
+	options := 0
+	for options < len(words) && strings.HasPrefix(words[options], "--") {
+		options++
+	}
+	operands := words[options:]
+	switch {
+	case name == "ARG" && len(s.names) == 0:
+		for _, word := range operands {
+			s.declare(word)
+		}
+	case name == "FROM" && len(operands) > 0:
+		s.use(operands[0])
+		if len(operands) == 3 { // FROM IMAGE AS STAGE
+			s.stages = append(s.stages, strings.ToLower(operands[2]))
+		}
+	case name == "COPY", name == "RUN":
+		for _, option := range words[:options] {
+			if match := fromOption.FindStringSubmatch(option); match != nil {
+				s.use(match[1])
+			}
+		}
+	}
+}
+
+func (s *imageScan) declare(declaration string) {
+	name, fallback, _ := strings.Cut(declaration, "=")
+	value, given := s.args[name]
+	if !given {
+		value = s.expand(fallback)
+	}
+	s.variables[name] = value
+}
+
+func (s *imageScan) use(word string) {
+	name := s.expand(word)
+	if name != "" && !slices.Contains(s.names, name) {
+		s.names = append(s.names, name)
+	}
+}
+
+// maxWord is longer than any image's name. Without it, ARGs that repeat each other could grow exponentially.
+const maxWord = 1024
+
+// expand removes a word's quotes, and replaces $NAME, ${NAME} and ${NAME:-DEFAULT}.
+func (s *imageScan) expand(word string) string {
+	expanded := os.Expand(strings.Trim(word, `"'`), func(expression string) string {
+		name, fallback, _ := strings.Cut(expression, ":-")
+		return cmp.Or(s.variables[name], fallback)
+	})
+	if len(expanded) > maxWord {
+		return ""
+	}
+	return expanded
+}
