@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/internal/sites/routing"
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
@@ -39,7 +41,7 @@ func aliases(in *networkingv1.Ingress) map[string]string {
 func (m *mergedHost) checkAliases(host string) {
 	var guarded []*site
 	for _, s := range m.sites {
-		if len(s.paths[host]) > 0 && s.restrictsAccess() {
+		if _, routed := s.paths[host]; routed && s.restrictsAccess() {
 			guarded = append(guarded, s)
 		}
 	}
@@ -70,20 +72,22 @@ func (m *mergedHost) checkAliases(host string) {
 	}
 }
 
-// firstWithout returns the first site that has no paths for the host, or nil.
+// firstWithout returns the first site that has no rule for the host, or nil.
 func firstWithout(sites []*site, host string) *site {
 	for _, s := range sites {
-		if len(s.paths[host]) == 0 {
+		if _, routed := s.paths[host]; !routed {
 			return s
 		}
 	}
 	return nil
 }
 
-// restrictsAccess reports whether the site's annotations keep some clients out.
+// restrictsAccess reports whether the site's annotations can keep a request from its backend.
 func (s *site) restrictsAccess() bool {
 	hasSourceRanges := len(s.template.AllowSources) > 0 || len(s.template.DenySources) > 0
-	return hasSourceRanges || s.template.BasicAuth != nil || s.template.ExternalAuth != nil || s.clientAuth != nil
+	authenticates := s.template.BasicAuth != nil || s.template.ExternalAuth != nil || s.clientAuth != nil
+	snippetAnswers := slices.ContainsFunc(s.template.Snippets, func(block *routing.Snippet) bool { return len(block.Steps) > 0 })
+	return hasSourceRanges || authenticates || snippetAnswers || s.server.guards() || s.notes.closed
 }
 
 // wwwRedirects maps each host's other form, with or without "www.", to the host.

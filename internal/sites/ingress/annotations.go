@@ -21,6 +21,7 @@ const nginxPrefix = "nginx.ingress.kubernetes.io/"
 const (
 	AnnotationIgnored = "AnnotationIgnored"
 	AliasUnprotected  = "AliasUnprotected"
+	PathIsLiteral     = "PathIsLiteral"
 	RoutesClosed      = "RoutesClosed"
 	SecretIgnored     = "SecretIgnored"
 	HostTaken         = "HostTaken"
@@ -40,7 +41,7 @@ type Problem struct {
 
 // IsWarning reports whether the Ingress still answers its requests despite the problem.
 func (p Problem) IsWarning() bool {
-	return p.Reason == AnnotationIgnored || p.Reason == AliasUnprotected || p.Reason == SecretIgnored
+	return slices.Contains([]string{AnnotationIgnored, AliasUnprotected, PathIsLiteral, SecretIgnored}, p.Reason)
 }
 
 // Message returns the message of the problem's Event.

@@ -139,6 +139,9 @@ func TestAnAliasThatBypassesAccessRulesIsReported(t *testing.T) {
 	}{
 		"a guarded path without the alias": {[]string{"Prefix h/admin b", guarded}, true},
 		"a guarded path with the alias":    {[]string{"Prefix h/admin b", guarded, alias}, false},
+		"a server-snippet":                 {[]string{"Prefix h/admin b", "server-snippet: location /secret { deny all; }"}, true},
+		"a configuration-snippet":          {[]string{"Prefix h/admin b", "configuration-snippet: return 403;"}, true},
+		"closed routes":                    {[]string{"Prefix h/admin b", "enable-modsecurity: true"}, true},
 		"an open path":                     {[]string{"Prefix h/admin b"}, false},
 		"another host":                     {[]string{"Prefix g/admin b", guarded}, false},
 	} {
@@ -151,6 +154,28 @@ func TestAnAliasThatBypassesAccessRulesIsReported(t *testing.T) {
 		}
 		if reported && (problems[0].Reason != "AliasUnprotected" || !problems[0].IsWarning()) {
 			t.Errorf("%s: the reason is %s, want the warning AliasUnprotected", name, problems[0].Reason)
+		}
+	}
+}
+
+func TestAPatternWithoutUseRegexIsReported(t *testing.T) {
+	const pattern = "ImplementationSpecific h/users/[0-9]+/admin b"
+	withRegex := []string{"ImplementationSpecific h/(.*) a", "use-regex: true"}
+	for name, c := range map[string]struct {
+		shop, admin []string
+		reported    bool
+	}{
+		"it relies on the other Ingress": {withRegex, []string{pattern}, true},
+		"it has the annotation":          {withRegex, []string{pattern, "use-regex: true"}, false},
+		"a plain path":                   {withRegex, []string{"Prefix h/admin.php b"}, false},
+		"no Ingress has the annotation":  {[]string{"Prefix h/ a"}, []string{pattern}, false},
+	} {
+		shop := ingresstest.New("shop", c.shop...)
+		admin := ingresstest.New("admin", c.admin...)
+		problems := new(Translator).Translate([]*networkingv1.Ingress{shop, admin}, noObjects).Problems[admin]
+		reported := len(problems) == 1 && problems[0].Reason == "PathIsLiteral" && problems[0].IsWarning()
+		if reported != c.reported || len(problems) > 0 && !reported {
+			t.Errorf("%s: the problems are %v", name, problems)
 		}
 	}
 }

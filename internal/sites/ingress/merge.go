@@ -195,7 +195,9 @@ func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, ca
 		paths = append(paths, p)
 	}
 	regex := slices.ContainsFunc(paths, func(p path) bool { return !p.location && p.rule.Match.PathType == routing.PathRegex })
-	if !regex {
+	if regex {
+		m.checkLiteralPaths(host, paths)
+	} else {
 		paths = append(paths, slashRedirects(paths)...)
 	}
 	slices.SortStableFunc(paths, func(a, b path) int {
