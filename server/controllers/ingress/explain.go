@@ -169,6 +169,13 @@ func (e *Explanation) checkRule(v fsm.View, rule *routing.Rule) {
 			e.Backends = append(e.Backends, b.Endpoints)
 		}
 	}
+	if pages := rule.ErrorPages; pages != nil {
+		key := pages.Backend.Endpoints
+		if sitefeed.Lookup(v).Service(key.Namespace, key.Service) == nil {
+			e.add(Finding{Topic: whyapi.TopicRoutes, Partial: true}, "the Service "+key.Service+", which serves the error pages, does not exist",
+				"create it, or correct the annotation default-backend")
+		}
+	}
 	if a := rule.BasicAuth; a != nil {
 		name, file := ingress.Users(a.Users, func(namespace, name string) *corev1.Secret { return sitefeed.Secret(v, namespace, name) })
 		if len(file) == 0 {

@@ -129,6 +129,12 @@ func TestExplain(t *testing.T) {
 
 	ct.Edit(c, "s", func(s *corev1.Secret) { s.Data = ingresstest.Certificate(t, "s", "h.example").Data })
 	expect()
+
+	annotate(map[string]string{"nginx.ingress.kubernetes.io/default-backend": "errors"})
+	expect("the Service errors, which serves the error pages, does not exist")
+	c.Put(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "errors"}})
+	expect()
+
 	now = now.Add(48 * time.Hour)
 	expect("expired")
 }
