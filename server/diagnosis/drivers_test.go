@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/attachment"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/controllers/persistentvolume"
 	"github.com/holt-project/holt/server/diagnosis"
 )
 
@@ -140,6 +141,9 @@ func TestAPodThatWaitsForAVolume(t *testing.T) {
 		"its resize from 1Gi to 2Gi is waiting for a resizer": resizing(""),
 		"is waiting for a node to grow the file system":       resizing("{type: FileSystemResizePending, status: 'True'}"),
 		"2Gi failed: too large => .* a smaller size":          resizing("{type: ControllerResizeError, status: 'True', message: too large}"),
+		"2Gi has not begun: the share is used up => fix this": append(resizing(""),
+			namespaced("v1", "Event", "e", "involvedObject: {uid: PersistentVolumeClaim}, reason: VolumeResizeFailed, "+
+				"message: the share is used up, source: {component: "+persistentvolume.New().Name+"}")),
 	} {
 		t.Run(pattern, func(t *testing.T) { wantFinding(t, nil, all, pattern) })
 	}

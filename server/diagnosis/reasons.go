@@ -29,7 +29,7 @@ var reasonAdvice = map[problem.Reason]string{
 
 	problem.AccessModeUnsupported: "recreate the PVC with ReadWriteOnce, which still lets pods on the same node share it; " +
 		"to share a volume across nodes, use a CSI driver's StorageClass or an NFS volume",
-	problem.NoNodeForVolume: "fix this on at least one node (two for a replicated volume); run holt check on the node to see what to install",
+	problem.NoNodeForVolume: "fix this on at least one node (two for a replicated volume); if a node lacks software, run holt check on it",
 
 	problem.NotEnoughDevices:         "check the device plugin's logs to see why devices are unhealthy, or delete the pod so that its replacement can go to another node",
 	problem.ResourceClaimNotReserved: "recreate the pod without nodeName, because only the scheduler allocates devices",

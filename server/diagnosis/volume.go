@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/controllers/persistentvolume"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -165,6 +166,7 @@ func (v visit) resize(c *corev1.PersistentVolumeClaim) {
 	cause := "its resize from " + have.String() + " to " + want.String()
 	controllerError := condition(corev1.PersistentVolumeClaimControllerResizeError)
 	nodeError := condition(corev1.PersistentVolumeClaimNodeResizeError)
+	rejection := v.lastEvent(c, "VolumeResizeFailed")
 	switch failed := cmp.Or(controllerError, nodeError); {
 	case failed != nil:
 		v.warn(whyapi.Joined(cause+" failed", failed.Message), readLog+", or request a smaller size", v.kubectl("describe"))
@@ -174,8 +176,10 @@ func (v visit) resize(c *corev1.PersistentVolumeClaim) {
 			v.kubectl("describe"))
 	case condition(corev1.PersistentVolumeClaimResizing) != nil:
 		v.wait(cause+" is in progress", "wait, or "+readLog, v.kubectl("describe"))
+	case rejection != nil && rejection.Source.Component == persistentvolume.New().Name:
+		v.warn(whyapi.Joined(cause+" has not begun", rejection.Message), "fix this, or request a smaller size", v.kubectl("describe"))
 	default:
 		v.warn(cause+" is waiting for a resizer",
-			"start the CSI driver's resizer; only CSI volumes and volumes in the \"local\" StorageClass can be expanded", v.kubectl("describe"))
+			"start the CSI driver's resizer; only CSI volumes and the volumes of Holt's own StorageClasses can be expanded", v.kubectl("describe"))
 	}
 }
