@@ -89,7 +89,7 @@ func (t *allocation) anyPort(r PortRange, used map[int32]bool) (port int32, err 
 		return !used[port] && t.take(strconv.Itoa(int(port)))
 	}
 	if b := r.bands(); !b.scanDynamic(tryTake) && !b.scanStatic(tryTake) {
-		return 0, errors.New("failed to allocate a nodePort: range is full")
+		return 0, errors.New("failed to allocate a nodePort: range is full; delete a NodePort or LoadBalancer Service")
 	}
 	used[port] = true
 	return port, nil

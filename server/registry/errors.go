@@ -30,7 +30,8 @@ func asOCIError(err error) *ociError {
 	}
 	if _, ok := errors.AsType[blobs.ShareError](err); ok {
 		return newError(http.StatusInsufficientStorage, "DENIED",
-			"%v. An image's files are kept for %.0f minutes after a push, even if the image is deleted", err, blobs.Lease.Minutes())
+			"%v. A deleted image counts until its manifest is gone (kubectl get imagemanifests), and for at least %.0f minutes after its push "+
+				"or the server's start", err, blobs.Lease.Minutes())
 	}
 	switch {
 	case errors.Is(err, blobs.ErrNoRoom):
