@@ -44,6 +44,11 @@ func fullImageName(text string) string {
 	return name.String()
 }
 
+// builtImage returns the name that Docker Compose gives to the image that it builds for a service.
+func (t *translation) builtImage(service, image string) string {
+	return cmp.Or(image, t.in.Name+"-"+service)
+}
+
 func (s *service) image() {
 	s.pullPolicy()
 	builder := slices.IndexFunc(s.t.services, func(other *service) bool {
@@ -83,7 +88,7 @@ func (s *service) build() Build {
 	b := Build{
 		Service:   s.Name,
 		Name:      s.w.name,
-		Image:     cmp.Or(s.Image, s.t.in.Name+"-"+s.Name),
+		Image:     s.t.builtImage(s.Name, s.Image),
 		Context:   in.Context,
 		Inline:    in.DockerfileInline,
 		Target:    in.Target,

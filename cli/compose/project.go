@@ -25,6 +25,8 @@ const (
 type Project struct {
 	Namespace string
 	Builds    []Build
+	// InactiveImages has the Build.Image of each service that would be built if a profile selected it.
+	InactiveImages map[string]string
 	// Notes describe the differences from Docker, each as "file:line: key: reason".
 	Notes []string
 	// Key goes into the hashes in the names of Secrets. Without it, a reader of pods can test guesses of a password against a name.

@@ -86,8 +86,12 @@ func (t *translation) checkProject(model map[string]any) {
 			t.top("services").note("no service has the profile %q: check its spelling", profile)
 		}
 	}
-	for name := range t.in.DisabledServices {
+	t.out.InactiveImages = map[string]string{}
+	for name, inactive := range t.in.DisabledServices {
 		t.top("services", name, "profiles").note("the service is left out, because no --profile selects it")
+		if inactive.Build != nil {
+			t.out.InactiveImages[name] = t.builtImage(name, inactive.Image)
+		}
 	}
 	used := t.in.WithoutUnnecessaryResources()
 	for section, names := range map[string][]string{"services": sorted(used.Services), "networks": sorted(used.Networks),

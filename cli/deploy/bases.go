@@ -3,6 +3,7 @@ package deploy
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -37,7 +38,7 @@ func (r *run) linkBuilds(context.Context) error {
 	return nil
 }
 
-// findBases fills b.bases, and adds a named build context for each of them.
+// findBases fills b.bases and b.replacedImages.
 func (r *run) findBases(b *build) error {
 	dockerfile := b.Inline
 	if b.Dockerfile != "" {
@@ -47,20 +48,41 @@ func (r *run) findBases(b *build) error {
 		}
 		dockerfile = string(content)
 	}
-	for _, name := range engine.ImagesUsed(dockerfile, b.Args) {
-		if strings.Contains(name, "=") { // the builder would take the rest for the path of the context
+	b.replacedImages = map[engine.ImageUse]string{}
+	for _, use := range engine.ImagesUsed(dockerfile, b.Args) {
+		if !b.mayReplace(use) {
 			continue
 		}
-		flag := "--build-context=" + name + "="
-		isOwnContext := slices.ContainsFunc(b.Flags, func(other string) bool { return strings.HasPrefix(other, flag) })
-		at := slices.IndexFunc(r.builds, func(other *build) bool { return compose.SameImage(other.Image, name) })
-		if at < 0 || isOwnContext || compose.SameImage(b.Image, name) {
+		at := slices.IndexFunc(r.builds, func(other *build) bool { return compose.SameImage(other.Image, use.Name) })
+		if at < 0 {
+			r.warnOfInactiveBase(b, use.Name)
 			continue
 		}
 		base := r.builds[at]
 		b.bases = append(b.bases, base)
-		b.Flags = append(slices.Clip(b.Flags), flag+"docker-image://"+r.project.imageOf(base.Build).String())
-		r.say("Note: the Dockerfile of %s uses %s, so it gets the new image of the service %s.", b.Service, name, base.Service)
+		b.replacedImages[use] = r.project.imageOf(base.Build).String()
+		r.say("Note: the Dockerfile of %s uses %s, so it gets the new image of the service %s.", b.Service, use.Name, base.Service)
 	}
 	return nil
+}
+
+// mayReplace reports whether an image in the build's Dockerfile can stand for another service.
+func (b *build) mayReplace(use engine.ImageUse) bool {
+	if strings.Contains(use.Text+use.Name, "=") { // the builder would take the rest for the path of a context
+		return false
+	}
+	definesIt := func(flag string) bool { return strings.HasPrefix(flag, "--build-context="+use.Name+"=") }
+	return !slices.ContainsFunc(b.Flags, definesIt) && !compose.SameImage(b.Image, use.Name)
+}
+
+// warnOfInactiveBase prints a warning if the image belongs to a service that no profile selects. Such a service is not built,
+// because the user has not agreed to what its build needs.
+func (r *run) warnOfInactiveBase(b *build, image string) {
+	inactive := r.project.compose.InactiveImages
+	for _, service := range slices.Sorted(maps.Keys(inactive)) {
+		if compose.SameImage(inactive[service], image) {
+			r.say("Warning: the Dockerfile of %s uses %s, which may be outdated, because the service %s is not built. "+
+				"To build it, select it with --profile.", b.Service, image, service)
+		}
+	}
 }

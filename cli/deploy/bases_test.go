@@ -2,41 +2,57 @@ package deploy
 
 import (
 	"fmt"
-	"io"
+	"os"
 	"strings"
 	"testing"
+	"testing/fstest"
 
-	"github.com/holt-project/holt/cli/compose"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
+const projectWithBases = `
+name: shop
+services:
+  app: {build: {dockerfile: app, additional_contexts: {shop-plain: .}}, image: myapp}
+  base: {build: {dockerfile: base}, image: docker.io/library/mybase}
+  odd: {build: {dockerfile_inline: FROM scratch}, image: a=/home}
+  plain: {build: {dockerfile_inline: FROM scratch}}
+  tools: {build: {dockerfile_inline: FROM scratch}, profiles: [tools]}
+`
+
 func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
-	const link = "=docker-image://holt.local/shop/base:latest]"
-	for name, c := range map[string]struct {
-		app, base string
-		flags     []string
-		want      string
-	}{
-		"unrelated images":       {app: "FROM debian", want: "app [] base []"},
-		"a base image":           {app: "FROM mybase", want: "base [] app [--build-context=mybase" + link},
-		"another spelling":       {app: "FROM localhost/mybase:latest", want: "base [] app [--build-context=localhost/mybase:latest" + link},
-		"another tag":            {app: "FROM mybase:1", want: "app [] base []"},
-		"a stage with that name": {app: "FROM debian AS mybase\nFROM mybase", want: "app [] base []"},
-		"its own name":           {app: "FROM myapp", want: "app [] base []"},
-		"a context in the file":  {app: "FROM mybase", flags: []string{"--build-context=mybase=/a"}, want: "app [--build-context=mybase=/a] base []"},
-		"a path in the name":     {app: "FROM a=/home", want: "app [] base []"},
+	const (
+		unrelated = "app map[] base map[] odd map[] plain map[]"
+		baseFirst = "base map[] app map[{%s}:holt.local/shop/base:latest]"
+	)
+	for name, c := range map[string]struct{ app, base, want string }{
+		"unrelated images":       {app: "FROM debian", want: unrelated},
+		"a base image":           {app: "FROM mybase", want: fmt.Sprintf(baseFirst, "mybase mybase")},
+		"another spelling":       {app: "ARG B=localhost/mybase\nFROM $B", want: fmt.Sprintf(baseFirst, "$B localhost/mybase")},
+		"the default name":       {base: "FROM shop-plain", want: "plain map[] base map[{shop-plain shop-plain}:holt.local/shop/plain:latest]"},
+		"another tag":            {app: "FROM mybase:1", want: unrelated},
+		"a stage with that name": {app: "FROM debian AS mybase\nFROM mybase", want: unrelated},
+		"its own name":           {app: "FROM myapp", want: unrelated},
+		"a context in the file":  {app: "FROM shop-plain", want: unrelated},
+		"a path in the name":     {app: "FROM a=/home", want: unrelated},
+		"an inactive service":    {app: "FROM shop-tools", want: "may be outdated, because the service tools is not built"},
 		"a cycle":                {app: "FROM mybase", base: "FROM myapp", want: "build on each other"},
 	} {
-		r := &run{Options: Options{Out: io.Discard}, project: &Project{namespace: "shop"}, builds: []*build{
-			{Build: compose.Build{Service: "app", Name: "app", Image: "myapp", Inline: c.app, Flags: c.flags}},
-			{Build: compose.Build{Service: "base", Name: "base", Image: "docker.io/library/mybase", Inline: c.base}},
-			{Build: compose.Build{Service: "odd", Name: "odd", Image: "a=/home"}},
-		}}
+		dir := t.TempDir()
+		files := fstest.MapFS{"compose.yaml": {Data: []byte(projectWithBases)}, "app": {Data: []byte(c.app)}, "base": {Data: []byte(c.base)}}
+		testkit.Must(t, os.CopyFS(dir, files))
+		project, err := Load(t.Context(), Source{Path: dir})
+		testkit.Must(t, err)
 		var got strings.Builder
+		r := &run{Options: Options{Out: &got}, project: project}
+		for _, b := range project.compose.Builds {
+			r.builds = append(r.builds, &build{Build: b})
+		}
 		if err := r.linkBuilds(t.Context()); err != nil {
 			got.WriteString(err.Error())
 		} else {
 			for _, b := range r.builds {
-				fmt.Fprintf(&got, "%s %s ", b.Service, b.Flags)
+				fmt.Fprintf(&got, "%s %v ", b.Service, b.replacedImages)
 			}
 		}
 		if !strings.Contains(got.String(), c.want) {

@@ -23,8 +23,9 @@ import (
 type build struct {
 	compose.Build
 	platform string
-	// bases are the other builds whose images the Dockerfile uses.
-	bases []*build
+	// bases are the other builds whose images the Dockerfile uses, and replacedImages has their names in the engine.
+	bases          []*build
+	replacedImages map[engine.ImageUse]string
 	// mixedPlatforms is set if the nodes have different platforms, so the image runs on only some of them.
 	mixedPlatforms bool
 	// pinned is the image reference that goes into the pod templates.
@@ -121,6 +122,8 @@ func (r *run) buildImage(ctx context.Context, e engine.Engine, b *build, name im
 		Labels:     b.Labels,
 		Flags:      b.Flags,
 		Env:        b.Env,
+
+		ReplacedImages: b.replacedImages,
 	}, r.Progress)
 	if err != nil {
 		if architecture(b.platform) != runtime.GOARCH {

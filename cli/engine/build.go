@@ -30,6 +30,8 @@ type Build struct {
 	Args, Labels                map[string]string
 	// CacheFrom and CacheTo are as in a Compose file. Those that the engine cannot use are left out, with a note.
 	CacheFrom, CacheTo []string
+	// ReplacedImages has the local images that the builder must take instead of some that the Dockerfile uses.
+	ReplacedImages map[ImageUse]string
 	// Flags are further options, and Env further variables of the builder's process.
 	Flags, Env []string
 }
@@ -59,11 +61,14 @@ func (e Engine) builder(ctx context.Context) builder {
 // Build builds an image with the engine's cache, so unchanged sources give the same image. The builder prints to out.
 func (e Engine) Build(ctx context.Context, b Build, out io.Writer) error {
 	kind := e.builder(ctx)
+	if kind == classicDocker && len(b.ReplacedImages) > 0 {
+		return errors.New("docker needs buildx to build on the image of another service: install buildx, or use a multi-stage Dockerfile")
+	}
 	caches, notes := e.cacheArguments(ctx, b, kind)
 	for _, note := range notes {
 		fmt.Fprintln(out, "Note:", note)
 	}
-	b.Flags = slices.Concat(caches, b.Flags)
+	b.Flags = slices.Concat(caches, contextArguments(b.ReplacedImages, kind), b.Flags)
 	cmd := exec.CommandContext(ctx, e.Path, buildArguments(b, kind)...)
 	// Docker's attestation has the time of the build, so it would give each build a new digest.
 	cmd.Env = slices.Concat(os.Environ(), []string{"BUILDX_NO_DEFAULT_ATTESTATIONS=1"}, b.Env)
@@ -105,6 +110,19 @@ func buildArguments(b Build, kind builder) []string {
 		args = append(args, "--target="+b.Target)
 	}
 	return slices.Concat(args, pairs("--build-arg", b.Args), pairs("--label", b.Labels), b.Flags, []string{"--", b.Context})
+}
+
+// contextArguments replaces images with named contexts. Buildah looks up the word after FROM before it replaces the variables
+// in it, so it needs a context for that spelling too. Buildx would reject such a name.
+func contextArguments(replaced map[ImageUse]string, kind builder) []string {
+	contexts := map[string]string{}
+	for use, image := range replaced {
+		contexts[use.Name] = "docker-image://" + image
+		if kind == buildah {
+			contexts[use.Text] = "docker-image://" + image
+		}
+	}
+	return pairs("--build-context", contexts)
 }
 
 // pairs sorts the options, because their order is part of the cache's key.

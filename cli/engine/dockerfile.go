@@ -15,9 +15,15 @@ var (
 	fromOption = regexp.MustCompile(`^--(?:mount=(?:.*,)?)?from=([^,]+)`)
 )
 
-// ImagesUsed returns the images that a Dockerfile builds on or copies from, as it spells them. args are the build's arguments.
-// It does not validate the Dockerfile, which is left to the builder.
-func ImagesUsed(dockerfile string, args map[string]string) []string {
+// ImageUse is a place where a Dockerfile builds on an image, or copies from one.
+type ImageUse struct {
+	// Text is the word in the Dockerfile, and Name is the same word with its variables replaced.
+	Text, Name string
+}
+
+// ImagesUsed returns the images that a Dockerfile uses with the given build arguments. It does not validate the Dockerfile,
+// which is left to the builder.
+func ImagesUsed(dockerfile string, args map[string]string) []ImageUse {
 	text := strings.TrimPrefix(dockerfile, "\ufeff")
 	text = commentLine.ReplaceAllString(text, "")
 	text = continuation.ReplaceAllString(text, "")
@@ -28,8 +34,8 @@ func ImagesUsed(dockerfile string, args map[string]string) []string {
 			scan.instruction(strings.ToUpper(words[0]), words[1:])
 		}
 	}
-	isStage := func(name string) bool { return slices.Contains(scan.stages, strings.ToLower(name)) }
-	return slices.DeleteFunc(scan.names, isStage)
+	isStage := func(use ImageUse) bool { return slices.Contains(scan.stages, strings.ToLower(use.Name)) }
+	return slices.DeleteFunc(scan.uses, isStage)
 }
 
 // imageScan collects the names in a Dockerfile that stand for an image or a stage.
@@ -37,7 +43,7 @@ type imageScan struct {
 	args map[string]string
 	// variables are the ARGs before the first FROM. Later ones do not apply to a FROM.
 	variables map[string]string
-	names     []string
+	uses      []ImageUse
 	stages    []string
 }
 
@@ -48,7 +54,7 @@ func (s *imageScan) instruction(name string, words []string) {
 	}
 	operands := words[options:]
 	switch {
-	case name == "ARG" && len(s.names) == 0:
+	case name == "ARG" && len(s.uses) == 0:
 		for _, word := range operands {
 			s.declare(word)
 		}
@@ -76,9 +82,9 @@ func (s *imageScan) declare(declaration string) {
 }
 
 func (s *imageScan) use(word string) {
-	name := s.expand(word)
-	if name != "" && !slices.Contains(s.names, name) {
-		s.names = append(s.names, name)
+	use := ImageUse{Text: word, Name: s.expand(word)}
+	if use.Name != "" && !slices.Contains(s.uses, use) {
+		s.uses = append(s.uses, use)
 	}
 }
 

@@ -18,9 +18,24 @@ var imagesOfDockerfiles = map[string]string{
 
 func TestImagesUsed(t *testing.T) {
 	for dockerfile, want := range imagesOfDockerfiles {
-		got := ImagesUsed(dockerfile, map[string]string{"GIVEN": "given"})
+		var got []string
+		for _, use := range ImagesUsed(dockerfile, map[string]string{"GIVEN": "given"}) {
+			got = append(got, use.Name)
+		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%q uses %q, want %s", dockerfile, got, want)
+		}
+	}
+}
+
+func TestReplacedImagesBecomeNamedContexts(t *testing.T) {
+	replaced := map[ImageUse]string{{Text: "$BASE", Name: "base"}: "new", {Text: "base", Name: "base"}: "new"}
+	for kind, want := range map[builder]string{
+		buildx:  "--build-context=base=docker-image://new",
+		buildah: "--build-context=$BASE=docker-image://new --build-context=base=docker-image://new",
+	} {
+		if got := strings.Join(contextArguments(replaced, kind), " "); got != want {
+			t.Errorf("builder %d gets %s, want %s", kind, got, want)
 		}
 	}
 }
@@ -31,7 +46,7 @@ func FuzzImagesUsed(f *testing.F) {
 	}
 	f.Add("ARG A=x\n" + strings.Repeat("ARG A=$A$A\n", 80) + "FROM $A")
 	f.Fuzz(func(t *testing.T, dockerfile string) {
-		invalid := func(name string) bool { return name == "" || len(name) > maxWord }
+		invalid := func(use ImageUse) bool { return use.Name == "" || len(use.Name) > maxWord }
 		if got := ImagesUsed(dockerfile, nil); slices.ContainsFunc(got, invalid) {
 			t.Errorf("%q uses %q", dockerfile, got)
 		}
