@@ -158,6 +158,20 @@ func TestAnAliasThatBypassesAccessRulesIsReported(t *testing.T) {
 	}
 }
 
+func TestARejectedServerSnippetWarnsTheOtherIngressesOfItsHost(t *testing.T) {
+	owner := ingresstest.New("owner", "Prefix h/o a", "server-snippet: location /healthz { allow 10.0.0.1; deny all; }")
+	sameHost := ingresstest.New("same", "Prefix h/ b")
+	otherHost := ingresstest.New("other", "Prefix g/ b")
+	problems := new(Translator).Translate([]*networkingv1.Ingress{owner, sameHost, otherHost}, noObjects).Problems
+	got := problems[sameHost]
+	if len(got) != 1 || !strings.Contains(got[0].Cause, "h is served without the server-snippet of the Ingress owner") {
+		t.Errorf("the Ingress with the same host has the problems %v", got)
+	}
+	if len(problems[otherHost]) != 0 || len(problems[owner]) != 1 {
+		t.Errorf("the other host has the problems %v, and the owner %v", problems[otherHost], problems[owner])
+	}
+}
+
 func TestAPatternWithoutUseRegexIsReported(t *testing.T) {
 	const pattern = "ImplementationSpecific h/users/[0-9]+/admin b"
 	withRegex := []string{"ImplementationSpecific h/(.*) a", "use-regex: true"}

@@ -52,6 +52,7 @@ func mergeHost(name string, sites []*site) *mergedHost {
 		}
 	}
 	m.checkAliases(name)
+	m.checkRejectedSnippets(name)
 	snippets, locations := m.serverSnippets(name)
 	paths, canaries := m.mergePaths(name, locations)
 	var passthrough *routing.Rule

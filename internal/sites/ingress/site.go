@@ -25,6 +25,8 @@ type site struct {
 	backend  routing.Backend
 	edits    routing.Snippet // the edits from other annotations, which readSnippets merges into the configuration-snippet
 	server   *serverSnippet
+	// serverRejected is set if the Ingress has a server-snippet that Holt cannot apply.
+	serverRejected bool
 
 	regex, redirectTLS, passthrough bool
 	rewrite, appRoot                string

@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -102,6 +103,7 @@ func (s *site) readServerSnippet() *serverSnippet {
 		server.locations = append(server.locations, s.location(r, d, server.block))
 	}
 	if !s.accept(name, r) {
+		s.serverRejected = true
 		return nil
 	}
 	return server
@@ -154,6 +156,28 @@ func (m *mergedHost) serverSnippets(host string) (first serverSnippets, location
 		}
 	}
 	return first, locations
+}
+
+// checkRejectedSnippets warns the Ingresses that a server-snippet would have protected, if Holt could apply it. They stay open,
+// because one Ingress's mistake should not take the whole host down.
+func (m *mergedHost) checkRejectedSnippets(host string) {
+	rejected := map[string]*site{} // by namespace
+	for _, s := range m.sites {
+		if _, routed := s.paths[host]; routed && s.serverRejected {
+			rejected[s.ingress.Namespace] = cmp.Or(rejected[s.ingress.Namespace], s)
+		}
+	}
+	for _, s := range m.sites {
+		owner := rejected[s.ingress.Namespace]
+		if _, routed := s.paths[host]; !routed || owner == nil || s.notes.closed {
+			continue
+		}
+		m.problem(s, Problem{
+			Reason: AnnotationIgnored,
+			Cause:  fmt.Sprintf("%s is served without the server-snippet of the Ingress %s, which may restrict access", host, owner.ingress.Name),
+			Next:   "rewrite that snippet with the directives that Holt supports",
+		})
+	}
 }
 
 // apply returns a site's rule with the server-snippet that its namespace has on the host.
