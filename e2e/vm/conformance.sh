@@ -3,7 +3,7 @@
 
 : "${work:?}" "${HOLT_SUITE:?make vm-conformance sets it}" # work is from run.sh
 
-default_steps() { echo container_resize pod_resize pod_resources; }
+default_steps() { echo container_resize pod_resize pod_level_resize pod_resources; }
 
 # The tests run only the busybox images.
 step_install() {
@@ -33,3 +33,5 @@ step_pod_resources() { run_list pod-resources; }
 step_container_resize() { run_list container-resize; }
 
 step_pod_resize() { run_list pod-resize; }
+
+step_pod_level_resize() { run_list pod-level-resize; }
