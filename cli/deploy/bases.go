@@ -49,30 +49,46 @@ func (r *run) findBases(b *build) error {
 		dockerfile = string(content)
 	}
 	b.replacedImages = map[engine.ImageUse]string{}
+	var replacedFlags []string
 	for _, use := range engine.ImagesUsed(dockerfile, b.Args) {
-		if !b.mayReplace(use) {
+		image, flag := b.imageBehind(use)
+		if image == "" || compose.SameImage(b.Image, image) {
 			continue
 		}
-		at := slices.IndexFunc(r.builds, func(other *build) bool { return compose.SameImage(other.Image, use.Name) })
+		at := slices.IndexFunc(r.builds, func(other *build) bool { return compose.SameImage(other.Image, image) })
 		if at < 0 {
-			r.warnOfInactiveBase(b, use.Name)
+			r.warnOfInactiveBase(b, image)
 			continue
 		}
 		base := r.builds[at]
-		b.bases = append(b.bases, base)
+		if !slices.Contains(b.bases, base) {
+			b.bases = append(b.bases, base)
+			r.say("Note: the Dockerfile of %s uses %s, so it gets the new image of the service %s.", b.Service, image, base.Service)
+		}
 		b.replacedImages[use] = r.project.imageOf(base.Build).String()
-		r.say("Note: the Dockerfile of %s uses %s, so it gets the new image of the service %s.", b.Service, use.Name, base.Service)
+		replacedFlags = append(replacedFlags, flag)
 	}
+	b.Flags = slices.DeleteFunc(slices.Clone(b.Flags), func(flag string) bool { return slices.Contains(replacedFlags, flag) })
 	return nil
 }
 
-// mayReplace reports whether an image in the build's Dockerfile can stand for another service.
-func (b *build) mayReplace(use engine.ImageUse) bool {
+// imageBehind returns the image that a name in the Dockerfile stands for, or "" if it is not an image. If the Compose file
+// defines that name under additional_contexts, flag is the definition.
+func (b *build) imageBehind(use engine.ImageUse) (image, flag string) {
 	if strings.Contains(use.Text+use.Name, "=") { // the builder would take the rest for the path of a context
-		return false
+		return "", ""
 	}
-	definesIt := func(flag string) bool { return strings.HasPrefix(flag, "--build-context="+use.Name+"=") }
-	return !slices.ContainsFunc(b.Flags, definesIt) && !compose.SameImage(b.Image, use.Name)
+	for _, flag := range b.Flags {
+		source, definesIt := strings.CutPrefix(flag, "--build-context="+use.Name+"=")
+		if !definesIt {
+			continue
+		}
+		if image, isImage := strings.CutPrefix(source, "docker-image://"); isImage {
+			return image, flag
+		}
+		return "", flag
+	}
+	return use.Name, ""
 }
 
 // warnOfInactiveBase prints a warning if the image belongs to a service that no profile selects. Such a service is not built,

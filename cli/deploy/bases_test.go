@@ -13,7 +13,7 @@ import (
 const projectWithBases = `
 name: shop
 services:
-  app: {build: {dockerfile: app, additional_contexts: {shop-plain: .}}, image: myapp}
+  app: {build: {dockerfile: app, additional_contexts: {shop-plain: ., alias: "docker-image://mybase"}}, image: myapp}
   base: {build: {dockerfile: base}, image: docker.io/library/mybase}
   odd: {build: {dockerfile_inline: FROM scratch}, image: a=/home}
   plain: {build: {dockerfile_inline: FROM scratch}}
@@ -26,17 +26,19 @@ func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 		baseFirst = "base map[] app map[{%s}:holt.local/shop/base:latest]"
 	)
 	for name, c := range map[string]struct{ app, base, want string }{
-		"unrelated images":       {app: "FROM debian", want: unrelated},
-		"a base image":           {app: "FROM mybase", want: fmt.Sprintf(baseFirst, "mybase mybase")},
-		"another spelling":       {app: "ARG B=localhost/mybase\nFROM $B", want: fmt.Sprintf(baseFirst, "$B localhost/mybase")},
-		"the default name":       {base: "FROM shop-plain", want: "plain map[] base map[{shop-plain shop-plain}:holt.local/shop/plain:latest]"},
-		"another tag":            {app: "FROM mybase:1", want: unrelated},
-		"a stage with that name": {app: "FROM debian AS mybase\nFROM mybase", want: unrelated},
-		"its own name":           {app: "FROM myapp", want: unrelated},
-		"a context in the file":  {app: "FROM shop-plain", want: unrelated},
-		"a path in the name":     {app: "FROM a=/home", want: unrelated},
-		"an inactive service":    {app: "FROM shop-tools", want: "may be outdated, because the service tools is not built"},
-		"a cycle":                {app: "FROM mybase", base: "FROM myapp", want: "build on each other"},
+		"unrelated images":           {app: "FROM debian", want: unrelated},
+		"a base image":               {app: "FROM mybase", want: fmt.Sprintf(baseFirst, "mybase mybase false")},
+		"another spelling":           {app: "ARG B=localhost/mybase\nFROM $B", want: fmt.Sprintf(baseFirst, "$B localhost/mybase false")},
+		"a mount":                    {app: "FROM a\nRUN --mount=from=mybase ls", want: fmt.Sprintf(baseFirst, "mybase mybase true")},
+		"a context that is an image": {app: "FROM alias", want: fmt.Sprintf(baseFirst, "alias alias false")},
+		"the default name":           {base: "FROM shop-plain", want: "plain map[] base map[{shop-plain shop-plain false}:holt.local/shop/plain:latest]"},
+		"another tag":                {app: "FROM mybase:1", want: unrelated},
+		"a stage with that name":     {app: "FROM debian AS mybase\nFROM mybase", want: unrelated},
+		"its own name":               {app: "FROM myapp", want: unrelated},
+		"a context in the file":      {app: "FROM shop-plain", want: unrelated},
+		"a path in the name":         {app: "FROM a=/home", want: unrelated},
+		"an inactive service":        {app: "FROM shop-tools", want: "may be outdated, because the service tools is not built"},
+		"a cycle":                    {app: "FROM mybase", base: "FROM myapp", want: "build on each other"},
 	} {
 		dir := t.TempDir()
 		files := fstest.MapFS{"compose.yaml": {Data: []byte(projectWithBases)}, "app": {Data: []byte(c.app)}, "base": {Data: []byte(c.base)}}
@@ -53,6 +55,9 @@ func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 		} else {
 			for _, b := range r.builds {
 				fmt.Fprintf(&got, "%s %v ", b.Service, b.replacedImages)
+				if len(b.replacedImages) > 0 && c.app == "FROM alias" && len(b.Flags) != 1 {
+					t.Errorf("%s: the old context is still in %q", name, b.Flags)
+				}
 			}
 		}
 		if !strings.Contains(got.String(), c.want) {

@@ -67,8 +67,8 @@ type run struct {
 	// skipped marks the existing Namespaces that the deploy leaves untouched.
 	skipped   map[key]bool
 	leftovers []leftover
-	// keepOldPods names the workloads that are done, although their own spec keeps some of their old pods.
-	keepOldPods []string
+	// held names the workloads whose own spec keeps them from finishing their rollouts.
+	held []string
 }
 
 // Run deploys the project.
@@ -119,8 +119,8 @@ func Run(ctx context.Context, p *Project, o Options) error {
 }
 
 func (r *run) printResult() {
-	if len(r.keepOldPods) > 0 {
-		r.say("The project %s is applied, but older pods still run in %s.", r.project.name, strings.Join(r.keepOldPods, ", "))
+	if len(r.held) > 0 {
+		r.say("The project %s is applied, but not fully rolled out in %s.", r.project.name, strings.Join(r.held, ", "))
 		return
 	}
 	r.say("The project %s is deployed.", r.project.name)

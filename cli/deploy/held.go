@@ -49,21 +49,20 @@ func (r *run) pausedByHand(live object) observation {
 	return observation{failed: true, faulty: true, why: why}
 }
 
-// noteOldPods tells the user about a workload whose own spec keeps it from replacing its pods.
-func (r *run) noteOldPods(live object) {
-	if !hasOldPods(live) {
-		return
-	}
-	r.keepOldPods = append(r.keepOldPods, apply.Name(live))
+// noteIfHeld tells the user about a workload whose own spec keeps it from finishing its rollout.
+func (r *run) noteIfHeld(live object) {
 	var cause string
 	switch {
-	case isPaused(live):
-		cause = "your files pause it. To replace them, remove spec.paused and deploy again"
+	case isPaused(live) && !rolledOut(live):
+		cause = "your files pause it. To continue, remove that setting and deploy again"
+	case !hasOldPods(live):
+		return
 	case field[string](live, "spec.updateStrategy.type") == "OnDelete":
-		cause = "its update strategy is OnDelete. To replace them, delete them"
+		cause = "its update strategy is OnDelete. To replace its old pods, delete them"
 	default:
 		partition := field[int64](live, "spec.updateStrategy.rollingUpdate.partition")
-		cause = fmt.Sprintf("its partition is %d. To replace them, lower the partition", partition)
+		cause = fmt.Sprintf("its partition is %d. To replace its old pods, lower the partition", partition)
 	}
-	r.say("Warning: %s keeps pods of an older version, because %s.", apply.Name(live), cause)
+	r.held = append(r.held, apply.Name(live))
+	r.say("Warning: %s is not fully rolled out, because %s.", apply.Name(live), cause)
 }

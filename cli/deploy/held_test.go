@@ -38,15 +38,16 @@ func TestAHeldRolloutIsNotCalledDeployed(t *testing.T) {
 		"paused by hand, unchanged":  {"Deployment", "", paused + ", status: {replicas: 2, updatedReplicas: 2, availableReplicas: 2}", deployed},
 		"paused by hand, and broken": {"Deployment", "", paused + ", status: {replicas: 2, updatedReplicas: 2}", waits},
 		"suspended by hand":          {"Job", "", "spec: {suspend: true}", "holt patch job/web -n shop -p"},
-		"suspended in the files":     {"Job", "spec: {suspend: true}", "spec: {suspend: true}", deployed},
+		"suspended in the files":     {"Job", "spec: {suspend: true}", "spec: {suspend: true}", "not fully rolled out in job/web"},
+		"paused from the start":      {"Deployment", paused, paused, "not fully rolled out in deployment/web"},
 		"paused in the files": {"Deployment", paused, paused + oldPods,
-			"remove spec.paused and deploy again.\nThe project shop is applied, but older pods still run in deployment/web."},
+			"and deploy again.\nThe project shop is applied, but not fully rolled out in deployment/web."},
 		"OnDelete": {"StatefulSet", "", "spec: {replicas: 2, updateStrategy: {type: OnDelete}}" + oldPods, "its update strategy is OnDelete"},
 		"a partition": {"StatefulSet", "", "spec: {replicas: 2, updateStrategy: {rollingUpdate: {partition: 2}}}" + oldPods,
 			"its partition is 2"},
 		"a DaemonSet with OnDelete": {"DaemonSet", "",
 			"spec: {updateStrategy: {type: OnDelete}}, status: {desiredNumberScheduled: 1, currentNumberScheduled: 1, numberAvailable: 1}",
-			"older pods still run in daemonset/web"},
+			"not fully rolled out in daemonset/web"},
 	} {
 		var out strings.Builder
 		diagnose := func(context.Context, *client.Client, string, string, string) (whyapi.Diagnosis, error) {
@@ -57,7 +58,7 @@ func TestAHeldRolloutIsNotCalledDeployed(t *testing.T) {
 		o := r.observe(t.Context(), parseWorkload(t, c.kind, c.inFiles), workload{live: live})
 		switch {
 		case o.ready:
-			r.noteOldPods(live)
+			r.noteIfHeld(live)
 			r.printResult()
 		case o.failed:
 			out.WriteString(o.why.Findings[0].Command)

@@ -116,6 +116,15 @@ func (w *waiter) hopeless(lastStart time.Time, faultTimeout time.Duration) bool 
 	return w.last.failed || (w.last.faulty && time.Since(since) >= faultTimeout)
 }
 
+// culprits returns the pending objects that are to blame for a failed wait. One that has failed for good ends the wait at once,
+// so the others may only have lacked the time to start.
+func culprits(pending []*waiter) []*waiter {
+	if !slices.ContainsFunc(pending, func(w *waiter) bool { return w.last.failed }) {
+		return pending
+	}
+	return slices.DeleteFunc(slices.Clone(pending), func(w *waiter) bool { return !w.last.failed && w.starting() })
+}
+
 // report prints what is new about an object, and reports whether the wait for it is over.
 func (r *run) report(w *waiter, waited time.Duration) bool {
 	if w.last.ready && time.Since(w.readySince) >= w.last.steady {

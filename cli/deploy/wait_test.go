@@ -54,3 +54,20 @@ func TestWhenAWaitEnds(t *testing.T) {
 		})
 	}
 }
+
+func TestAWorkloadThatIsStillStartingIsNotBlamed(t *testing.T) {
+	observed := func(name string, o observation) *waiter {
+		w := &waiter{object: newObject(deploymentKind, "a", name)}
+		w.update(o)
+		return w
+	}
+	failed := observed("failed", observation{failed: true})
+	crashing := observed("crashing", observation{faulty: true, restarts: 1})
+	starting := observed("starting", observation{})
+	if got := names(culprits([]*waiter{failed, crashing, starting})); got != "deployment/failed, deployment/crashing" {
+		t.Errorf("after a failure, the culprits are %s", got)
+	}
+	if got := names(culprits([]*waiter{starting})); got != "deployment/starting" {
+		t.Errorf("after the timeout, the culprits are %s", got)
+	}
+}

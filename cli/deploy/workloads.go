@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
@@ -67,8 +68,11 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 	if err != nil {
 		return err
 	}
+	blamed := culprits(pending)
 	for _, w := range pending {
-		if !w.last.ready || !w.starting() { // a crashing container may happen to be ready at this moment
+		if !slices.Contains(blamed, w) {
+			r.say("%s is still starting.", apply.Name(w.object))
+		} else if !w.last.ready || !w.starting() { // a crashing container may happen to be ready at this moment
 			// explain only prints, which includes any failure to read a log.
 			r.explain(ctx, seen[w.object], w.why)
 		}
@@ -77,11 +81,11 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 	for _, u := range workloads {
 		if w, ready := seen[u]; ready {
 			r.rememberReady(w)
-			r.noteOldPods(w.live)
+			r.noteIfHeld(w.live)
 		}
 	}
 	if len(pending) > 0 {
-		return fmt.Errorf("the deploy failed at %s, so nothing was pruned: fix the problem above and deploy again", names(pending))
+		return fmt.Errorf("the deploy failed at %s, so nothing was pruned: fix the problem above and deploy again", names(blamed))
 	}
 	return nil
 }

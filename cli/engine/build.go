@@ -112,17 +112,25 @@ func buildArguments(b Build, kind builder) []string {
 	return slices.Concat(args, pairs("--build-arg", b.Args), pairs("--label", b.Labels), b.Flags, []string{"--", b.Context})
 }
 
-// contextArguments replaces images with named contexts. Buildah looks up the word after FROM before it replaces the variables
-// in it, so it needs a context for that spelling too. Buildx would reject such a name.
+// contextArguments replaces images with named contexts.
+//
+// Buildah looks up the word after FROM before it replaces the variables in it, so it needs a context for that spelling too.
+// Buildx would reject such a name. Buildah's cache also ignores the content of a mounted image, so it must not be used for one.
 func contextArguments(replaced map[ImageUse]string, kind builder) []string {
 	contexts := map[string]string{}
+	cacheIsUnsafe := false
 	for use, image := range replaced {
 		contexts[use.Name] = "docker-image://" + image
 		if kind == buildah {
 			contexts[use.Text] = "docker-image://" + image
+			cacheIsUnsafe = cacheIsUnsafe || use.Mounted
 		}
 	}
-	return pairs("--build-context", contexts)
+	args := pairs("--build-context", contexts)
+	if cacheIsUnsafe {
+		args = append(args, "--no-cache=true")
+	}
+	return args
 }
 
 // pairs sorts the options, because their order is part of the cache's key.

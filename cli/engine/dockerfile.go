@@ -1,11 +1,11 @@
 package engine
 
 import (
-	"cmp"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/compose-spec/compose-go/v2/template"
 )
 
 var (
@@ -19,6 +19,8 @@ var (
 type ImageUse struct {
 	// Text is the word in the Dockerfile, and Name is the same word with its variables replaced.
 	Text, Name string
+	// Mounted is set if a RUN instruction mounts the image.
+	Mounted bool
 }
 
 // ImagesUsed returns the images that a Dockerfile uses with the given build arguments. It does not validate the Dockerfile,
@@ -59,14 +61,14 @@ func (s *imageScan) instruction(name string, words []string) {
 			s.declare(word)
 		}
 	case name == "FROM" && len(operands) > 0:
-		s.use(operands[0])
+		s.use(operands[0], false)
 		if len(operands) == 3 { // FROM IMAGE AS STAGE
 			s.stages = append(s.stages, strings.ToLower(operands[2]))
 		}
 	case name == "COPY", name == "RUN":
 		for _, option := range words[:options] {
 			if match := fromOption.FindStringSubmatch(option); match != nil {
-				s.use(match[1])
+				s.use(match[1], name == "RUN")
 			}
 		}
 	}
@@ -81,8 +83,8 @@ func (s *imageScan) declare(declaration string) {
 	s.variables[name] = value
 }
 
-func (s *imageScan) use(word string) {
-	use := ImageUse{Text: word, Name: s.expand(word)}
+func (s *imageScan) use(word string, mounted bool) {
+	use := ImageUse{Text: word, Name: s.expand(word), Mounted: mounted}
 	if use.Name != "" && !slices.Contains(s.uses, use) {
 		s.uses = append(s.uses, use)
 	}
@@ -91,13 +93,18 @@ func (s *imageScan) use(word string) {
 // maxWord is longer than any image's name. Without it, ARGs that repeat each other could grow exponentially.
 const maxWord = 1024
 
-// expand removes a word's quotes, and replaces $NAME, ${NAME} and ${NAME:-DEFAULT}.
+// expand removes a word's quotes, and replaces its variables. It returns "" if it does not understand the word.
 func (s *imageScan) expand(word string) string {
-	expanded := os.Expand(strings.Trim(word, `"'`), func(expression string) string {
-		name, fallback, _ := strings.Cut(expression, ":-")
-		return cmp.Or(s.variables[name], fallback)
-	})
-	if len(expanded) > maxWord {
+	lookup := func(name string) (string, bool) {
+		value, ok := s.variables[name]
+		return value, ok
+	}
+	if len(word) > maxWord {
+		return ""
+	}
+	// Compose files and Dockerfiles share the shell's syntax for defaults and alternatives.
+	expanded, err := template.SubstituteWithOptions(strings.Trim(word, `"'`), lookup, template.WithoutLogging)
+	if err != nil || len(expanded) > maxWord {
 		return ""
 	}
 	return expanded

@@ -11,6 +11,7 @@ var imagesOfDockerfiles = map[string]string{
 	"\ufefffrom --platform=$BUILDPLATFORM base as b\r\nFROM B\r\n":        "base",
 	"# FROM comment\nFROM \\\n # another\n  base":                         "base",
 	"ARG TAG=1 NAME=\"base\"\nARG UNSET\nFROM $NAME:${TAG}${UNSET:-x}":    "base:1x",
+	"ARG X=1\nFROM ${X:+base}\nFROM ${UNSET:-${X}}":                       "base 1",
 	"ARG GIVEN=default\nFROM $GIVEN\nARG LATE=a\nFROM b$LATE":             "given b",
 	"FROM a AS s\nFROM a\nCOPY --chown=1 --from=b x y\nCOPY --from=s x y": "a b",
 	"FROM a\nRUN --mount=type=bind,from=b,target=/x tool --from=c":        "a b",
@@ -29,10 +30,10 @@ func TestImagesUsed(t *testing.T) {
 }
 
 func TestReplacedImagesBecomeNamedContexts(t *testing.T) {
-	replaced := map[ImageUse]string{{Text: "$BASE", Name: "base"}: "new", {Text: "base", Name: "base"}: "new"}
+	replaced := map[ImageUse]string{{Text: "$BASE", Name: "base"}: "new", {Text: "base", Name: "base", Mounted: true}: "new"}
 	for kind, want := range map[builder]string{
 		buildx:  "--build-context=base=docker-image://new",
-		buildah: "--build-context=$BASE=docker-image://new --build-context=base=docker-image://new",
+		buildah: "--build-context=$BASE=docker-image://new --build-context=base=docker-image://new --no-cache=true",
 	} {
 		if got := strings.Join(contextArguments(replaced, kind), " "); got != want {
 			t.Errorf("builder %d gets %s, want %s", kind, got, want)
