@@ -184,7 +184,7 @@ func buildFlags(at key, b *types.BuildConfig) (flags []string) {
 	for name, context := range b.AdditionalContexts {
 		// A rejection makes Load fail, so no builder ever gets the flag that is added below.
 		if strings.HasPrefix(context, types.ServicePrefix) {
-			at.at("additional_contexts", name).reject("Holt builds each service separately: use a multi-stage Dockerfile instead")
+			at.at("additional_contexts", name).reject("Holt does not support service: here, so give that service an image name and write docker-image://NAME")
 		}
 		if strings.Contains(name, "=") {
 			at.at("additional_contexts", name).reject("builders do not accept = in the name of a context: rename it")

@@ -72,6 +72,9 @@ func (r *run) findBases(b *build) error {
 	return nil
 }
 
+// imageSchemes mark a build context that is an image. Docker knows only the first.
+var imageSchemes = []string{"docker-image", "container-image", "docker"}
+
 // imageBehind returns the image that a name in the Dockerfile stands for, or "" if it is not an image. If the Compose file
 // defines that name under additional_contexts, flag is the definition.
 func (b *build) imageBehind(use engine.ImageUse) (image, flag string) {
@@ -83,7 +86,8 @@ func (b *build) imageBehind(use engine.ImageUse) (image, flag string) {
 		if !definesIt {
 			continue
 		}
-		if image, isImage := strings.CutPrefix(source, "docker-image://"); isImage {
+		scheme, image, _ := strings.Cut(source, "://")
+		if slices.Contains(imageSchemes, scheme) {
 			return image, flag
 		}
 		return "", flag

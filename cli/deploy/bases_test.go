@@ -13,7 +13,11 @@ import (
 const projectWithBases = `
 name: shop
 services:
-  app: {build: {dockerfile: app, additional_contexts: {shop-plain: ., alias: "docker-image://mybase"}}, image: myapp}
+  app:
+    image: myapp
+    build:
+      dockerfile: app
+      additional_contexts: {shop-plain: ., alias: "docker-image://mybase", podman: "container-image://mybase"}
   base: {build: {dockerfile: base}, image: docker.io/library/mybase}
   odd: {build: {dockerfile_inline: FROM scratch}, image: a=/home}
   plain: {build: {dockerfile_inline: FROM scratch}}
@@ -31,6 +35,7 @@ func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 		"another spelling":           {app: "ARG B=localhost/mybase\nFROM $B", want: fmt.Sprintf(baseFirst, "$B localhost/mybase false")},
 		"a mount":                    {app: "FROM a\nRUN --mount=from=mybase ls", want: fmt.Sprintf(baseFirst, "mybase mybase true")},
 		"a context that is an image": {app: "FROM alias", want: fmt.Sprintf(baseFirst, "alias alias false")},
+		"Podman's spelling of that":  {app: "FROM podman", want: fmt.Sprintf(baseFirst, "podman podman false")},
 		"the default name":           {base: "FROM shop-plain", want: "plain map[] base map[{shop-plain shop-plain false}:holt.local/shop/plain:latest]"},
 		"another tag":                {app: "FROM mybase:1", want: unrelated},
 		"a stage with that name":     {app: "FROM debian AS mybase\nFROM mybase", want: unrelated},
@@ -43,7 +48,7 @@ func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 		dir := t.TempDir()
 		files := fstest.MapFS{"compose.yaml": {Data: []byte(projectWithBases)}, "app": {Data: []byte(c.app)}, "base": {Data: []byte(c.base)}}
 		testkit.Must(t, os.CopyFS(dir, files))
-		project, err := Load(t.Context(), Source{Path: dir})
+		project, err := Load(t.Context(), Source{Path: dir, Allow: func([]string) error { return nil }})
 		testkit.Must(t, err)
 		var got strings.Builder
 		r := &run{Options: Options{Out: &got}, project: project}
@@ -55,8 +60,10 @@ func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 		} else {
 			for _, b := range r.builds {
 				fmt.Fprintf(&got, "%s %v ", b.Service, b.replacedImages)
-				if len(b.replacedImages) > 0 && c.app == "FROM alias" && len(b.Flags) != 1 {
-					t.Errorf("%s: the old context is still in %q", name, b.Flags)
+				for use := range b.replacedImages {
+					if strings.Contains(fmt.Sprint(b.Flags), "="+use.Name+"=") {
+						t.Errorf("%s: the old context is still in %q", name, b.Flags)
+					}
 				}
 			}
 		}
