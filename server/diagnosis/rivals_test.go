@@ -40,6 +40,13 @@ func findingWith(t *testing.T, c *ct.Cluster, may func(string, fsm.Key) bool, re
 	return whyapi.Finding{}
 }
 
+func TestAnIngressWhoseServiceHasNoPorts(t *testing.T) {
+	c := ct.New(t)
+	c.Create(ingress.NewClass(true), ingresstest.New("mine", "Prefix h.example/ web"))
+	c.Put(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "web"}})
+	findingWith(t, c, nil, siteingress.Resource, "add the port to the Service, which has none")
+}
+
 func TestAnIngressShowsItsRivalOnlyToCallersWhoMayGetIt(t *testing.T) {
 	for rule, cause := range map[string]string{
 		"Prefix h.example/ a": "belongs to the older ",
