@@ -3,7 +3,7 @@
 
 : "${work:?}" "${HOLT_SUITE:?make vm-conformance sets it}" # work is from run.sh
 
-default_steps() { echo container_resize pod_resize pod_level_resize pod_resources; }
+default_steps() { echo container_resize pod_resize pod_level_resize pod_resources burstable_pods; }
 
 # The tests run only the busybox images.
 step_install() {
@@ -29,6 +29,8 @@ run_list() {
 }
 
 step_pod_resources() { run_list pod-resources; }
+
+step_burstable_pods() { run_list burstable-pods; }
 
 step_container_resize() { run_list container-resize; }
 
