@@ -61,6 +61,10 @@ func (r *run) findBases(b *build) error {
 			continue
 		}
 		base := r.builds[at]
+		if use.IsAlsoStage {
+			return fmt.Errorf("in the Dockerfile of %s, %s is both a stage and the image of the service %s: rename the stage",
+				b.Service, use.Name, base.Service)
+		}
 		if !slices.Contains(b.bases, base) {
 			b.bases = append(b.bases, base)
 			r.say("Note: the Dockerfile of %s uses %s, so it gets the new image of the service %s.", b.Service, image, base.Service)

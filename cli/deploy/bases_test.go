@@ -27,7 +27,7 @@ services:
 func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 	const (
 		unrelated = "app map[] base map[] odd map[] plain map[]"
-		baseFirst = "base map[] app map[{%s}:holt.local/shop/base:latest]"
+		baseFirst = "base map[] app map[{%s false}:holt.local/shop/base:latest]"
 	)
 	for name, c := range map[string]struct{ app, base, want string }{
 		"unrelated images":           {app: "FROM debian", want: unrelated},
@@ -36,9 +36,10 @@ func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 		"a mount":                    {app: "FROM a\nRUN --mount=from=mybase ls", want: fmt.Sprintf(baseFirst, "mybase mybase true")},
 		"a context that is an image": {app: "FROM alias", want: fmt.Sprintf(baseFirst, "alias alias false")},
 		"Podman's spelling of that":  {app: "FROM podman", want: fmt.Sprintf(baseFirst, "podman podman false")},
-		"the default name":           {base: "FROM shop-plain", want: "plain map[] base map[{shop-plain shop-plain false}:holt.local/shop/plain:latest]"},
+		"the default name":           {base: "FROM shop-plain", want: "plain map[] base map[{shop-plain shop-plain false false}:holt.local/shop/plain:latest]"},
 		"another tag":                {app: "FROM mybase:1", want: unrelated},
 		"a stage with that name":     {app: "FROM debian AS mybase\nFROM mybase", want: unrelated},
+		"both a stage and a base":    {app: "FROM mybase AS mybase", want: "rename the stage"},
 		"its own name":               {app: "FROM myapp", want: unrelated},
 		"a context in the file":      {app: "FROM shop-plain", want: unrelated},
 		"a path in the name":         {app: "FROM a=/home", want: unrelated},

@@ -21,6 +21,8 @@ type ImageUse struct {
 	Text, Name string
 	// Mounted is set if a RUN instruction mounts the image.
 	Mounted bool
+	// IsAlsoStage is set if a later stage has the same name, as in FROM base AS base. A named context would replace that stage.
+	IsAlsoStage bool
 }
 
 // ImagesUsed returns the images that a Dockerfile uses with the given build arguments. It does not validate the Dockerfile,
@@ -36,11 +38,13 @@ func ImagesUsed(dockerfile string, args map[string]string) []ImageUse {
 			scan.instruction(strings.ToUpper(words[0]), words[1:])
 		}
 	}
-	isStage := func(use ImageUse) bool { return slices.Contains(scan.stages, strings.ToLower(use.Name)) }
-	return slices.DeleteFunc(scan.uses, isStage)
+	for i, use := range scan.uses {
+		scan.uses[i].IsAlsoStage = scan.isStage(use.Name)
+	}
+	return scan.uses
 }
 
-// imageScan collects the names in a Dockerfile that stand for an image or a stage.
+// imageScan collects the images and the stages of a Dockerfile.
 type imageScan struct {
 	args map[string]string
 	// variables are the ARGs before the first FROM. Later ones do not apply to a FROM.
@@ -83,9 +87,11 @@ func (s *imageScan) declare(declaration string) {
 	s.variables[name] = value
 }
 
+func (s *imageScan) isStage(name string) bool { return slices.Contains(s.stages, strings.ToLower(name)) }
+
 func (s *imageScan) use(word string, mounted bool) {
 	use := ImageUse{Text: word, Name: s.expand(word), Mounted: mounted}
-	if use.Name != "" && !slices.Contains(s.uses, use) {
+	if use.Name != "" && !s.isStage(use.Name) && !slices.Contains(s.uses, use) {
 		s.uses = append(s.uses, use)
 	}
 }
