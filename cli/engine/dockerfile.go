@@ -87,7 +87,9 @@ func (s *imageScan) declare(declaration string) {
 	s.variables[name] = value
 }
 
-func (s *imageScan) isStage(name string) bool { return slices.Contains(s.stages, strings.ToLower(name)) }
+func (s *imageScan) isStage(name string) bool {
+	return slices.Contains(s.stages, strings.ToLower(name))
+}
 
 func (s *imageScan) use(word string, mounted bool) {
 	use := ImageUse{Text: word, Name: s.expand(word), Mounted: mounted}
