@@ -49,7 +49,7 @@ func FuzzImagesUsed(f *testing.F) {
 	f.Fuzz(func(t *testing.T, dockerfile string) {
 		invalid := func(use ImageUse) bool { return use.Name == "" || len(use.Name) > maxWord }
 		if got := ImagesUsed(dockerfile, nil); slices.ContainsFunc(got, invalid) {
-			t.Errorf("%q uses %q", dockerfile, got)
+			t.Errorf("%q uses %+v", dockerfile, got)
 		}
 	})
 }
