@@ -24,8 +24,8 @@ metadata:
 spec:
   policyName: quick-cgroup-check
 ---
-# Holt applies a seccomp filter by default, and runc compiles it inside the container's cgroup at every exec. Under emulation and
-# with 2% of a CPU, that takes most of a minute. This policy gives pods Kubernetes' default instead, which is no filter.
+# Holt applies a seccomp filter by default, and runc compiles it inside the container's cgroup at every exec. The tests' pods
+# have only 2% of an emulated CPU, so this policy spares them that work. It gives them Kubernetes' default, which is no filter.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:
