@@ -29,7 +29,8 @@ func (r *run) linkBuilds(context.Context) error {
 	for len(remaining) > 0 {
 		next := slices.IndexFunc(remaining, func(b *build) bool { return !slices.ContainsFunc(b.bases, isUnbuilt) })
 		if next < 0 {
-			return fmt.Errorf("the service %s builds on images that build on each other: change a Dockerfile, or rename an image", remaining[0].Service)
+			return fmt.Errorf("cannot build the service %s, because the Dockerfiles use each other's images in a cycle: "+
+				"change a Dockerfile, or rename an image", remaining[0].Service)
 		}
 		ordered = append(ordered, remaining[next])
 		remaining = slices.Delete(remaining, next, next+1)

@@ -44,7 +44,7 @@ func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 		"a context in the file":      {app: "FROM shop-plain", want: unrelated},
 		"a path in the name":         {app: "FROM a=/home", want: unrelated},
 		"an inactive service":        {app: "FROM shop-tools", want: "may be outdated, because the service tools is not built"},
-		"a cycle":                    {app: "FROM mybase", base: "FROM myapp", want: "build on each other"},
+		"a cycle":                    {app: "FROM mybase", base: "FROM myapp", want: "in a cycle"},
 	} {
 		dir := t.TempDir()
 		files := fstest.MapFS{"compose.yaml": {Data: []byte(projectWithBases)}, "app": {Data: []byte(c.app)}, "base": {Data: []byte(c.base)}}

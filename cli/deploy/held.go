@@ -14,12 +14,11 @@ func isPaused(u object) bool {
 
 // hasOldPods reports whether a live workload's status counts pods that are not of its current template.
 func hasOldPods(u object) bool {
-	count := func(name string) int64 { return field[int64](u, "status."+name) }
 	switch {
 	case is(u, deploymentKind, statefulSetKind):
-		return count("replicas") > count("updatedReplicas")
+		return statusCount(u, "replicas") > statusCount(u, "updatedReplicas")
 	case is(u, daemonSetKind):
-		return count("currentNumberScheduled") > count("updatedNumberScheduled")
+		return statusCount(u, "currentNumberScheduled") > statusCount(u, "updatedNumberScheduled")
 	}
 	return false
 }
@@ -30,7 +29,7 @@ func isStuckInPause(u object) bool {
 	if !isPaused(u) || !observed(u) {
 		return false
 	}
-	return is(u, jobKind) || hasOldPods(u) || field[int64](u, "status.updatedReplicas") == 0
+	return is(u, jobKind) || hasOldPods(u) || statusCount(u, "updatedReplicas") == 0
 }
 
 // pausedByHand fails a workload that is paused in the cluster, but not in the files. The deploy does not resume it, because
@@ -51,6 +50,7 @@ func (r *run) pausedByHand(live object) observation {
 
 // noteIfHeld tells the user about a workload whose own spec keeps it from finishing its rollout.
 func (r *run) noteIfHeld(live object) {
+	partition := field[int64](live, "spec.updateStrategy.rollingUpdate.partition")
 	var cause string
 	switch {
 	case isPaused(live) && !rolledOut(live):
@@ -59,9 +59,10 @@ func (r *run) noteIfHeld(live object) {
 		return
 	case field[string](live, "spec.updateStrategy.type") == "OnDelete":
 		cause = "its update strategy is OnDelete. To replace its old pods, delete them"
-	default:
-		partition := field[int64](live, "spec.updateStrategy.rollingUpdate.partition")
+	case partition > 0:
 		cause = fmt.Sprintf("its partition is %d. To replace its old pods, lower the partition", partition)
+	default: // the old pods are surplus, and already on their way out
+		return
 	}
 	r.held = append(r.held, apply.Name(live))
 	r.say("Warning: %s is not fully rolled out, because %s.", apply.Name(live), cause)

@@ -45,6 +45,8 @@ func TestAHeldRolloutIsNotCalledDeployed(t *testing.T) {
 		"OnDelete": {"StatefulSet", "", "spec: {replicas: 2, updateStrategy: {type: OnDelete}}" + oldPods, "its update strategy is OnDelete"},
 		"a partition": {"StatefulSet", "", "spec: {replicas: 2, updateStrategy: {rollingUpdate: {partition: 2}}}" + oldPods,
 			"its partition is 2"},
+		"an old pod that is being scaled away": {"StatefulSet", "",
+			"spec: {replicas: 1}, status: {replicas: 2, updatedReplicas: 1, availableReplicas: 1}", deployed},
 		"a DaemonSet with OnDelete": {"DaemonSet", "",
 			"spec: {updateStrategy: {type: OnDelete}}, status: {desiredNumberScheduled: 1, currentNumberScheduled: 1, numberAvailable: 1}",
 			"not fully rolled out in daemonset/web"},

@@ -195,25 +195,27 @@ func observed(u object) bool {
 
 // rolledOut reports whether a rollout has finished, or has gone as far as its update strategy allows.
 func rolledOut(u object) bool {
-	count := func(name string) int64 { return field[int64](u, "status."+name) }
 	want := field[int64](u, "spec.replicas")
 	onDelete := field[string](u, "spec.updateStrategy.type") == "OnDelete"
 	switch {
 	case !observed(u):
 		return false
 	case is(u, deploymentKind):
-		return count("updatedReplicas") == want && count("replicas") == want && count("availableReplicas") == want
+		return statusCount(u, "updatedReplicas") == want && statusCount(u, "replicas") == want && statusCount(u, "availableReplicas") == want
 	case is(u, statefulSetKind):
 		held := field[int64](u, "spec.updateStrategy.rollingUpdate.partition")
-		return count("availableReplicas") == want && (onDelete || count("updatedReplicas") >= want-held)
+		return statusCount(u, "availableReplicas") == want && (onDelete || statusCount(u, "updatedReplicas") >= want-held)
 	case is(u, daemonSetKind):
-		want = count("desiredNumberScheduled")
-		return count("numberAvailable") >= want && (onDelete || count("updatedNumberScheduled") >= want)
+		want = statusCount(u, "desiredNumberScheduled")
+		return statusCount(u, "numberAvailable") >= want && (onDelete || statusCount(u, "updatedNumberScheduled") >= want)
 	case is(u, jobKind):
 		return hasCondition(u, "Complete")
 	}
 	return hasCondition(u, "Ready") || field[string](u, "status.phase") == string(corev1.PodSucceeded)
 }
+
+// statusCount returns one of the pod counts in a workload's status.
+func statusCount(u object, name string) int64 { return field[int64](u, "status."+name) }
 
 // hasFailed reports whether a Job or a pod has failed. It ignores a Deployment's exceeded progress deadline, which may be
 // left over from an earlier deploy.
