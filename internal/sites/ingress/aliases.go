@@ -41,7 +41,7 @@ func aliases(in *networkingv1.Ingress) map[string]string {
 func (m *mergedHost) checkAliases(host string) {
 	var guarded []*site
 	for _, s := range m.sites {
-		if _, routed := s.paths[host]; routed && s.restrictsAccess() {
+		if s.routes(host) && s.restrictsAccess() {
 			guarded = append(guarded, s)
 		}
 	}
@@ -75,7 +75,7 @@ func (m *mergedHost) checkAliases(host string) {
 // firstWithout returns the first site that has no rule for the host, or nil.
 func firstWithout(sites []*site, host string) *site {
 	for _, s := range sites {
-		if _, routed := s.paths[host]; !routed {
+		if !s.routes(host) {
 			return s
 		}
 	}

@@ -7,6 +7,9 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
+// regexOperators are the special characters of a regular expression, apart from the dot, which is also common in plain paths.
+const regexOperators = `\+*?()|[]{}^$`
+
 // checkLiteralPaths warns about paths that look like regular expressions, on a host where only other Ingresses use them. In
 // ingress-nginx one Ingress turns them on for the whole host, so a migrated Ingress may lack the annotation. Its requests would
 // then reach a broader path, without its access rules.
@@ -14,7 +17,7 @@ func (m *mergedHost) checkLiteralPaths(host string, paths []path) {
 	warned := map[*site]bool{}
 	for _, p := range paths {
 		isLiteral := !p.location && p.rule.Match.PathType != routing.PathRegex
-		looksLikePattern := strings.ContainsAny(p.text, `\+*?()|[]{}^$`) // a dot is common in plain paths
+		looksLikePattern := strings.ContainsAny(p.text, regexOperators)
 		if !isLiteral || !looksLikePattern || warned[p.site] {
 			continue
 		}

@@ -44,7 +44,7 @@ func mergeHost(name string, sites []*site) *mergedHost {
 	var clientAuthSite *site // the first site that asks clients for certificates
 	tls := false
 	for _, s := range sites {
-		_, routed := s.paths[name]
+		routed := s.routes(name)
 		host.Final = host.Final || routed && name != ""
 		tls = tls || s.tls.lists(name)
 		if clientAuthSite == nil && routed && s.clientAuth != nil && isExact(name) {
@@ -215,11 +215,11 @@ func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, ca
 // without rules comes first.
 func fallbackOf(host string, sites []*site) (found *site) {
 	for _, s := range sites {
-		switch _, routed := s.paths[host]; {
+		switch {
 		case s.fallback == nil, s.canary != nil:
 		case len(s.paths) == 0 && (host == "" || found == nil):
 			return s
-		case found == nil && (routed || host == ""):
+		case found == nil && (s.routes(host) || host == ""):
 			found = s
 		}
 	}

@@ -44,6 +44,12 @@ type site struct {
 	authServiceProblem string
 }
 
+// routes reports whether the Ingress has a rule for the host, with or without paths.
+func (s *site) routes(host string) bool {
+	_, found := s.paths[host]
+	return found
+}
+
 // path is a rule with the path that the Ingress gave it.
 type path struct {
 	text                 string
@@ -178,7 +184,7 @@ func (s *site) redirectToTarget(rule *routing.Rule) {
 // literalPrefix returns the text before the first special character of a regular expression. If that character makes the
 // one before it optional, that one is left out too.
 func literalPrefix(pattern string) string {
-	end := strings.IndexAny(pattern+"(", `\.+*?()|[]{}^$`)
+	end := strings.IndexAny(pattern+"(", "."+regexOperators)
 	lastIsOptional := end > 1 && end < len(pattern) && strings.IndexByte("*?{", pattern[end]) >= 0
 	if lastIsOptional {
 		_, size := utf8.DecodeLastRuneInString(pattern[:end])

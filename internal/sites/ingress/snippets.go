@@ -142,8 +142,7 @@ type serverSnippets map[string]*site
 func (m *mergedHost) serverSnippets(host string) (first serverSnippets, locations []path) {
 	fallback := fallbackOf(host, m.sites)
 	for _, s := range m.sites {
-		_, routed := s.paths[host]
-		servesHost := routed || s == fallback
+		servesHost := s.routes(host) || s == fallback
 		if s.server == nil || s.canary != nil || !servesHost {
 			continue
 		}
@@ -163,13 +162,13 @@ func (m *mergedHost) serverSnippets(host string) (first serverSnippets, location
 func (m *mergedHost) checkRejectedSnippets(host string) {
 	rejected := map[string]*site{} // by namespace
 	for _, s := range m.sites {
-		if _, routed := s.paths[host]; routed && s.serverRejected {
+		if s.routes(host) && s.serverRejected {
 			rejected[s.ingress.Namespace] = cmp.Or(rejected[s.ingress.Namespace], s)
 		}
 	}
 	for _, s := range m.sites {
 		owner := rejected[s.ingress.Namespace]
-		if _, routed := s.paths[host]; !routed || owner == nil || s.notes.closed {
+		if !s.routes(host) || owner == nil || s.notes.closed {
 			continue
 		}
 		m.problem(s, Problem{

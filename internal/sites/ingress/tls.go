@@ -78,7 +78,7 @@ func (m *mergedHost) certificates(host string) []string {
 func (m *mergedHost) spareCertificates(host string, listed []string) []string {
 	var keys []string
 	for _, s := range m.sites {
-		if _, routed := s.paths[host]; !routed || host == "" || s.tls.byHost[host] != nil {
+		if !s.routes(host) || host == "" || s.tls.byHost[host] != nil {
 			continue
 		}
 		for _, name := range s.tls.all {

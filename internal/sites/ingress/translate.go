@@ -225,7 +225,7 @@ func (t *Translator) assignHosts(r *Result, others []Claim) []*hostState {
 	claims := settle(requested, others)
 	for _, s := range t.sites {
 		r.report(s, s.notes.problems...)
-		if _, hostless := s.paths[""]; hostless || s.fallback != nil && (!s.exactHosts || len(s.paths) == 0) {
+		if s.routes("") || s.fallback != nil && (!s.exactHosts || len(s.paths) == 0) {
 			assign("", s)
 		}
 		for _, c := range s.claims {
