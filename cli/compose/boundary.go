@@ -38,7 +38,7 @@ func newBoundary(dir string) boundary {
 		if contains(parent, b.home) {
 			break
 		}
-		_, err := os.Lstat(filepath.Join(parent, ".git"))
+		err := checkRepository(parent)
 		if err == nil {
 			b.root = parent
 		}
@@ -47,6 +47,17 @@ func newBoundary(dir string) boundary {
 		}
 	}
 	return b
+}
+
+// checkRepository fails with fs.ErrNotExist unless dir is the top of a git work tree. Like Git, it ignores a .git directory
+// that has no HEAD.
+func checkRepository(dir string) error {
+	info, err := os.Lstat(filepath.Join(dir, ".git"))
+	if err != nil || !info.IsDir() {
+		return err
+	}
+	_, err = os.Lstat(filepath.Join(dir, ".git", "HEAD"))
+	return err
 }
 
 // targets returns where a path may lead. A program that opens link/../file gets another file if it cleans the path first.

@@ -209,8 +209,9 @@ func TestBoundary(t *testing.T) {
 	}{
 		{"no repository", "", "home/code/shop", true},
 		{"a repository", "home/code/.git/HEAD", "home/code/shop", false},
+		{"a .git directory that is no repository", "home/code/.git/config", "home/code/shop", true},
 		{"a work tree", "home/code/.git", "home/code/shop", false},
-		{"the project's own repository", "home/code/shop/.git/config", "home/code/shop", true},
+		{"the project's own repository", "home/code/shop/.git/HEAD", "home/code/shop", true},
 		{"the home directory is the repository", "home/.git/HEAD", "home/code/shop", true},
 		{"the repository contains the home directory", ".git/HEAD", "srv/shop", true},
 	} {
