@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -51,21 +52,43 @@ func (t *translation) builtImage(service, image string) string {
 
 func (s *service) image() {
 	s.pullPolicy()
-	builder := slices.IndexFunc(s.t.services, func(other *service) bool {
-		return other.Build != nil && SameImage(other.Image, s.Image)
-	})
+	builders := s.t.buildersOf(s.Image)
 	switch {
 	case s.Build != nil:
 		s.w.builtBy = s.Name
 		s.t.out.Builds = append(s.t.out.Builds, s.build())
 	case s.Image == "":
 		s.reject("the service has no image: add an \"image\" or \"build\" key")
-	case builder >= 0:
-		s.w.builtBy = s.t.services[builder].Name
+	case len(builders) > 0:
+		s.useImageOf(builders)
 	case strings.ContainsAny(s.Image, " \t\n") || strings.Trim(s.Image, ":/@") != s.Image:
 		s.at("image").reject("%.200q is not the name of an image: correct it, or set its variables", s.Image)
 	default:
 		s.container.Image = s.Image
+	}
+}
+
+// buildersOf returns the services that build an image with this name.
+func (t *translation) buildersOf(image string) []*service {
+	var builders []*service
+	for _, s := range t.services {
+		if s.Build != nil && SameImage(s.Image, image) {
+			builders = append(builders, s)
+		}
+	}
+	return builders
+}
+
+// useImageOf makes the service run the image of the first builder. In Docker it would be that of the last build to finish.
+func (s *service) useImageOf(builders []*service) {
+	first := builders[0]
+	s.w.builtBy = first.Name
+	for _, other := range builders[1:] {
+		if !reflect.DeepEqual(first.Build, other.Build) {
+			s.at("image").note("the services %s and %s build different images with this name, and this service runs that of %[1]s: "+
+				"to choose, rename one of the images", first.Name, other.Name)
+			return
+		}
 	}
 }
 
