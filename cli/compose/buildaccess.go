@@ -21,6 +21,7 @@ func requestBuildAccess(at key, b *types.BuildConfig) {
 			at.at("extra_hosts").requestForDeploy("gives a build the address of this machine")
 		}
 	}
+	requestProxyLogins(at)
 	for _, ssh := range b.SSH {
 		requestSSH(at.at("ssh"), ssh)
 	}
@@ -55,6 +56,19 @@ func requestBuildAccess(at key, b *types.BuildConfig) {
 		cache := engine.ParseCache(text)
 		if cache.Type != engine.InlineCache {
 			at.at("cache_to").requestForDeploy("writes the build cache %s", cache)
+		}
+	}
+}
+
+// proxyVariables are the variables that Podman and Buildah pass from the shell to every build, in either case.
+var proxyVariables = []string{"http_proxy", "https_proxy", "ftp_proxy"}
+
+// requestProxyLogins requests the shell's proxy settings if they contain a user name or password.
+func requestProxyLogins(at key) {
+	for _, name := range sorted(at.r.shell) {
+		hasLogin := strings.Contains(at.r.shell[name], "@")
+		if hasLogin && slices.Contains(proxyVariables, strings.ToLower(name)) {
+			at.requestForDeploy("runs a build that may get the login in your shell's %s", name)
 		}
 	}
 }

@@ -128,6 +128,13 @@ func TestNothingOutsideIsReadWithoutConsent(t *testing.T) {
 	}
 }
 
+func TestAProxyLoginNeedsConsent(t *testing.T) {
+	_, project := newHome(t, buildWith+"}}}")
+	shell := []string{"HTTPS_PROXY=http://ada:hunter2@proxy.test", "http_proxy=http://proxy.test", "EMAIL=ada@a.test"}
+	got := firstRequests(t, Options{Dir: project, Env: shell})
+	expect(t, got, "the login in your shell's HTTPS_PROXY\n! hunter2\n! http_proxy\n! EMAIL")
+}
+
 func TestBuildsVariablesAndNodeAccessNeedConsent(t *testing.T) {
 	const variable = "uses the variable TOKEN from your shell"
 	for archive, want := range map[string]string{
