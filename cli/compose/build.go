@@ -60,7 +60,7 @@ func (s *service) image() {
 	case s.Image == "":
 		s.reject("the service has no image: add an \"image\" or \"build\" key")
 	case len(builders) > 0:
-		s.useImageOf(builders)
+		s.w.builtBy = chooseBuilder(s.at("image"), builders)
 	case strings.ContainsAny(s.Image, " \t\n") || strings.Trim(s.Image, ":/@") != s.Image:
 		s.at("image").reject("%.200q is not the name of an image: correct it, or set its variables", s.Image)
 	default:
@@ -72,24 +72,24 @@ func (s *service) image() {
 func (t *translation) buildersOf(image string) []*service {
 	var builders []*service
 	for _, s := range t.services {
-		if s.Build != nil && SameImage(s.Image, image) {
+		if s.Build != nil && SameImage(t.builtImage(s.Name, s.Image), image) {
 			builders = append(builders, s)
 		}
 	}
 	return builders
 }
 
-// useImageOf makes the service run the image of the first builder. In Docker it would be that of the last build to finish.
-func (s *service) useImageOf(builders []*service) {
+// chooseBuilder returns the name of the first builder. Docker would use the image of whichever build finishes last.
+func chooseBuilder(at key, builders []*service) string {
 	first := builders[0]
-	s.w.builtBy = first.Name
 	for _, other := range builders[1:] {
 		if !reflect.DeepEqual(first.Build, other.Build) {
-			s.at("image").note("the services %s and %s build different images with this name, and this service runs that of %[1]s: "+
+			at.note("the services %s and %s build different images with this name, and Holt uses that of %[1]s: "+
 				"to choose, rename one of the images", first.Name, other.Name)
-			return
+			break
 		}
 	}
+	return first.Name
 }
 
 func (s *service) pullPolicy() {

@@ -121,6 +121,11 @@ func TestMistakes(t *testing.T) {
 	}
 }
 
+func TestAVolumeNameOfOneLetterIsExplained(t *testing.T) {
+	dir := shop(t, "services: {web: {image: x, volumes: ['v:/data']}}\nvolumes: {v: {}}")
+	expectRefusals(t, dir, "if v is a volume, give it a longer name")
+}
+
 func TestEndlessInput(t *testing.T) {
 	for text, want := range map[string]string{
 		"x-a: &a {<<: *a}":                             "contains itself",

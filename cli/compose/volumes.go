@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -17,6 +18,8 @@ import (
 )
 
 const claimKind = "PersistentVolumeClaim"
+
+var driveLetter = regexp.MustCompile(`^[A-Za-z]:/`)
 
 func (s *service) mounts() {
 	for _, v := range s.Volumes {
@@ -31,8 +34,7 @@ func (s *service) mounts() {
 		case v.Type == types.VolumeTypeTmpfs:
 			s.mount(at, memory(valueOf(v.Tmpfs).Size), corev1.VolumeMount{MountPath: v.Target, ReadOnly: v.ReadOnly})
 		case v.Type == types.VolumeTypeImage:
-			s.mount(at, corev1.VolumeSource{Image: &corev1.ImageVolumeSource{Reference: v.Source}},
-				corev1.VolumeMount{MountPath: v.Target, SubPath: valueOf(v.Image).SubPath, ReadOnly: true})
+			s.imageVolume(at, v)
 		default:
 			at.reject("pods do not support %q mounts: use a named volume", v.Type)
 		}
@@ -52,6 +54,8 @@ func (s *service) mounts() {
 // An invalid mount is added too, because namedVolume relies on that; the recorded error makes Load fail in the end.
 func (s *service) mount(at key, source corev1.VolumeSource, m corev1.VolumeMount) {
 	switch {
+	case driveLetter.MatchString(m.MountPath):
+		at.reject("Compose reads %.200q as a Windows path: if %c is a volume, give it a longer name", m.MountPath, m.MountPath[0])
 	case !path.IsAbs(m.MountPath) || m.MountPath == "/":
 		at.reject("%.200q is not a valid mount target: use an absolute path other than /, such as /data", m.MountPath)
 	case path.IsAbs(m.SubPath) || slices.Contains(strings.Split(m.SubPath, "/"), ".."):
@@ -66,6 +70,19 @@ func (s *service) mount(at key, source corev1.VolumeSource, m corev1.VolumeMount
 	}
 	m.Name = s.pod.Volumes[i].Name
 	s.container.VolumeMounts = append(s.container.VolumeMounts, m)
+}
+
+func (s *service) imageVolume(at key, v types.ServiceVolumeConfig) {
+	s.mount(at, corev1.VolumeSource{Image: &corev1.ImageVolumeSource{Reference: v.Source}},
+		corev1.VolumeMount{MountPath: v.Target, SubPath: valueOf(v.Image).SubPath, ReadOnly: true})
+	builders := s.t.buildersOf(v.Source)
+	if len(builders) == 0 {
+		return
+	}
+	if s.w.mountedBuilds == nil {
+		s.w.mountedBuilds = map[string]string{}
+	}
+	s.w.mountedBuilds[v.Source] = chooseBuilder(at, builders)
 }
 
 func (s *service) namedVolume(at key, v types.ServiceVolumeConfig) {

@@ -26,8 +26,9 @@ type workload struct {
 	stage               int
 	template            corev1.PodTemplateSpec
 	annotations         map[string]string
-	builtBy             string   // the service whose Build makes the image
-	restartsWith        []string // services
+	builtBy             string            // the service whose Build makes the image
+	mountedBuilds       map[string]string // the same for image volumes, by the image's name in the Compose file
+	restartsWith        []string          // services
 	replicas, deadline  *int32
 	surge               int32 // the pods that start before old pods stop; 0 means no rolling updates
 	minReady, retries   int32
@@ -54,6 +55,10 @@ func (w *workload) complete(images, secrets, versions map[string]string) (corev1
 	for _, v := range template.Spec.Volumes {
 		if v.Secret != nil {
 			v.Secret.SecretName = cmp.Or(secrets[v.Secret.SecretName], v.Secret.SecretName)
+		}
+		if v.Image != nil {
+			builder := w.mountedBuilds[v.Image.Reference]
+			v.Image.Reference = cmp.Or(images[builder], v.Image.Reference)
 		}
 	}
 	var followed []string
