@@ -12,14 +12,19 @@ import (
 	"github.com/holt-project/holt/cli/engine"
 )
 
-// linkBuilds handles Dockerfiles that use the image of another service. It moves that service's build to an earlier place, and
-// points the builder to its result. Otherwise the builder would take whatever old image has that name in the engine.
+// linkBuilds reads the Dockerfiles. If one uses the image of another service, it moves that service's build to an earlier place,
+// and points the builder to its result. Otherwise the builder would take whatever old image has that name in the engine.
 func (r *run) linkBuilds(context.Context) error {
 	if r.DryRun { // it has no consent to read the Dockerfiles
 		return nil
 	}
 	for _, b := range r.builds {
-		if err := r.findBases(b); err != nil {
+		dockerfile, err := b.readDockerfile()
+		if err != nil {
+			return err
+		}
+		b.mountsFiles = engine.MountsFiles(dockerfile)
+		if err := r.findBases(b, dockerfile); err != nil {
 			return err
 		}
 	}
@@ -39,29 +44,46 @@ func (r *run) linkBuilds(context.Context) error {
 	return nil
 }
 
-// findBases fills b.bases and b.replacedImages.
-func (r *run) findBases(b *build) error {
-	dockerfile := b.Inline
-	if b.Dockerfile != "" {
-		content, err := os.ReadFile(b.Dockerfile)
-		if err != nil {
-			return fmt.Errorf("cannot read the Dockerfile of the service %s: %w", b.Service, err)
-		}
-		dockerfile = string(content)
+func (b *build) readDockerfile() (string, error) {
+	if b.Dockerfile == "" {
+		return b.Inline, nil
 	}
+	content, err := os.ReadFile(b.Dockerfile)
+	if err != nil {
+		return "", fmt.Errorf("cannot read the Dockerfile of the service %s: %w", b.Service, err)
+	}
+	return string(content), nil
+}
+
+// produces reports whether image is one of the two names of a build's result: the one from the Compose file, or Holt's own.
+func (r *run) produces(b *build, image string) bool {
+	return compose.SameImage(b.Image, image) || compose.SameImage(r.project.imageOf(b.Build).String(), image)
+}
+
+// builderOf returns the first build that produces an image, or nil.
+func (r *run) builderOf(image string) *build {
+	for _, b := range r.builds {
+		if r.produces(b, image) {
+			return b
+		}
+	}
+	return nil
+}
+
+// findBases fills b.bases and b.replacedImages.
+func (r *run) findBases(b *build, dockerfile string) error {
 	b.replacedImages = map[engine.ImageUse]string{}
 	var replacedFlags []string
 	for _, use := range engine.ImagesUsed(dockerfile, b.Args) {
 		image, flag := b.imageBehind(use)
-		if image == "" || compose.SameImage(b.Image, image) {
+		if image == "" || r.produces(b, image) {
 			continue
 		}
-		at := slices.IndexFunc(r.builds, func(other *build) bool { return compose.SameImage(other.Image, image) })
-		if at < 0 {
+		base := r.builderOf(image)
+		if base == nil {
 			r.warnOfInactiveBase(b, image)
 			continue
 		}
-		base := r.builds[at]
 		if use.IsAlsoStage {
 			return fmt.Errorf("in the Dockerfile of %s, %s is both a stage and the image of the service %s: rename the stage",
 				b.Service, use.Name, base.Service)

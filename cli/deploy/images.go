@@ -9,10 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-
-	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/cli/engine"
 	"github.com/holt-project/holt/cli/push"
@@ -26,6 +22,7 @@ type build struct {
 	// bases are the other builds whose images the Dockerfile uses, and replacedImages has their names in the engine.
 	bases          []*build
 	replacedImages map[engine.ImageUse]string
+	mountsFiles    bool // see engine.MountsFiles
 	// mixedPlatforms is set if the nodes have different platforms, so the image runs on only some of them.
 	mixedPlatforms bool
 	// pinned is the image reference that goes into the pod templates.
@@ -124,6 +121,7 @@ func (r *run) buildImage(ctx context.Context, e engine.Engine, b *build, name im
 		Env:        b.Env,
 
 		ReplacedImages: b.replacedImages,
+		MountsFiles:    b.mountsFiles,
 	}, r.Progress)
 	if err != nil {
 		if architecture(b.platform) != runtime.GOARCH {
@@ -151,43 +149,6 @@ func (r *run) assumeImages(ctx context.Context) error {
 		r.say("Note: a dry run does not build %s, so the plan does not show changes to its code.", b.Service)
 	}
 	return nil
-}
-
-// pinImages adds the digest to each pushed image. It also restricts the pods of a built image to the nodes that can run it.
-func (r *run) pinImages(ctx context.Context) (err error) {
-	for _, u := range r.objects() {
-		for _, c := range containers(u) {
-			image, _ := c["image"].(string)
-			at := slices.IndexFunc(r.builds, func(b *build) bool { return b.pinned == image })
-			isBuilt := at >= 0
-			name, pushed := images.Parse(image)
-			if !isBuilt && pushed && name.Digest == "" {
-				c["image"], err = r.pin(ctx, u, name)
-			} else if isBuilt && r.builds[at].mixedPlatforms {
-				r.say("Note: the nodes have different platforms, so %s runs only on %s.", apply.Name(u), r.builds[at].platform)
-				err = unstructured.SetNestedField(podSpec(u), architecture(r.builds[at].platform), "nodeSelector", corev1.LabelArchStable)
-			}
-			if err != nil {
-				return fmt.Errorf("%s: %w", apply.Name(u), err)
-			}
-		}
-	}
-	return nil
-}
-
-// pin returns the image's name with its digest. If the servers do not have the image, pin returns the name unchanged,
-// because holt image import may have loaded it directly onto the nodes.
-// After any other error the name is meaningless.
-func (r *run) pin(ctx context.Context, u object, name images.Reference) (string, error) {
-	err := push.ErrNotFound // a pod can pull only from its own namespace
-	if name.Namespace == u.GetNamespace() {
-		name.Digest, err = r.pusher.Resolve(ctx, name)
-	}
-	if errors.Is(err, push.ErrNotFound) {
-		r.say("Warning: %s has not been pushed to the namespace of %s. Run holt push SOURCE, unless the image was already imported on the nodes.", name, keyOf(u))
-		err = nil
-	}
-	return name.String(), err
 }
 
 func (r *run) pushImages(ctx context.Context) error {

@@ -78,14 +78,34 @@ func podSpec(u object) map[string]any {
 	return nil
 }
 
-// containers returns an object's containers and init containers without copying them.
-func containers(u object) (all []map[string]any) {
-	for _, name := range []string{"initContainers", "containers"} {
-		list, _ := podSpec(u)[name].([]any)
-		for _, item := range list {
-			if container, ok := item.(map[string]any); ok {
-				all = append(all, container)
-			}
+// imageField is the place of an image's name in an object. Writing to parent changes the object.
+type imageField struct {
+	parent map[string]any
+	name   string
+}
+
+// imageFields returns the images of an object's containers, init containers and image volumes.
+func imageFields(u object) []imageField {
+	var all []imageField
+	spec := podSpec(u)
+	for _, container := range slices.Concat(mapsIn(spec["initContainers"]), mapsIn(spec["containers"])) {
+		all = append(all, imageField{container, "image"})
+	}
+	for _, volume := range mapsIn(spec["volumes"]) {
+		if source, ok := volume["image"].(map[string]any); ok {
+			all = append(all, imageField{source, "reference"})
+		}
+	}
+	return all
+}
+
+// mapsIn returns the maps in a list, without copying them. It returns nil for anything that is not a list.
+func mapsIn(value any) []map[string]any {
+	var all []map[string]any
+	list, _ := value.([]any)
+	for _, item := range list {
+		if content, ok := item.(map[string]any); ok {
+			all = append(all, content)
 		}
 	}
 	return all

@@ -32,6 +32,8 @@ type Build struct {
 	CacheFrom, CacheTo []string
 	// ReplacedImages has the local images that the builder must take instead of some that the Dockerfile uses.
 	ReplacedImages map[ImageUse]string
+	// MountsFiles is what the function of that name reports for the Dockerfile.
+	MountsFiles bool
 	// Flags are further options, and Env further variables of the builder's process.
 	Flags, Env []string
 }
@@ -69,6 +71,12 @@ func (e Engine) Build(ctx context.Context, b Build, out io.Writer) error {
 		fmt.Fprintln(out, "Note:", note)
 	}
 	b.Flags = slices.Concat(caches, contextArguments(b.ReplacedImages, kind), b.Flags)
+	// Depending on its version, Buildah leaves some or all mounted files out of the cache's key. The image would then have
+	// the result of an earlier build, even one of another project. See Buildah's issues 5400 and 6609.
+	if kind == buildah && b.MountsFiles {
+		fmt.Fprintf(out, "Note: the Dockerfile mounts files, and the cache of %s can miss changes in them, so this build does not use it.\n", e.Name)
+		b.Flags = append(b.Flags, "--no-cache=true")
+	}
 	cmd := exec.CommandContext(ctx, e.Path, buildArguments(b, kind)...)
 	// Docker's attestation has the time of the build, so it would give each build a new digest.
 	cmd.Env = slices.Concat(os.Environ(), []string{"BUILDX_NO_DEFAULT_ATTESTATIONS=1"}, b.Env)
@@ -78,10 +86,14 @@ func (e Engine) Build(ctx context.Context, b Build, out io.Writer) error {
 	cmd.WaitDelay = cleanupTime
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	// ErrWaitDelay means that the build succeeded, but one of the engine's children kept the output open.
-	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return fmt.Errorf("%s build failed (%w)", e.Name, err)
+	err := cmd.Run()
+	switch {
+	case err == nil, errors.Is(err, exec.ErrWaitDelay):
+		return nil
+	case ctx.Err() != nil:
+		return fmt.Errorf("%s build was interrupted (%w)", e.Name, context.Cause(ctx))
 	}
-	return nil
+	return fmt.Errorf("%s build failed (%w)", e.Name, err)
 }
 
 // RemoveTag removes one name of an image, even if ctx is canceled. The image stays if it has another name.
@@ -115,22 +127,16 @@ func buildArguments(b Build, kind builder) []string {
 // contextArguments replaces images with named contexts.
 //
 // Buildah looks up the word after FROM before it replaces the variables in it, so it needs a context for that spelling too.
-// Buildx would reject such a name. Buildah's cache also ignores the content of a mounted image, so it must not be used for one.
+// Buildx would reject such a name.
 func contextArguments(replaced map[ImageUse]string, kind builder) []string {
 	contexts := map[string]string{}
-	cacheIsUnsafe := false
 	for use, image := range replaced {
 		contexts[use.Name] = "docker-image://" + image
 		if kind == buildah {
 			contexts[use.Text] = "docker-image://" + image
-			cacheIsUnsafe = cacheIsUnsafe || use.Mounted
 		}
 	}
-	args := pairs("--build-context", contexts)
-	if cacheIsUnsafe {
-		args = append(args, "--no-cache=true")
-	}
-	return args
+	return pairs("--build-context", contexts)
 }
 
 // pairs sorts the options, because their order is part of the cache's key.

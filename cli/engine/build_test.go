@@ -75,6 +75,17 @@ func TestEachBuilderGetsWhatItSupports(t *testing.T) {
 	}
 }
 
+func TestOnlyDockerCachesABuildThatMountsFiles(t *testing.T) {
+	b := engine.Build{Tags: []string{"a"}, Context: ".", MountsFiles: true}
+	for version, wantCache := range map[string]bool{"Docker version 28.0.1, build 068a01e": true, "podman version 5.4.2": false} {
+		var out strings.Builder
+		testkit.Must(t, standIn(t, "--version) echo '"+version+"' ;;").Build(t.Context(), b, &out))
+		if usesCache := !strings.Contains(out.String(), "--no-cache=true"); usesCache != wantCache {
+			t.Errorf("%s: %s", version, &out)
+		}
+	}
+}
+
 func TestPodmanDockerSavesAllPlatforms(t *testing.T) {
 	e := standIn(t, `--version) echo 'podman version 5.4.2' ;; "manifest push"*--all*) echo all >image ;;`)
 	path, err := e.Save(t.Context(), "list:1", t.TempDir())

@@ -13,14 +13,15 @@ var (
 	continuation = regexp.MustCompile(`\\[ \t]*\r?\n`)
 	// fromOption matches the --from of COPY, and the from= in a --mount of RUN.
 	fromOption = regexp.MustCompile(`^--(?:mount=(?:.*,)?)?from=([^,]+)`)
+
+	mountOption       = regexp.MustCompile(`--mount=(\S+)`)
+	mountWithoutFiles = regexp.MustCompile(`(^|,)type=(cache|secret|ssh|tmpfs)(,|$)`)
 )
 
 // ImageUse is a place where a Dockerfile builds on an image, or copies from one.
 type ImageUse struct {
 	// Text is the word in the Dockerfile, and Name is the same word with its variables replaced.
 	Text, Name string
-	// Mounted is set if a RUN instruction mounts the image.
-	Mounted bool
 	// IsAlsoStage is set if a later stage has the same name, as in FROM base AS base. A named context would replace that stage.
 	IsAlsoStage bool
 }
@@ -28,11 +29,8 @@ type ImageUse struct {
 // ImagesUsed returns the images that a Dockerfile uses with the given build arguments. It does not validate the Dockerfile,
 // which is left to the builder.
 func ImagesUsed(dockerfile string, args map[string]string) []ImageUse {
-	text := strings.TrimPrefix(dockerfile, "\ufeff")
-	text = commentLine.ReplaceAllString(text, "")
-	text = continuation.ReplaceAllString(text, "")
 	scan := imageScan{args: args, variables: map[string]string{}}
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(joinLines(dockerfile)) {
 		words := strings.Fields(line)
 		if len(words) > 1 {
 			scan.instruction(strings.ToUpper(words[0]), words[1:])
@@ -42,6 +40,25 @@ func ImagesUsed(dockerfile string, args map[string]string) []ImageUse {
 		scan.uses[i].IsAlsoStage = scan.isStage(use.Name)
 	}
 	return scan.uses
+}
+
+// MountsFiles reports whether a Dockerfile may mount files from the build context, a stage or an image. A mount whose type it
+// does not recognize counts too, because bind is the default.
+func MountsFiles(dockerfile string) bool {
+	for _, match := range mountOption.FindAllStringSubmatch(joinLines(dockerfile), -1) {
+		options := match[1]
+		if !mountWithoutFiles.MatchString(options) || strings.Contains(options, "from=") {
+			return true
+		}
+	}
+	return false
+}
+
+// joinLines returns a Dockerfile with one line for each instruction, and without comments.
+func joinLines(dockerfile string) string {
+	text := strings.TrimPrefix(dockerfile, "\ufeff")
+	text = commentLine.ReplaceAllString(text, "")
+	return continuation.ReplaceAllString(text, "")
 }
 
 // imageScan collects the images and the stages of a Dockerfile.
@@ -65,14 +82,14 @@ func (s *imageScan) instruction(name string, words []string) {
 			s.declare(word)
 		}
 	case name == "FROM" && len(operands) > 0:
-		s.use(operands[0], false)
+		s.use(operands[0])
 		if len(operands) == 3 { // FROM IMAGE AS STAGE
 			s.stages = append(s.stages, strings.ToLower(operands[2]))
 		}
 	case name == "COPY", name == "RUN":
 		for _, option := range words[:options] {
 			if match := fromOption.FindStringSubmatch(option); match != nil {
-				s.use(match[1], name == "RUN")
+				s.use(match[1])
 			}
 		}
 	}
@@ -91,8 +108,8 @@ func (s *imageScan) isStage(name string) bool {
 	return slices.Contains(s.stages, strings.ToLower(name))
 }
 
-func (s *imageScan) use(word string, mounted bool) {
-	use := ImageUse{Text: word, Name: s.expand(word), Mounted: mounted}
+func (s *imageScan) use(word string) {
+	use := ImageUse{Text: word, Name: s.expand(word)}
 	if use.Name != "" && !s.isStage(use.Name) && !slices.Contains(s.uses, use) {
 		s.uses = append(s.uses, use)
 	}
