@@ -39,6 +39,7 @@ type pull struct {
 	container string
 	ref       string
 	began     time.Time
+	cancel    context.CancelFunc
 	done      chan struct{} // closed when img and err are set
 	img       image.Image
 	err       error
@@ -56,10 +57,11 @@ type pullState struct {
 	fresh          *image.Image  // pulled for the next attempt
 }
 
-// state returns the container's pull state. A changed image gets a new state, without the old image's backoff.
+// state returns the container's pull state. A changed image gets a new state, without the old image's pull or backoff.
 func (p *puller) state(container, ref string) *pullState {
 	s := p.states[container]
 	if s == nil || s.ref != ref {
+		p.abandon(container)
 		s = &pullState{ref: ref, auth: credentials{all: []image.Auth{{}}}}
 		p.states[container] = s
 	}
@@ -87,6 +89,7 @@ func (p *puller) need(ctx context.Context, pod *corev1.Pod, c *corev1.Container)
 		return nil, waitFor("InvalidImageName", message), forever
 	}
 	if img := p.present(c, state.auth); img != nil {
+		p.abandon(c.Name) // another pod's pull or an import may have been faster
 		return img, nil, 0
 	}
 	if wait := time.Until(state.showErrorUntil); wait > 0 {
@@ -158,7 +161,6 @@ func (p *puller) collect(c *corev1.Container, state *pullState) {
 	p.current = nil
 	p.wakeUp() // another container may wait for its turn
 	switch {
-	case done.ref != c.Image: // the pod wants another image by now
 	case done.err == nil:
 		state.fresh = &done.img
 		state.failure = ""
@@ -178,14 +180,27 @@ func (p *puller) collect(c *corev1.Container, state *pullState) {
 	}
 }
 
+// abandon cancels the container's pull, if it has one. Nothing would collect that pull anymore, so the pod's other images
+// would wait for their turn forever.
+func (p *puller) abandon(container string) {
+	if p.current == nil || p.current.container != container {
+		return
+	}
+	p.current.cancel()
+	p.current = nil
+	p.wakeUp()
+}
+
 // begin starts a pull in the background. The image or the error is stored in p.current, where collect picks it up.
 func (p *puller) begin(ctx context.Context, c *corev1.Container, auth credentials) {
 	p.event(c.Name, corev1.EventTypeNormal, "Pulling", fmt.Sprintf("Pulling image %q", c.Image))
-	started := &pull{container: c.Name, ref: c.Image, began: time.Now(), done: make(chan struct{})}
+	ctx, cancel := context.WithCancel(ctx)
+	started := &pull{container: c.Name, ref: c.Image, began: time.Now(), cancel: cancel, done: make(chan struct{})}
 	p.current = started
 	p.group.Go(func() {
 		defer p.wakeUp()
 		defer close(started.done)
+		defer cancel()
 		started.img, started.err = auth.pull(ctx, p.images, started.ref)
 	})
 }

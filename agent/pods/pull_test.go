@@ -134,6 +134,38 @@ func TestAnotherImageIsPulledAtOnce(t *testing.T) {
 	n.waitReady("mended")
 }
 
+func TestAPullThatIsNoLongerNeededHoldsNothingUp(t *testing.T) {
+	t.Parallel()
+	for _, reason := range []string{"imported", "replaced"} {
+		t.Run(reason, func(t *testing.T) {
+			t.Parallel()
+			stalled, fault := faultyRegistry(t)
+			working, _ := faultyRegistry(t)
+			n := newNode(t)
+			var pulling atomic.Bool
+			stalls := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				pulling.Store(true)
+				<-r.Context().Done()
+			})
+			fault.Store(&stalls)
+			first := container("first", "sleep")
+			first.Image = stalled
+			second := container("second", "sleep")
+			second.Image = working
+			n.api.create(newPod(reason, first, second))
+			n.waitPod(reason, "pulling", func(*corev1.Pod) bool { return pulling.Load() })
+			if reason == "imported" {
+				importImage(t, n.store, ociarchive.Spec{Name: stalled, Config: ociv1.ImageConfig{Entrypoint: []string{"/inside"}},
+					Layers: []ociarchive.Layer{{"/inside": {Source: insideProgram(t), Mode: 0o755}}}})
+				n.api.change(reason, func(p *corev1.Pod) { p.Labels = map[string]string{"wakes": "the-worker"} })
+			} else {
+				n.api.change(reason, func(p *corev1.Pod) { p.Spec.Containers[0].Image = working })
+			}
+			n.waitReady(reason)
+		})
+	}
+}
+
 // A container that could not be made of one image is made of the next, and not of what is there already.
 func TestAContainerIsMadeOfTheImageThatIsWanted(t *testing.T) {
 	t.Parallel()
