@@ -91,6 +91,9 @@ func Run(ctx context.Context, p *Project, o Options) error {
 	// These steps do not change the cluster.
 	err := runSteps(ctx, r.readKey, r.choosePlatforms, r.linkBuilds, r.buildImages, r.render, r.pinImages,
 		r.readRecord, r.compare, r.findLeftovers, r.showPlan)
+	if err != nil && ctx.Err() != nil {
+		return errors.New("the deploy was interrupted before it changed anything")
+	}
 	if err != nil {
 		return err
 	}

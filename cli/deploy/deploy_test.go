@@ -2,6 +2,7 @@ package deploy_test
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -129,6 +130,18 @@ func TestBeforeTheYes(t *testing.T) {
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%+v: want %s in: %v", c.source, c.want, got)
 		}
+	}
+}
+
+func TestAnEarlyInterruptionSaysThatNothingChanged(t *testing.T) {
+	enterProjects(t)
+	p, err := deploy.Load(t.Context(), deploy.Source{Path: "shop"})
+	testkit.Must(t, err)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	err = deploy.Run(ctx, p, deploy.Options{API: emptyCluster(t, `"linux/amd64"`, nil), Out: io.Discard, Progress: io.Discard})
+	if err == nil || !strings.Contains(err.Error(), "interrupted before it changed anything") {
+		t.Errorf("got %v", err)
 	}
 }
 
