@@ -19,12 +19,10 @@ func (r *run) linkBuilds(context.Context) error {
 		return nil
 	}
 	for _, b := range r.builds {
-		dockerfile, err := b.readDockerfile()
-		if err != nil {
+		if err := b.readDockerfile(); err != nil {
 			return err
 		}
-		b.mountsFiles = engine.MountsFiles(dockerfile)
-		if err := r.findBases(b, dockerfile); err != nil {
+		if err := r.findBases(b); err != nil {
 			return err
 		}
 	}
@@ -44,15 +42,18 @@ func (r *run) linkBuilds(context.Context) error {
 	return nil
 }
 
-func (b *build) readDockerfile() (string, error) {
+// readDockerfile fills b.text.
+func (b *build) readDockerfile() error {
 	if b.Dockerfile == "" {
-		return b.Inline, nil
+		b.text = b.Inline
+		return nil
 	}
 	content, err := os.ReadFile(b.Dockerfile)
 	if err != nil {
-		return "", fmt.Errorf("cannot read the Dockerfile of the service %s: %w", b.Service, err)
+		return fmt.Errorf("cannot read the Dockerfile of the service %s: %w", b.Service, err)
 	}
-	return string(content), nil
+	b.text = string(content)
+	return nil
 }
 
 // produces reports whether image is one of the two names of a build's result: the one from the Compose file, or Holt's own.
@@ -71,10 +72,10 @@ func (r *run) builderOf(image string) *build {
 }
 
 // findBases fills b.bases and b.replacedImages.
-func (r *run) findBases(b *build, dockerfile string) error {
+func (r *run) findBases(b *build) error {
 	b.replacedImages = map[engine.ImageUse]string{}
 	var replacedFlags []string
-	for _, use := range engine.ImagesUsed(dockerfile, b.Args) {
+	for _, use := range engine.ImagesUsed(b.text, b.Args) {
 		image, flag := b.imageBehind(use)
 		if image == "" || r.produces(b, image) {
 			continue

@@ -18,11 +18,11 @@ import (
 // build is an image that the deploy builds.
 type build struct {
 	compose.Build
+	text     string // of the Dockerfile
 	platform string
 	// bases are the other builds whose images the Dockerfile uses, and replacedImages has their names in the engine.
 	bases          []*build
 	replacedImages map[engine.ImageUse]string
-	mountsFiles    bool // see engine.MountsFiles
 	// mixedPlatforms is set if the nodes have different platforms, so the image runs on only some of them.
 	mixedPlatforms bool
 	// pinned is the image reference that goes into the pod templates.
@@ -113,7 +113,7 @@ func (r *run) buildImage(ctx context.Context, e engine.Engine, b *build, name im
 		Platform:   b.platform,
 		Context:    b.Context,
 		Dockerfile: b.Dockerfile,
-		Inline:     b.Inline,
+		Text:       b.text,
 		Target:     b.Target,
 		Args:       b.Args,
 		Labels:     b.Labels,
@@ -121,7 +121,6 @@ func (r *run) buildImage(ctx context.Context, e engine.Engine, b *build, name im
 		Env:        b.Env,
 
 		ReplacedImages: b.replacedImages,
-		MountsFiles:    b.mountsFiles,
 	}, r.Progress)
 	if err != nil {
 		if architecture(b.platform) != runtime.GOARCH {

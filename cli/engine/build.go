@@ -24,16 +24,14 @@ type Build struct {
 	Tags []string
 	// Platform is like linux/amd64.
 	Platform string
-	// Context is a directory. Inline is the Dockerfile's text, if Dockerfile is empty.
-	Context, Dockerfile, Inline string
-	Target                      string
-	Args, Labels                map[string]string
+	// Context is a directory. Dockerfile is a path, or empty if there is no such file. Text is its content in either case.
+	Context, Dockerfile, Text string
+	Target                    string
+	Args, Labels              map[string]string
 	// CacheFrom and CacheTo are as in a Compose file. Those that the engine cannot use are left out, with a note.
 	CacheFrom, CacheTo []string
 	// ReplacedImages has the local images that the builder must take instead of some that the Dockerfile uses.
 	ReplacedImages map[ImageUse]string
-	// MountsFiles is what the function of that name reports for the Dockerfile.
-	MountsFiles bool
 	// Flags are further options, and Env further variables of the builder's process.
 	Flags, Env []string
 }
@@ -71,29 +69,28 @@ func (e Engine) Build(ctx context.Context, b Build, out io.Writer) error {
 		fmt.Fprintln(out, "Note:", note)
 	}
 	b.Flags = slices.Concat(caches, contextArguments(b.ReplacedImages, kind), b.Flags)
-	// Depending on its version, Buildah leaves some or all mounted files out of the cache's key. The image would then have
-	// the result of an earlier build, even one of another project. See Buildah's issues 5400 and 6609.
-	if kind == buildah && b.MountsFiles {
-		fmt.Fprintf(out, "Note: the Dockerfile mounts files, and the cache of %s can miss changes in them, so this build does not use it.\n", e.Name)
-		b.Flags = append(b.Flags, "--no-cache=true")
+	if kind == buildah {
+		var reason string
+		b, reason = guardBuildahCache(b)
+		if reason != "" {
+			fmt.Fprintf(out, "Note: the cache of %s can miss changes in this Dockerfile's %s, so the build does not use it.\n", e.Name, reason)
+		}
 	}
 	cmd := exec.CommandContext(ctx, e.Path, buildArguments(b, kind)...)
 	// Docker's attestation has the time of the build, so it would give each build a new digest.
 	cmd.Env = slices.Concat(os.Environ(), []string{"BUILDX_NO_DEFAULT_ATTESTATIONS=1"}, b.Env)
-	cmd.Stdin = strings.NewReader(b.Inline)
+	if b.Dockerfile == "" {
+		cmd.Stdin = strings.NewReader(b.Text)
+	}
 	cmd.Stdout = terminal.Unfiltered(out) // the engine draws its own progress
 	cmd.Stderr = cmd.Stdout
 	cmd.WaitDelay = cleanupTime
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	// ErrWaitDelay means that the build succeeded, but one of the engine's children kept the output open.
-	err := cmd.Run()
-	switch {
-	case err == nil, errors.Is(err, exec.ErrWaitDelay):
-		return nil
-	case ctx.Err() != nil:
-		return fmt.Errorf("%s build was interrupted (%w)", e.Name, context.Cause(ctx))
+	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+		return fmt.Errorf("%s build failed (%w)", e.Name, err)
 	}
-	return fmt.Errorf("%s build failed (%w)", e.Name, err)
+	return nil
 }
 
 // RemoveTag removes one name of an image, even if ctx is canceled. The image stays if it has another name.

@@ -15,7 +15,7 @@ func TestBuildPassesEachValueAsOneArgument(t *testing.T) {
 	t.Setenv("BUILDX_BUILDER", "")
 	// The shell stands in for the engine, and reads its first argument as a script.
 	testkit.Must(t, os.WriteFile("build", []byte(`printf '%s|' "$@" "$BUILDX_NO_DEFAULT_ATTESTATIONS" "$TOKEN"; cat; exit 3`), 0o600))
-	b := engine.Build{Tags: []string{"a"}, Platform: "linux/arm64", Context: "-my app", Inline: "FROM scratch", Target: "last",
+	b := engine.Build{Tags: []string{"a"}, Platform: "linux/arm64", Context: "-my app", Text: "FROM scratch", Target: "last",
 		Args: map[string]string{"B": "$(x) y", "A": ""}, Flags: []string{"--pull=true"}, Env: []string{"TOKEN=t"}}
 	for name, own := range map[string]string{"docker": "--load|", "buildah": "--layers|--format=docker|"} {
 		var out strings.Builder
@@ -76,7 +76,7 @@ func TestEachBuilderGetsWhatItSupports(t *testing.T) {
 }
 
 func TestOnlyDockerCachesABuildThatMountsFiles(t *testing.T) {
-	b := engine.Build{Tags: []string{"a"}, Context: ".", MountsFiles: true}
+	b := engine.Build{Tags: []string{"a"}, Context: ".", Text: "FROM a\nRUN --mount=target=/src make"}
 	for version, wantCache := range map[string]bool{"Docker version 28.0.1, build 068a01e": true, "podman version 5.4.2": false} {
 		var out strings.Builder
 		testkit.Must(t, standIn(t, "--version) echo '"+version+"' ;;").Build(t.Context(), b, &out))

@@ -13,9 +13,6 @@ var (
 	continuation = regexp.MustCompile(`\\[ \t]*\r?\n`)
 	// fromOption matches the --from of COPY, and the from= in a --mount of RUN.
 	fromOption = regexp.MustCompile(`^--(?:mount=(?:.*,)?)?from=([^,]+)`)
-
-	mountOption       = regexp.MustCompile(`--mount=(\S+)`)
-	mountWithoutFiles = regexp.MustCompile(`(^|,)type=(cache|secret|ssh|tmpfs)(,|$)`)
 )
 
 // ImageUse is a place where a Dockerfile builds on an image, or copies from one.
@@ -40,18 +37,6 @@ func ImagesUsed(dockerfile string, args map[string]string) []ImageUse {
 		scan.uses[i].IsAlsoStage = scan.isStage(use.Name)
 	}
 	return scan.uses
-}
-
-// MountsFiles reports whether a Dockerfile may mount files from the build context, a stage or an image. A mount whose type it
-// does not recognize counts too, because bind is the default.
-func MountsFiles(dockerfile string) bool {
-	for _, match := range mountOption.FindAllStringSubmatch(joinLines(dockerfile), -1) {
-		options := match[1]
-		if !mountWithoutFiles.MatchString(options) || strings.Contains(options, "from=") {
-			return true
-		}
-	}
-	return false
 }
 
 // joinLines returns a Dockerfile with one line for each instruction, and without comments.

@@ -29,24 +29,6 @@ func TestImagesUsed(t *testing.T) {
 	}
 }
 
-func TestMountsFiles(t *testing.T) {
-	for instruction, want := range map[string]bool{
-		"RUN make":                       false,
-		"# RUN --mount=target=/src make": false,
-		"RUN --mount=type=cache,target=/c --mount=id=a,type=secret make":  false,
-		"RUN --mount=target=/c,\\\ntype=cache make":                       false,
-		"RUN --mount=type=bind,target=/src make":                          true,
-		"RUN --mount=target=/src make":                                    true,
-		"RUN --mount=type=$KIND,target=/src make":                         true,
-		"RUN --mount=type=cache,from=stage,target=/c make":                true,
-		"RUN --mount=type=ssh \\\r\n --mount=source=go.mod,target=. make": true,
-	} {
-		if got := MountsFiles("FROM a\n" + instruction + "\n"); got != want {
-			t.Errorf("%q: got %t", instruction, got)
-		}
-	}
-}
-
 func TestReplacedImagesBecomeNamedContexts(t *testing.T) {
 	replaced := map[ImageUse]string{{Text: "$BASE", Name: "base"}: "new", {Text: "base", Name: "base"}: "new"}
 	for kind, want := range map[builder]string{
