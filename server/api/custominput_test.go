@@ -106,10 +106,20 @@ func TestRuleThatCostsTooMuchAtRunTime(t *testing.T) {
 	c.must("POST", widgets, widget("a", `{"f0":"`+strings.Repeat("a", 20_000)+`"}`), 422).has(t, "cost limit exceeded")
 }
 
+// Each of these rules uses most of the cost that Kubernetes allows one rule.
+func TestRulesCanUseTheCostThatKubernetesAllows(t *testing.T) {
+	testkit.WithoutRace(t)
+	c := newWidgetCluster(t, manyFields(2, `{type: array, maxItems: 725, items: {type: integer},
+		x-kubernetes-validations: [{rule: "self.all(x, self.all(y, y == x))"}]}`))
+	ones := func(items int) string { return "[" + strings.Repeat("1,", items-1) + "1]" }
+	c.must("POST", widgets, widget("a", `{"f0":`+ones(725)+`}`), 422).has(t, "call cost exceeds limit")
+	c.must("POST", widgets, widget("a", `{"f0":`+ones(400)+`,"f1":`+ones(400)+`}`), 201)
+}
+
 // Reading a field has a cost of 1, but takes time for each field of the item's schema.
 func TestRuleThatIsSlowerThanItsCost(t *testing.T) {
 	testkit.WithoutRace(t)
-	c := newWidgetCluster(t, manyFields(1, `{type: array, maxItems: 200, items: `+manyFields(1000, "{type: integer}")+`,
+	c := newWidgetCluster(t, manyFields(1, `{type: array, maxItems: 200, items: `+manyFields(3000, "{type: integer}")+`,
 		x-kubernetes-validations: [{rule: "self.all(a, self.all(b, a.f0 == b.f0))"}]}`))
 	c.must("POST", widgets, widget("a", `{"f0":[`+strings.Repeat(`{"f0":1},`, 199)+`{"f0":1}]}`), 422).has(t, "rules take too long")
 	c.must("POST", widgets, widget("a", `{"f0":[{"f0":1}]}`), 201)

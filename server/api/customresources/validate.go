@@ -29,6 +29,7 @@ import (
 const maxDepth = 128
 
 // rulesCPULimit returns the CPU time limit for the CEL rules of one object. Some operations are slower than their cost says.
+// A single rule that stays within Kubernetes' cost limit can take 0.8 s on a slow processor, so the limit allows for several.
 //
 // The CRDs of Kubernetes' own groups are written for Kubernetes' cost limits alone, and users cannot simplify them. Their
 // largest valid objects, such as a Gateway with 64 listeners, must pass on a slow processor too.
@@ -36,7 +37,7 @@ func rulesCPULimit(group string) time.Duration {
 	if apihelpers.IsProtectedCommunityGroup(group) {
 		return 10 * time.Second
 	}
-	return 800 * time.Millisecond
+	return 4 * time.Second
 }
 
 // validator holds what a version compiles at its first write.
