@@ -78,6 +78,9 @@ func (r *run) buildImages(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := r.confirmMounts(ctx, e); err != nil {
+		return err
+	}
 	for _, b := range r.builds {
 		name := r.project.imageOf(b.Build)
 		r.say("Building %s for %s with %s", b.Service, b.platform, e.Name)
@@ -89,6 +92,25 @@ func (r *run) buildImages(ctx context.Context) error {
 		b.pinned = name.String()
 	}
 	return nil
+}
+
+// confirmMounts asks for consent if the engine may let a Dockerfile's mounts reach outside the project. Checking the mounts
+// themselves would not do, because a link in a stage or an image can lead outside too.
+func (r *run) confirmMounts(ctx context.Context, e engine.Engine) error {
+	var requests []string
+	for _, b := range r.builds {
+		if e.MountsMayEscape(ctx, b.text) {
+			requests = append(requests, fmt.Sprintf("the Dockerfile of %s has a RUN --mount, which can reach any of your files "+
+				"unless %s is based on Buildah %s or later", b.Service, e.Name, engine.ConfinedMountsSince))
+		}
+	}
+	switch {
+	case len(requests) == 0:
+		return nil
+	case r.project.allow == nil:
+		return errors.New(requests[0])
+	}
+	return r.project.allow(requests)
 }
 
 // buildImage builds one image under the given name, and opens it as b.image. Run closes the image.

@@ -48,6 +48,25 @@ func TestOnlyTheImageOfThisBuildIsRead(t *testing.T) {
 	}
 }
 
+func TestAMountNeedsConsentWithAnOldBuildah(t *testing.T) {
+	enterProjects(t)
+	bin := t.TempDir()
+	const buildah = "#!/bin/sh\ncase $1 in --version) echo buildah version 1.28.2 ;; build) : >built ;; esac\n"
+	testkit.Must(t, os.WriteFile(filepath.Join(bin, "buildah"), []byte(buildah), 0o700))
+	testkit.Must(t, os.WriteFile("shop/Dockerfile", []byte("FROM a\nRUN --mount=source=link,target=/m ls /m"), 0o600))
+	t.Setenv("PATH", bin)
+	deny := func(requests []string) error { return errors.New("denied: " + requests[0]) }
+	p, err := deploy.Load(t.Context(), deploy.Source{Path: "shop", Allow: deny})
+	testkit.Must(t, err)
+	err = deploy.Run(t.Context(), p, deploy.Options{API: emptyCluster(t, `"linux/amd64"`, nil), Out: io.Discard, Progress: io.Discard})
+	if err == nil || !strings.Contains(err.Error(), "denied: the Dockerfile of web has a RUN --mount") {
+		t.Errorf("got %v", err)
+	}
+	if _, err := os.Stat("built"); err == nil {
+		t.Error("the image was built without consent")
+	}
+}
+
 func TestConsentComesBeforeBuilds(t *testing.T) {
 	enterProjects(t)
 	testkit.Must(t, os.WriteFile("shop/compose.yaml", []byte("services: {web: {build: {ssh: [default]}}}"), 0o600))

@@ -46,6 +46,8 @@ type Project struct {
 	named bool
 	// preview is set if the user was not asked about builds.
 	preview bool
+	// allow is Source.Allow, for the requests that depend on the engine.
+	allow func(requests []string) error
 	// namespace is empty if the manifests and the context decide.
 	namespace string
 	compose   *compose.Project // nil for manifests
@@ -123,7 +125,7 @@ func loadCompose(ctx context.Context, s Source, dir string) (*Project, error) {
 		}
 		name = own.Namespace
 	}
-	return &Project{Notes: c.Notes, name: name, named: s.Name != "", preview: s.Preview, namespace: c.Namespace, compose: c}, nil
+	return &Project{Notes: c.Notes, name: name, named: s.Name != "", preview: s.Preview, allow: s.Allow, namespace: c.Namespace, compose: c}, nil
 }
 
 // askOnce leaves out the requests that have been allowed before, because a project may be loaded twice.

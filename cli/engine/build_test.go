@@ -86,6 +86,29 @@ func TestOnlyDockerCachesABuildThatMountsFiles(t *testing.T) {
 	}
 }
 
+func TestMountsMayEscapeOnlyFromAnOldBuildah(t *testing.T) {
+	const (
+		mounts = "FROM a\nRUN --mount=type=cache,id=../..,target=/m ls"
+		podman = `--version) echo 'podman version 5.4.2' ;; "info --format"*) echo `
+	)
+	for _, c := range []struct {
+		answers, dockerfile string
+		want                bool
+	}{
+		{podman + "1.28.2 ;;", mounts, true},
+		{podman + "1.38.0 ;;", mounts, true},
+		{podman + "unknown ;;", mounts, true},
+		{podman + "1.38.1 ;;", mounts, false},
+		{podman + "1.40.0-dev ;;", mounts, false},
+		{podman + "1.28.2 ;;", "FROM a\nRUN ls", false},
+		{"--version) echo 'Docker version 20.10.24, build 297e128' ;;", mounts, false},
+	} {
+		if got := standIn(t, c.answers).MountsMayEscape(t.Context(), c.dockerfile); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
 func TestPodmanDockerSavesAllPlatforms(t *testing.T) {
 	e := standIn(t, `--version) echo 'podman version 5.4.2' ;; "manifest push"*--all*) echo all >image ;;`)
 	path, err := e.Save(t.Context(), "list:1", t.TempDir())

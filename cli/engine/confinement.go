@@ -1,0 +1,32 @@
+package engine
+
+import (
+	"context"
+	"regexp"
+
+	"k8s.io/apimachinery/pkg/util/version"
+)
+
+// ConfinedMountsSince is the first release of Buildah in which a RUN --mount cannot reach the host's files through a link or
+// an option. The flaws are CVE-2024-1753, CVE-2024-9407, CVE-2024-9675 and CVE-2024-11218.
+const ConfinedMountsSince = "1.38.1"
+
+var versionNumber = regexp.MustCompile(`\d+\.\d+\.\d+`)
+
+// MountsMayEscape reports whether a Dockerfile has a mount through which this engine may let it reach any file of the user.
+// It cannot tell whether a distribution has patched an older Buildah, and takes an unknown version for an old one.
+func (e Engine) MountsMayEscape(ctx context.Context, dockerfile string) bool {
+	if e.Name == "docker" || !mountOption.MatchString(joinLines(dockerfile)) {
+		return false
+	}
+	question := []string{"--version"}
+	if e.Name == "podman" {
+		question = []string{"info", "--format={{.Host.BuildahVersion}}"}
+	}
+	answer, err := e.answer(ctx, question...)
+	if err != nil {
+		return true
+	}
+	installed, err := version.ParseGeneric(versionNumber.FindString(answer))
+	return err != nil || installed.LessThan(version.MustParseGeneric(ConfinedMountsSince))
+}
