@@ -90,7 +90,7 @@ func Run(ctx context.Context, p *Project, o Options) error {
 
 	// These steps do not change the cluster.
 	err := runSteps(ctx, r.readKey, r.choosePlatforms, r.linkBuilds, r.buildImages, r.render, r.pinImages,
-		r.readRecord, r.compare, r.findLeftovers, r.showPlan)
+		r.warnOfUnkeptVolumes, r.readRecord, r.compare, r.findLeftovers, r.showPlan)
 	if err != nil && ctx.Err() != nil {
 		return errors.New("the deploy was interrupted before it changed anything")
 	}

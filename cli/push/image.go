@@ -83,6 +83,9 @@ func (img *Image) Digest() string {
 // Name is the name that the archive gives the image. It may be empty, and is not validated.
 func (img *Image) Name() string { return img.name }
 
+// Volumes returns the paths that the image declares as volumes, for its first platform.
+func (img *Image) Volumes() []string { return img.variants[0].volumes }
+
 // Close removes the temporary files. It ignores errors, because the files are only copies.
 func (img *Image) Close() {
 	for _, l := range img.layers {

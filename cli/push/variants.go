@@ -29,6 +29,7 @@ type variant struct {
 	platform ociv1.Platform
 	config   document
 	layers   []*layer
+	volumes  []string // the paths of the VOLUME instructions
 	// manifest is the source's manifest, and described has its layers. Docker's older form has neither.
 	manifest  document
 	described []ociv1.Descriptor
@@ -167,6 +168,7 @@ func (img *Image) addVariant(v *variant, config []byte, files []string) error {
 		return errSeveralImages
 	}
 	v.platform = c.Platform
+	v.volumes = slices.Sorted(maps.Keys(c.Config.Volumes))
 	v.config = document{ociv1.MediaTypeImageConfig, config}
 	added := map[digest.Digest]*layer{}
 	for i, id := range c.RootFS.DiffIDs {
