@@ -112,20 +112,29 @@ func (r *report) watch(lookup template.Mapping) func(string) (string, bool) {
 
 // useVariable requests a variable, if it comes from the shell. Load returns no project until the user has agreed.
 func (r *report) useVariable(name string) {
+	if r.isShellVariable(name) {
+		r.requestVariable(r.locateVariable(name), name)
+	}
+}
+
+// isShellVariable reports whether a variable has a value from the shell, and is not one of the harmless ones.
+func (r *report) isShellVariable(name string) bool {
 	// On Windows, compose-go ignores the case of a name.
 	shell := types.ConfigDetails{Environment: r.shell}
 	value, _ := shell.LookupEnv(name)
-	if value == "" || slices.Contains(harmlessVariables, name) {
-		return
-	}
-	r.requestForDeploy(r.locateVariable(name), "uses the variable %s from your shell", name)
+	return value != "" && !slices.Contains(harmlessVariables, name)
+}
+
+func (r *report) requestVariable(at position, name string) {
+	r.requestForDeploy(at, "uses the variable %s from your shell", name)
 }
 
 // usePassedVariables requests the variables that a service lists without a value, which compose-go fills in by itself.
 func (r *report) usePassedVariables(at key, values types.Mapping) {
 	for name, value := range values {
-		if value == r.shell[name] && !isWrittenLiterally(at.at(name), name, value) {
-			r.useVariable(name)
+		isPassed := value == r.shell[name] && !isWrittenLiterally(at.at(name), name, value)
+		if isPassed && r.isShellVariable(name) {
+			r.requestVariable(at.at(name).find().position, name)
 		}
 	}
 }

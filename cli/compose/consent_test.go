@@ -128,6 +128,12 @@ func TestNothingOutsideIsReadWithoutConsent(t *testing.T) {
 	}
 }
 
+func TestAPassedVariableIsListedWithItsLine(t *testing.T) {
+	_, project := newHome(t, "services:\n  web:\n    image: x\n    environment: [TOKEN]\n")
+	got := firstRequests(t, Options{Dir: project, Env: []string{"TOKEN=hunter2"}})
+	expect(t, got, "compose.yaml:4: uses the variable TOKEN")
+}
+
 func TestAProxyLoginNeedsConsent(t *testing.T) {
 	_, project := newHome(t, buildWith+"}}}")
 	shell := []string{"HTTPS_PROXY=http://ada:hunter2@proxy.test", "http_proxy=http://proxy.test", "EMAIL=ada@a.test"}
