@@ -18,8 +18,8 @@ type Build struct {
 	Service string
 	// Name is a valid repository within the project's namespace.
 	Name string
-	// Image is the name that Docker Compose would give the image. Another service's Dockerfile may refer to it by that name.
-	Image string
+	// Images are the names that Docker Compose would give the image. Other services and their Dockerfiles may use any of them.
+	Images ImageNames
 	// Context and Dockerfile are absolute. Inline has the Dockerfile's text instead, if Dockerfile is empty.
 	Context, Dockerfile, Inline string
 	Target                      string
@@ -45,9 +45,25 @@ func fullImageName(text string) string {
 	return name.String()
 }
 
-// builtImage returns the name that Docker Compose gives to the image that it builds for a service.
-func (t *translation) builtImage(service, image string) string {
-	return cmp.Or(image, t.in.Name+"-"+service)
+// ImageNames are the names of one image.
+type ImageNames []string
+
+// Contains reports whether one of the names stands for the same local image as name.
+func (names ImageNames) Contains(name string) bool {
+	return slices.ContainsFunc(names, func(own string) bool { return SameImage(own, name) })
+}
+
+// builtImages returns the names that Docker Compose gives to the image that it builds for a service.
+func (t *translation) builtImages(s types.ServiceConfig) ImageNames {
+	names := slices.Clone(ImageNames(s.Build.Tags))
+	if s.Image != "" {
+		return append(names, s.Image)
+	}
+	names = append(names, t.in.Name+"-"+s.Name)
+	if t.otherName != "" {
+		names = append(names, t.otherName+"-"+s.Name)
+	}
+	return names
 }
 
 func (s *service) image() {
@@ -72,7 +88,7 @@ func (s *service) image() {
 func (t *translation) buildersOf(image string) []*service {
 	var builders []*service
 	for _, s := range t.services {
-		if s.Build != nil && SameImage(t.builtImage(s.Name, s.Image), image) {
+		if s.Build != nil && t.builtImages(s.ServiceConfig).Contains(image) {
 			builders = append(builders, s)
 		}
 	}
@@ -111,7 +127,7 @@ func (s *service) build() Build {
 	b := Build{
 		Service:   s.Name,
 		Name:      s.w.name,
-		Image:     s.t.builtImage(s.Name, s.Image),
+		Images:    s.t.builtImages(s.ServiceConfig),
 		Context:   in.Context,
 		Inline:    in.DockerfileInline,
 		Target:    in.Target,

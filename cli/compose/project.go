@@ -23,10 +23,11 @@ const (
 
 // Project is a translated Compose project.
 type Project struct {
-	Namespace string
-	Builds    []Build
-	// InactiveImages has the Build.Image of each service that would be built if a profile selected it.
-	InactiveImages map[string]string
+	// Name is the project's name as Docker Compose spells it, and Namespace is that name as a DNS label.
+	Name, Namespace string
+	Builds          []Build
+	// InactiveImages has the Build.Images of each service that would be built if a profile selected it.
+	InactiveImages map[string]ImageNames
 	// Notes describe the differences from Docker, each as "file:line: key: reason".
 	Notes []string
 	// Key goes into the hashes in the names of Secrets. Without it, a reader of pods can test guesses of a password against a name.

@@ -14,6 +14,7 @@ import (
 type translation struct {
 	*report
 	in        *types.Project
+	otherName string // see Options
 	out       *Project
 	rules     map[tree.Path]rule
 	services  []*service          // in the order of their names
@@ -39,11 +40,12 @@ type service struct {
 	visiting  bool
 }
 
-func translate(r *report, in *types.Project, model map[string]any) *Project {
+func translate(r *report, in *types.Project, model map[string]any, otherName string) *Project {
 	t := &translation{
 		report:    r,
 		in:        in,
-		out:       &Project{Namespace: label(in.Name)},
+		otherName: otherName,
+		out:       &Project{Name: in.Name, Namespace: label(in.Name)},
 		rules:     rulesByKey(),
 		byName:    map[string]*service{},
 		origins:   map[string]string{},
@@ -86,11 +88,11 @@ func (t *translation) checkProject(model map[string]any) {
 			t.top("services").note("no service has the profile %q: check its spelling", profile)
 		}
 	}
-	t.out.InactiveImages = map[string]string{}
+	t.out.InactiveImages = map[string]ImageNames{}
 	for name, inactive := range t.in.DisabledServices {
 		t.top("services", name, "profiles").note("the service is left out, because no --profile selects it")
 		if inactive.Build != nil {
-			t.out.InactiveImages[name] = t.builtImage(name, inactive.Image)
+			t.out.InactiveImages[name] = t.builtImages(inactive)
 		}
 	}
 	used := t.in.WithoutUnnecessaryResources()

@@ -56,9 +56,9 @@ func (b *build) readDockerfile() error {
 	return nil
 }
 
-// produces reports whether image is one of the two names of a build's result: the one from the Compose file, or Holt's own.
+// produces reports whether image is a name of a build's result: one from the Compose file, or Holt's own.
 func (r *run) produces(b *build, image string) bool {
-	return compose.SameImage(b.Image, image) || compose.SameImage(r.project.imageOf(b.Build).String(), image)
+	return b.Images.Contains(image) || compose.SameImage(r.project.imageOf(b.Build).String(), image)
 }
 
 // builderOf returns the first build that produces an image, or nil.
@@ -128,7 +128,7 @@ func (b *build) imageBehind(use engine.ImageUse) (image, flag string) {
 func (r *run) warnOfInactiveBase(b *build, image string) {
 	inactive := r.project.compose.InactiveImages
 	for _, service := range slices.Sorted(maps.Keys(inactive)) {
-		if compose.SameImage(inactive[service], image) {
+		if inactive[service].Contains(image) {
 			r.say("Warning: the Dockerfile of %s uses %s, which may be outdated, because the service %s is not built. "+
 				"To build it, select it with --profile.", b.Service, image, service)
 		}

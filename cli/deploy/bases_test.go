@@ -18,7 +18,7 @@ services:
     build:
       dockerfile: app
       additional_contexts: {shop-plain: ., alias: "docker-image://mybase", podman: "container-image://mybase"}
-  base: {build: {dockerfile: base}, image: docker.io/library/mybase}
+  base: {build: {dockerfile: base, tags: [tagged]}, image: docker.io/library/mybase}
   odd: {build: {dockerfile_inline: FROM scratch}, image: a=/home}
   plain: {build: {dockerfile_inline: FROM scratch}}
   tools: {build: {dockerfile_inline: FROM scratch}, profiles: [tools]}
@@ -38,6 +38,7 @@ func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 		"Podman's spelling of that":  {app: "FROM podman", want: fmt.Sprintf(baseFirst, "podman podman")},
 		"the default name":           {base: "FROM shop-plain", want: "plain map[] base map[{shop-plain shop-plain false}:holt.local/shop/plain:latest]"},
 		"Holt's name for it":         {app: "FROM holt.local/shop/base", want: fmt.Sprintf(baseFirst, "holt.local/shop/base holt.local/shop/base")},
+		"one of its tags":            {app: "FROM tagged", want: fmt.Sprintf(baseFirst, "tagged tagged")},
 		"another tag":                {app: "FROM mybase:1", want: unrelated},
 		"a stage with that name":     {app: "FROM debian AS mybase\nFROM mybase", want: unrelated},
 		"both a stage and a base":    {app: "FROM mybase AS mybase", want: "rename the stage"},
@@ -71,6 +72,22 @@ func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 		}
 		if !strings.Contains(got.String(), c.want) {
 			t.Errorf("%s: got %s, want %s", name, &got, c.want)
+		}
+	}
+}
+
+func TestDefaultImageNamesWorkInAnotherNamespace(t *testing.T) {
+	dir := t.TempDir()
+	files := fstest.MapFS{"compose.yaml": {Data: []byte(`{name: my_shop, services: {base: {build: {dockerfile_inline: FROM scratch}}}}`)}}
+	testkit.Must(t, os.CopyFS(dir, files))
+	for name, images := range map[string][]string{"": {"my_shop-base", "staging-base"}, "other": {"other-base", "staging-base"}} {
+		project, err := Load(t.Context(), Source{Path: dir, Name: name, Namespace: "staging"})
+		testkit.Must(t, err)
+		r := &run{project: project, builds: []*build{{Build: project.compose.Builds[0]}}}
+		for _, image := range images {
+			if r.builderOf(image) == nil || project.namespace != "staging" {
+				t.Errorf("with the name %q, %s is not built in staging", name, image)
+			}
 		}
 	}
 }

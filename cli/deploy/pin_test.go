@@ -17,7 +17,7 @@ func TestEveryUseOfABuiltImageGetsTheNewDigest(t *testing.T) {
 		volumes: [{image: {reference: "holt.local/shop/base:latest"}}, {emptyDir: {}}]}}}`)
 	r := &run{
 		project: &Project{namespace: "shop"},
-		builds:  []*build{{Build: compose.Build{Name: "base", Image: "shop-base"}, pinned: pinned}},
+		builds:  []*build{{Build: compose.Build{Name: "base"}, pinned: pinned}},
 		stages:  [][]object{{workload}},
 	}
 	testkit.Must(t, r.pinImages(t.Context()))
