@@ -100,7 +100,9 @@ func TestMountsMayEscapeOnlyFromAnOldBuildah(t *testing.T) {
 		{podman + "unknown ;;", mounts, true},
 		{podman + "1.38.1 ;;", mounts, false},
 		{podman + "1.40.0-dev ;;", mounts, false},
-		{podman + "1.28.2 ;;", "FROM a\nRUN ls", false},
+		{podman + "1.28.2 ;;", "FROM a\n# RUN --mount=target=/m ls\nRUN ls", false},
+		{podman + "1.28.2 ;;", "FROM a\nRUN --'mount'=target=/m ls", true},
+		{podman + "1.28.2 ;;", "# escape=`\nFROM a\nRUN --mo`\n\n# a comment\nunt=target=/m ls", true},
 		{"--version) echo 'Docker version 20.10.24, build 297e128' ;;", mounts, false},
 	} {
 		if got := standIn(t, c.answers).MountsMayEscape(t.Context(), c.dockerfile); got != c.want {

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"regexp"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/version"
 )
@@ -16,7 +17,7 @@ var versionNumber = regexp.MustCompile(`\d+\.\d+\.\d+`)
 // MountsMayEscape reports whether a Dockerfile has a mount through which this engine may let it reach any file of the user.
 // It cannot tell whether a distribution has patched an older Buildah, and takes an unknown version for an old one.
 func (e Engine) MountsMayEscape(ctx context.Context, dockerfile string) bool {
-	if e.Name == "docker" || !mountOption.MatchString(joinLines(dockerfile)) {
+	if e.Name == "docker" || !mentionsMount(dockerfile) {
 		return false
 	}
 	question := []string{"--version"}
@@ -29,4 +30,19 @@ func (e Engine) MountsMayEscape(ctx context.Context, dockerfile string) bool {
 	}
 	installed, err := version.ParseGeneric(versionNumber.FindString(answer))
 	return err != nil || installed.LessThan(version.MustParseGeneric(ConfinedMountsSince))
+}
+
+// quoting removes the characters that a builder drops from an option, and those that can continue a line.
+var quoting = strings.NewReplacer(`"`, "", "'", "", `\`, "", "`", "")
+
+// mentionsMount reports whether the option --mount appears outside comments, even if quotes or line breaks disguise it.
+func mentionsMount(dockerfile string) bool {
+	var text strings.Builder
+	for line := range strings.Lines(dockerfile) {
+		content := strings.TrimSpace(line)
+		if !strings.HasPrefix(content, "#") {
+			text.WriteString(quoting.Replace(content))
+		}
+	}
+	return strings.Contains(text.String(), "--mount")
 }
