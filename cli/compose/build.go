@@ -81,6 +81,16 @@ func (s *service) image() {
 		s.at("image").reject("%.200q is not the name of an image: correct it, or set its variables", s.Image)
 	default:
 		s.container.Image = s.Image
+		s.t.noteInactiveBuilder(s.at("image"), s.Image)
+	}
+}
+
+// noteInactiveBuilder adds a note if the image belongs to a service that no profile selects, and so is not built.
+func (t *translation) noteInactiveBuilder(at key, image string) {
+	for _, name := range sorted(t.out.InactiveImages) {
+		if t.out.InactiveImages[name].Contains(image) {
+			at.note("this image may be outdated or missing, because the service %s is not built: to build it, select it with --profile", name)
+		}
 	}
 }
 

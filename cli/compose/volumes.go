@@ -77,6 +77,7 @@ func (s *service) imageVolume(at key, v types.ServiceVolumeConfig) {
 		corev1.VolumeMount{MountPath: v.Target, SubPath: valueOf(v.Image).SubPath, ReadOnly: true})
 	builders := s.t.buildersOf(v.Source)
 	if len(builders) == 0 {
+		s.t.noteInactiveBuilder(at, v.Source)
 		return
 	}
 	if s.w.mountedBuilds == nil {
