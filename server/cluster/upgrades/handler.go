@@ -122,21 +122,29 @@ func (cfg Config) address(role, name string) (string, error) {
 	return agent.Host, nil
 }
 
+// upload is a verified binary whose Close interrupts the read from the client. After an early rejection the client stops
+// sending and waits for the end of the response, so the transport would otherwise wait for that read until uploadTimeout.
+type upload struct {
+	io.Reader
+	io.Closer
+}
+
 // forward streams the request to a process. It writes no response if it fails. It verifies a binary on its way, because a
 // process of v0.2.0 verifies nothing.
 func forward(w http.ResponseWriter, r *http.Request, transport http.RoundTripper, address, proof string, required upgrade.Required) error {
 	ctx, cancel := context.WithTimeout(r.Context(), uploadTimeout)
 	defer cancel()
-	var body io.Reader
+	var body io.ReadCloser
 	if r.Method == http.MethodPut {
 		size, err := upgrade.Size(r.URL.Query())
 		if err != nil {
 			return fmt.Errorf("%w: %w", upgrade.ErrRefused, err)
 		}
-		body, err = required.Verifying(http.MaxBytesReader(nil, r.Body, upgrade.MaxSize), size, r.URL.Query().Get("signature"))
+		verified, err := required.Verifying(http.MaxBytesReader(nil, r.Body, upgrade.MaxSize), size, r.URL.Query().Get("signature"))
 		if err != nil {
 			return err
 		}
+		body = upload{Reader: verified, Closer: r.Body}
 	}
 	req, err := http.NewRequestWithContext(ctx, r.Method, "https://"+address+upgrade.Path+"?"+r.URL.RawQuery, body)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/internal/testkit/uploadtest"
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/internal/upgrade/upgradetest"
 	"github.com/holt-project/holt/server/consensus"
@@ -53,6 +54,22 @@ func TestAReleasedMachineGetsOnlySignedBinaries(t *testing.T) {
 		if (arrived == binary) != c.arrives || errors.Is(err, upgrade.ErrRefused) == c.arrives {
 			t.Errorf("%s: %d bytes have arrived, with the error %v", c.name, len(arrived), err)
 		}
+	}
+}
+
+func TestARejectionEndsWhileTheUploadIsUnfinished(t *testing.T) {
+	signer := upgradetest.NewSigner(t)
+	path := "/?size=100000000&signature=" + url.QueryEscape(signer.Sign([]byte("binary")))
+	for name, required := range map[string]upgrade.Required{"without keys": nil, "with keys": {"server a": signer.Keys()}} {
+		t.Run(name, func(t *testing.T) {
+			uploadtest.CheckEarlyRejection(t, path, func(machine *httptest.Server) http.HandlerFunc {
+				return func(w http.ResponseWriter, r *http.Request) {
+					if err := forward(w, r, machine.Client().Transport, machine.Listener.Addr().String(), "", required); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		})
 	}
 }
 

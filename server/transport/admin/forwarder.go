@@ -115,8 +115,10 @@ func (f Forwarder) attempt(w http.ResponseWriter, r *http.Request, b *body, do A
 // forward sends the request to the server at address and passes its response on. If it returns an error, it has written
 // nothing. The error is ErrUnknownOutcome if the leader may have carried out the request.
 func (f Forwarder) forward(w http.ResponseWriter, r *http.Request, b *body, address string) error {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
 	var connected atomic.Bool
-	ctx := httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		// The transport looks for a second connection only if the server has not processed the request.
 		GetConn: func(string) { connected.Store(false) },
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
@@ -129,8 +131,10 @@ func (f Forwarder) forward(w http.ResponseWriter, r *http.Request, b *body, addr
 	var response []byte
 	resp, err := f.Transport.RoundTrip(req)
 	if err == nil {
-		defer resp.Body.Close()
 		response, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse))
+		// Cancel before closing. If the leader has responded early, Close would wait for the next part of the client's upload.
+		cancel()
+		_ = resp.Body.Close() // the response has been read
 	}
 	switch {
 	case tooLarge(err):

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/testkit/uploadtest"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -85,6 +86,17 @@ func TestRepeatsOnlyWhatChangedNothing(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestARejectionEndsWhileTheUploadIsUnfinished(t *testing.T) {
+	uploadtest.CheckEarlyRejection(t, "/", func(leader *httptest.Server) http.HandlerFunc {
+		f := Forwarder{
+			Leader:        func() (string, string, bool) { return "s2", leader.Listener.Addr().String(), false },
+			LeaderOverdue: overdue,
+			Transport:     leader.Client().Transport,
+		}
+		return func(w http.ResponseWriter, r *http.Request) { f.OnLeader(w, r, r.Body, nil, nil) }
+	})
 }
 
 // leaderWait is how long the requests of these tests wait for a leader.
