@@ -209,6 +209,23 @@ func TestErrors(t *testing.T) {
 	}
 }
 
+// A server of v0.3.0 may never finish its response when it forwards a signed binary that is rejected early.
+func TestAnErrorResponseThatNeverEnds(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	s := c.serve(t, func(w http.ResponseWriter, r *http.Request) {
+		status(w, http.StatusConflict, "Conflict")
+		w.(http.Flusher).Flush()
+		<-r.Context().Done()
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	err := c.client(t, s.URL).Do(ctx, client.Request{Method: http.MethodPut, Path: "/"}, nil)
+	if !apierrors.IsConflict(err) || ctx.Err() != nil {
+		t.Errorf("got %v, and the context has the error %v", err, ctx.Err())
+	}
+}
+
 func TestSetServers(t *testing.T) {
 	c := newCluster(t)
 	var last atomic.Value

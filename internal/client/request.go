@@ -8,13 +8,19 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// maxResponse limits the size of a response body.
-const maxResponse = 256 << 20
+const (
+	// maxResponse limits the size of a response body.
+	maxResponse = 256 << 20
+	// errorBodyTimeout limits the wait for the body of an error response. When a server of v0.3.0 forwards a signed binary
+	// that is rejected early, it sends the whole message but does not end the response.
+	errorBodyTimeout = 5 * time.Second
+)
 
 // Request is one call.
 type Request struct {
@@ -104,6 +110,8 @@ func encode(body any) (func() (io.Reader, error), error) {
 
 // statusError converts an error response into a Kubernetes status error.
 func statusError(resp *http.Response) error {
+	giveUp := time.AfterFunc(errorBodyTimeout, func() { _ = resp.Body.Close() }) // it only interrupts the read
+	defer giveUp.Stop()
 	data, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20)) // after a read error, the message shows the part that arrived
 	var s metav1.Status
 	if json.Unmarshal(data, &s) == nil && s.Kind == "Status" {
