@@ -59,10 +59,8 @@ func (r *run) noteIfHeld(live object) {
 		return
 	case field[string](live, "spec.updateStrategy.type") == "OnDelete":
 		cause = "its update strategy is OnDelete. To replace its old pods, delete them"
-	case partition > 0:
+	default: // nothing else lets a workload with old pods count as rolled out
 		cause = fmt.Sprintf("its partition is %d. To replace its old pods, lower the partition", partition)
-	default: // the old pods are surplus, and already on their way out
-		return
 	}
 	r.held = append(r.held, apply.Name(live))
 	r.say("Warning: %s is not fully rolled out, because %s.", apply.Name(live), cause)

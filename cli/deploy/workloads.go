@@ -204,7 +204,9 @@ func rolledOut(u object) bool {
 		return statusCount(u, "updatedReplicas") == want && statusCount(u, "replicas") == want && statusCount(u, "availableReplicas") == want
 	case is(u, statefulSetKind):
 		held := field[int64](u, "spec.updateStrategy.rollingUpdate.partition")
-		return statusCount(u, "availableReplicas") == want && (onDelete || statusCount(u, "updatedReplicas") >= want-held)
+		updated := onDelete || statusCount(u, "updatedReplicas") >= want-held
+		// A surplus pod may still run the old version, and it counts as a replica until it has stopped.
+		return updated && statusCount(u, "replicas") == want && statusCount(u, "availableReplicas") == want
 	case is(u, daemonSetKind):
 		want = statusCount(u, "desiredNumberScheduled")
 		return statusCount(u, "numberAvailable") >= want && (onDelete || statusCount(u, "updatedNumberScheduled") >= want)
