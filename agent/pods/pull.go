@@ -37,7 +37,6 @@ type puller struct {
 // pull is an image pull in progress.
 type pull struct {
 	container string
-	ref       string
 	began     time.Time
 	cancel    context.CancelFunc
 	done      chan struct{} // closed when img and err are set
@@ -195,13 +194,14 @@ func (p *puller) abandon(container string) {
 func (p *puller) begin(ctx context.Context, c *corev1.Container, auth credentials) {
 	p.event(c.Name, corev1.EventTypeNormal, "Pulling", fmt.Sprintf("Pulling image %q", c.Image))
 	ctx, cancel := context.WithCancel(ctx)
-	started := &pull{container: c.Name, ref: c.Image, began: time.Now(), cancel: cancel, done: make(chan struct{})}
+	ref := c.Image
+	started := &pull{container: c.Name, began: time.Now(), cancel: cancel, done: make(chan struct{})}
 	p.current = started
 	p.group.Go(func() {
 		defer p.wakeUp()
 		defer close(started.done)
 		defer cancel()
-		started.img, started.err = auth.pull(ctx, p.images, started.ref)
+		started.img, started.err = auth.pull(ctx, p.images, ref)
 	})
 }
 
