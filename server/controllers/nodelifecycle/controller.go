@@ -115,7 +115,7 @@ func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node
 		return
 	}
 	hold := func() time.Time { return later(notBefore, l.outages.holdUntil(v, node, now)) }
-	deadline, evicted := ToleratedUntil(v, pod, node, l.defaultSeconds, hold, now)
+	deadline, evicted := ToleratedUntil(v, pod, node, l.defaultSeconds, hold, l.outages.lostAt(node), now)
 	switch {
 	case !evicted:
 	case now.Before(deadline):
@@ -200,9 +200,9 @@ func replacedQuickly(v fsm.View, pod *corev1.Pod, node *corev1.Node) bool {
 }
 
 // ToleratedUntil returns when the pod must leave its node. It reports false if the pod may stay forever.
-// hold returns the time before which the node's health evicts no pod.
+// hold returns the time before which the node's health evicts no pod. lostAt is when the agent was lost, or else zero.
 func ToleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, defaultSeconds int64, hold func() time.Time,
-	now time.Time) (deadline time.Time, evicted bool) {
+	lostAt, now time.Time) (deadline time.Time, evicted bool) {
 	for i := range node.Spec.Taints {
 		taint := &node.Spec.Taints[i]
 		outdated := (failover.HealthTaint(taint.Key) && podrules.NodeReady(node)) ||
@@ -210,7 +210,7 @@ func ToleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, defaultSecon
 		if taint.Effect != corev1.TaintEffectNoExecute || outdated { // package nodehealth is about to remove an outdated taint
 			continue
 		}
-		at, forever := tolerates(pod, taint, defaultSeconds, replacedQuickly(v, pod, node), now)
+		at, forever := tolerates(pod, taint, defaultSeconds, replacedQuickly(v, pod, node), addedAt(taint, lostAt, now))
 		if failover.HealthTaint(taint.Key) {
 			at = later(at, hold())
 		}

@@ -92,6 +92,34 @@ func TestEvictsWhatDoesNotTolerate(t *testing.T) {
 	}
 }
 
+// lostAgent has lost every agent at that time.
+type lostAgent struct{ at time.Time }
+
+func (l *lostAgent) Agent(string) (bool, time.Time) { return false, l.at }
+func (*lostAgent) ImpairedAt() time.Time            { return time.Time{} }
+
+func TestATolerationLastsItsFullTimeFromTheLoss(t *testing.T) {
+	w := newWorld(t, tolerates(ptr.To[int64](2)))
+	members := &lostAgent{}
+	w.loop = w.Loop(nodelifecycle.New(t.Context(), members, nil, 2))
+	w.settle()
+	w.Now = w.Now.Add(time.Minute + 900*time.Millisecond)
+	members.at = w.Now
+	w.condition("n1", corev1.ConditionUnknown)
+	w.taint(ptr.To(metav1.NewTime(w.Now.Truncate(time.Second))))
+	w.settle()
+	w.Now = w.Now.Add(1900 * time.Millisecond)
+	w.settle()
+	if w.evicted() {
+		t.Fatal("evicted before the toleration has expired")
+	}
+	w.Now = w.Now.Add(100 * time.Millisecond)
+	w.settle()
+	if !w.evicted() {
+		t.Fatal("not evicted in time")
+	}
+}
+
 func TestTolerationSeconds(t *testing.T) {
 	w := newWorld(t, tolerates(ptr.To[int64](60)), tolerates(ptr.To[int64](300)))
 	w.taint(ptr.To(metav1.NewTime(w.Now)))

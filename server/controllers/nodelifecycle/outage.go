@@ -67,6 +67,18 @@ func (o *outages) holdUntil(v fsm.View, node *corev1.Node, now time.Time) time.T
 	return until
 }
 
+// lostAt returns when this leader lost the node's agent. It is zero if the agent is alive, or was never seen.
+func (o *outages) lostAt(node *corev1.Node) time.Time {
+	if !fence.Lost(node) {
+		return time.Time{}
+	}
+	alive, since := o.members.Agent(node.Name)
+	if alive {
+		return time.Time{}
+	}
+	return since
+}
+
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a

@@ -13,13 +13,22 @@ import (
 // maxSeconds is the longest toleration that fits into a time.Duration.
 const maxSeconds = math.MaxInt64 / int64(time.Second)
 
-// tolerates returns until when the pod tolerates a NoExecute taint: its shortest matching toleration, counted from when
-// the taint was added. A taint without that time was added now; package nodehealth notes the time.
-func tolerates(pod *corev1.Pod, taint *corev1.Taint, defaultSeconds int64, quick bool, now time.Time) (until time.Time, forever bool) {
-	since := now
-	if taint.TimeAdded != nil {
-		since = taint.TimeAdded.Time
+// addedAt returns when a taint was added. A taint without that time was added now; package nodehealth notes the time.
+//
+// The stored time is truncated to the second, which would cost the default toleration up to half of its length. So a taint
+// from the second in which the agent was lost counts from the loss itself.
+func addedAt(taint *corev1.Taint, lostAt, now time.Time) time.Time {
+	switch {
+	case taint.TimeAdded == nil:
+		return now
+	case lostAt.Truncate(time.Second).Equal(taint.TimeAdded.Time):
+		return lostAt
 	}
+	return taint.TimeAdded.Time
+}
+
+// tolerates returns until when the pod tolerates a NoExecute taint: its shortest matching toleration, counted from since.
+func tolerates(pod *corev1.Pod, taint *corev1.Taint, defaultSeconds int64, quick bool, since time.Time) (until time.Time, forever bool) {
 	matched := false
 	shortest := maxSeconds
 	for i := range pod.Spec.Tolerations {

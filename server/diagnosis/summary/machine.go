@@ -62,7 +62,7 @@ func nextEviction(v fsm.View, n *corev1.Node, defaultSeconds int64, now time.Tim
 	noHold := func() time.Time { return time.Time{} }
 	for o := range v.ByIndex("pods", kinds.ByNode, n.Name) {
 		if pod := o.Value.(*corev1.Pod); podutil.Active(pod) {
-			at, _ := nodelifecycle.ToleratedUntil(v, pod, n, defaultSeconds, noHold, now)
+			at, _ := nodelifecycle.ToleratedUntil(v, pod, n, defaultSeconds, noHold, time.Time{}, now)
 			next = apps.Earlier(next, at)
 		}
 	}
