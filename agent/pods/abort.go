@@ -46,15 +46,26 @@ func (m *Manager) Kill(uid types.UID) error {
 
 // checkVolumes fails a pod whose volume was aborted. It runs before any container is started.
 func (t *terminator) checkVolumes() {
-	volumes := t.m.parts.Sized
 	facts := &t.state.rec.Facts
-	if volumes == nil || facts.Failure != nil {
+	if facts.Failure != nil {
 		return
 	}
-	if name := volumes.Aborted(t.state.uid); name != "" {
-		facts.Failure = &status.Failure{Reason: "VolumeLost",
-			Message: fmt.Sprintf("The pod was killed, because the volume %s has failed over to another node.", name)}
+	if failure := t.m.volumeLoss(t.state.uid); failure != nil {
+		facts.Failure = failure
 		t.state.rec.Grace = new(time.Duration)
-		t.state.event("", corev1.EventTypeWarning, facts.Failure.Reason, facts.Failure.Message)
+		t.state.event("", corev1.EventTypeWarning, failure.Reason, failure.Message)
 	}
+}
+
+// volumeLoss returns the failure of a pod whose volume was aborted, and nil for any other pod.
+func (m *Manager) volumeLoss(uid types.UID) *status.Failure {
+	if m.parts.Sized == nil {
+		return nil
+	}
+	name := m.parts.Sized.Aborted(uid)
+	if name == "" {
+		return nil
+	}
+	message := fmt.Sprintf("The pod was killed, because the volume %s has failed over to another node.", name)
+	return &status.Failure{Reason: "VolumeLost", Message: message}
 }

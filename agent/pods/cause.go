@@ -64,6 +64,9 @@ func (box *sandbox) recordShimExit(recorded []protocol.ContainerStatus) {
 	if fencedFor >= 0 {
 		reason = reasonFenced
 		message = fencedMessage
+	} else if loss := box.m.volumeLoss(p.uid); loss != nil { // the agent itself has killed the shim
+		reason = loss.Reason
+		message = loss.Message
 	}
 
 	// Being fenced or rebooted is not a crash of the container, so it adds no backoff. A reboot shows in the missing log,

@@ -160,6 +160,7 @@ func TestAFrozenDeviceHoldsOnlyItsPods(t *testing.T) {
 	if s := n.waitPhase("old", corev1.PodFailed).Status; s.Reason != "VolumeLost" || s.ContainerStatuses[0].RestartCount > 0 {
 		t.Errorf("the aborted pod has the status %+v", s)
 	}
+	n.wantCause("old", "VolumeLost", "VolumeLost", "the volume data has failed over")
 	n.runsOtherPods() // the unmount hangs meanwhile
 	if !images.Used("data") {
 		t.Fatal("the volume was unmounted, so its device is not frozen")
