@@ -179,7 +179,8 @@ func (s *site) readClientAuth(cas CAs) *routing.ClientAuth {
 	s.requireExactHosts(name)
 	auth := &routing.ClientAuth{CAs: s.authorities(cas, secret)}
 	if auth.CAs == "" {
-		a.closeRoutes(name, "create the Secret "+secret+" with the key ca.crt, and without ca.crl")
+		a.closeRoutes(name, "create the Secret "+secret+" with the key ca.crt, and without ca.crl; "+
+			"until then, HTTPS clients cannot even finish their handshake")
 	}
 	return auth
 }
