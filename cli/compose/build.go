@@ -60,8 +60,8 @@ func (t *translation) builtImages(s types.ServiceConfig) ImageNames {
 		return append(names, s.Image)
 	}
 	names = append(names, t.in.Name+"-"+s.Name)
-	if t.otherName != "" {
-		names = append(names, t.otherName+"-"+s.Name)
+	if t.extraImagePrefix != "" {
+		names = append(names, t.extraImagePrefix+"-"+s.Name)
 	}
 	return names
 }

@@ -30,9 +30,9 @@ type Options struct {
 	Profiles []string
 	// Name replaces the project's name, which becomes the namespace.
 	Name string
-	// OtherName is what the user calls the project, if Name is only its namespace. The default names of built images may
-	// begin with either.
-	OtherName string
+	// ExtraImagePrefix is what the user calls the project, if Name is only its namespace. The default names of built
+	// images may begin with either.
+	ExtraImagePrefix string
 	// Env has the variables of the process, as NAME=VALUE. They win over .env.
 	Env []string
 	// Allow gets a list of what the project needs from outside its directory and its Git repository, before any of that is
@@ -131,7 +131,7 @@ func (r *report) attempt(ctx context.Context, o Options) (*Project, error) {
 	model, in, invalid := r.parse(ctx, details, o)
 	var p *Project
 	if in != nil {
-		p = translate(r, in, model, o.OtherName)
+		p = translate(r, in, model, o.ExtraImagePrefix)
 	}
 	// Prefer the translation's errors. It reports every undefined reference with its line, and compose-go only the first.
 	if invalid != nil && len(r.rejections) == 0 {

@@ -13,15 +13,15 @@ import (
 // translation is the state of one project's translation. It continues after an error, so that it can report them all.
 type translation struct {
 	*report
-	in        *types.Project
-	otherName string // see Options
-	out       *Project
-	rules     map[tree.Path]rule
-	services  []*service          // in the order of their names
-	byName    map[string]*service // by the name in the file
-	origins   map[string]string   // the meaning of each object, by kind and name
-	published map[string]string   // the service and target of each published port
-	hosts     map[string]string   // the service of each site
+	in               *types.Project
+	extraImagePrefix string // see Options
+	out              *Project
+	rules            map[tree.Path]rule
+	services         []*service          // in the order of their names
+	byName           map[string]*service // by the name in the file
+	origins          map[string]string   // the meaning of each object, by kind and name
+	published        map[string]string   // the service and target of each published port
+	hosts            map[string]string   // the service of each site
 }
 
 // service is one service while it is translated.
@@ -40,17 +40,17 @@ type service struct {
 	visiting  bool
 }
 
-func translate(r *report, in *types.Project, model map[string]any, otherName string) *Project {
+func translate(r *report, in *types.Project, model map[string]any, extraImagePrefix string) *Project {
 	t := &translation{
-		report:    r,
-		in:        in,
-		otherName: otherName,
-		out:       &Project{Name: in.Name, Namespace: label(in.Name)},
-		rules:     rulesByKey(),
-		byName:    map[string]*service{},
-		origins:   map[string]string{},
-		published: map[string]string{},
-		hosts:     map[string]string{},
+		report:           r,
+		in:               in,
+		extraImagePrefix: extraImagePrefix,
+		out:              &Project{Name: in.Name, Namespace: label(in.Name)},
+		rules:            rulesByKey(),
+		byName:           map[string]*service{},
+		origins:          map[string]string{},
+		published:        map[string]string{},
+		hosts:            map[string]string{},
 	}
 	t.checkProject(model)
 	for _, name := range sorted(in.Services) {

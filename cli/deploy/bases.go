@@ -61,8 +61,8 @@ func (r *run) produces(b *build, image string) bool {
 	return b.Images.Contains(image) || compose.SameImage(r.project.imageOf(b.Build).String(), image)
 }
 
-// builderOf returns the first build that produces an image, or nil.
-func (r *run) builderOf(image string) *build {
+// buildProducing returns the first build that produces an image, or nil.
+func (r *run) buildProducing(image string) *build {
 	for _, b := range r.builds {
 		if r.produces(b, image) {
 			return b
@@ -80,7 +80,7 @@ func (r *run) findBases(b *build) error {
 		if image == "" || r.produces(b, image) {
 			continue
 		}
-		base := r.builderOf(image)
+		base := r.buildProducing(image)
 		if base == nil {
 			r.warnOfInactiveBase(b, image)
 			continue

@@ -85,7 +85,7 @@ func TestDefaultImageNamesWorkInAnotherNamespace(t *testing.T) {
 		testkit.Must(t, err)
 		r := &run{project: project, builds: []*build{{Build: project.compose.Builds[0]}}}
 		for _, image := range images {
-			if r.builderOf(image) == nil || project.namespace != "staging" {
+			if r.buildProducing(image) == nil || project.namespace != "staging" {
 				t.Errorf("with the name %q, %s is not built in staging", name, image)
 			}
 		}

@@ -30,7 +30,7 @@ func (r *run) pinImages(ctx context.Context) error {
 func (r *run) pinField(ctx context.Context, u object, f imageField) (err error) {
 	image, _ := f.parent[f.name].(string)
 	// A build comes first, because the cluster still has the previous build under the same name.
-	if b := r.buildBehind(image); b != nil {
+	if b := r.buildUsedAs(image); b != nil {
 		f.parent[f.name] = b.pinned
 		return r.requirePlatform(u, b)
 	}
@@ -41,11 +41,11 @@ func (r *run) pinField(ctx context.Context, u object, f imageField) (err error) 
 	return err
 }
 
-// buildBehind returns the build whose result an object refers to, with or without its digest, or nil.
-func (r *run) buildBehind(image string) *build {
+// buildUsedAs returns the build whose result an object refers to, with or without its digest, or nil.
+func (r *run) buildUsedAs(image string) *build {
 	at := slices.IndexFunc(r.builds, func(b *build) bool { return b.pinned == image })
 	if at < 0 {
-		return r.builderOf(image)
+		return r.buildProducing(image)
 	}
 	return r.builds[at]
 }

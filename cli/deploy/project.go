@@ -107,7 +107,7 @@ func loadCompose(ctx context.Context, s Source, dir string) (*Project, error) {
 	o := compose.Options{Dir: dir, Files: s.Files, Profiles: s.Profiles, Name: cmp.Or(s.Namespace, s.Name), Env: os.Environ()}
 	o.EnvFiles = s.EnvFiles
 	o.Preview = s.Preview
-	o.OtherName = s.Name
+	o.ExtraImagePrefix = s.Name
 	if s.Allow != nil {
 		o.Allow = askOnce(s.Allow)
 	}
@@ -127,7 +127,7 @@ func loadCompose(ctx context.Context, s Source, dir string) (*Project, error) {
 		name = own.Namespace
 		// The files may refer to built images by that name, so translate them once more now that it is known.
 		o.Name = s.Namespace
-		o.OtherName = own.Name
+		o.ExtraImagePrefix = own.Name
 		if c, err = compose.Load(ctx, o); err != nil {
 			return nil, err
 		}

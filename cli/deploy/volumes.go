@@ -16,7 +16,7 @@ import (
 func (r *run) warnOfUnkeptVolumes(context.Context) error {
 	for _, u := range r.objects() {
 		for _, c := range typed[corev1.PodSpec](podSpec(u)).Containers {
-			b := r.buildBehind(c.Image)
+			b := r.buildUsedAs(c.Image)
 			if b == nil || b.image == nil {
 				continue
 			}
