@@ -35,7 +35,7 @@ func CheckEarlyRejection(t *testing.T, path string, relayTo func(target *httptes
 	server.StartTLS()
 	defer server.Close()
 
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	upload, source := io.Pipe()
 	// The client only notices the timeout once its own read of the upload has returned.
