@@ -1,15 +1,25 @@
 package kubectl
 
 import (
+	"embed"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"github.com/holt-project/holt/internal/bundled"
 )
 
-// RootCache holds the files of root, where holt reset finds them. Other users have theirs in their cache directory.
-const RootCache = "/var/cache/holt"
+// The pattern matches this file too, so the package compiles without the program.
+//
+//go:embed kubectl.*
+var embeddedFiles embed.FS
+
+var embedded = bundled.Program{Name: "kubectl", Files: embeddedFiles}
+
+// Embedded reports whether this holt carries kubectl.
+func Embedded() bool { return embedded.Present() }
 
 // Exec replaces this process with kubectl, and returns only if that fails. If KUBECONFIG is not set, kubectl gets the
 // first readable file of kubeconfigs.
@@ -27,7 +37,7 @@ func Exec(args []string, kubeconfigs ...string) error {
 	if file := FirstReadable(kubeconfigs...); file != "" && os.Getenv("KUBECONFIG") == "" {
 		env["KUBECONFIG"] = file
 		if os.Geteuid() == 0 && os.Getenv("KUBECACHEDIR") == "" {
-			env["KUBECACHEDIR"] = filepath.Join(RootCache, "discovery")
+			env["KUBECACHEDIR"] = filepath.Join(bundled.RootCache, "discovery")
 		}
 	}
 	for name, value := range env {
@@ -52,15 +62,11 @@ func find() (string, error) {
 	if !Embedded() {
 		return onPath()
 	}
-	cache := RootCache
-	if os.Geteuid() != 0 {
-		own, err := os.UserCacheDir()
-		if err != nil {
-			return "", fmt.Errorf("kubectl needs a cache directory: %w", err)
-		}
-		cache = filepath.Join(own, "holt")
+	cache, err := bundled.UserCache()
+	if err != nil {
+		return "", fmt.Errorf("kubectl needs a cache directory: %w", err)
 	}
-	program, err := unpack(embedded, cache)
+	program, err := embedded.Unpack(cache)
 	if err != nil {
 		return "", fmt.Errorf("unpack kubectl: %w; it needs 70 MB in %s", err, cache)
 	}
@@ -80,7 +86,7 @@ func onPath() (string, error) {
 		}
 		// If either lookup fails, its test does not exclude the program.
 		target, _ := filepath.EvalSymlinks(program)
-		if info, _ := os.Stat(program); !os.SameFile(self, info) && filepath.Base(target) != "holt"+programSuffix {
+		if info, _ := os.Stat(program); !os.SameFile(self, info) && filepath.Base(target) != "holt"+bundled.ProgramSuffix {
 			return program, nil
 		}
 	}

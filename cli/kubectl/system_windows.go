@@ -1,17 +1,11 @@
 package kubectl
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
-	"path/filepath"
-
-	"golang.org/x/sys/windows"
 )
-
-const programSuffix = ".exe"
 
 // become runs the program as a child and exits with its code, because Windows cannot replace a process.
 func become(program string, args []string) error {
@@ -31,16 +25,4 @@ func become(program string, args []string) error {
 func readable(file string) bool {
 	f, err := os.Open(file)
 	return err == nil && f.Close() == nil
-}
-
-// lockDir waits for a lock that lasts until the file is closed.
-func lockDir(dir string) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	if err := windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK, 0, 1, 0, new(windows.Overlapped)); err != nil {
-		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), f.Close())
-	}
-	return f, nil
 }

@@ -1,4 +1,4 @@
-package kubectl
+package bundled
 
 import (
 	"errors"
@@ -13,6 +13,10 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 )
+
+func unpack(files fs.FS, cache string) (string, error) {
+	return Program{Name: "kubectl", Files: files}.Unpack(cache)
+}
 
 func TestUnpackLeavesAWholeProgramOrNothing(t *testing.T) {
 	encoder, err := zstd.NewWriter(nil)
@@ -49,13 +53,13 @@ func TestUnpackLeavesAWholeProgramOrNothing(t *testing.T) {
 func TestUnpackRemovesOldVersions(t *testing.T) {
 	cache := t.TempDir()
 	long := time.Now().Add(-48 * time.Hour)
-	for name, made := range map[string]time.Time{"kubectl.old": long, "discovery": long, "kubectl.recent": time.Now()} {
+	for name, made := range map[string]time.Time{"kubectl.old": long, "discovery": long, "restic.old": long, "kubectl.recent": time.Now()} {
 		if dir := filepath.Join(cache, name); errors.Join(os.Mkdir(dir, 0o700), os.Chtimes(dir, made, made)) != nil {
 			t.Fatal("cannot make", dir)
 		}
 	}
 	_, err := unpack(fstest.MapFS{"kubectl.new.zst": {}}, cache)
-	if left, _ := fs.Glob(os.DirFS(cache), "*"); err != nil || strings.Join(left, " ") != "discovery kubectl.new kubectl.recent" {
+	if left, _ := fs.Glob(os.DirFS(cache), "*"); err != nil || strings.Join(left, " ") != "discovery kubectl.new kubectl.recent restic.old" {
 		t.Errorf("left are %v: %v", left, err)
 	}
 }
