@@ -1,6 +1,6 @@
 # Holt's build. GNU make on Debian, as root; everything else that is needed is installed by the targets that
-# need it: C tools from the distribution (only when missing), Go modules by go itself, and npm's packages for
-# the console's tests. Nothing else is fetched.
+# need it: C tools from the distribution (only when missing), Go modules by go itself, npm's packages for
+# the console's tests, and MinIO from conda-forge for the tests of backups. Nothing else is fetched.
 #
 #   make run     a cluster of 3 servers and 2 agents on this machine, with the example on it
 #   make test    the quick tests, and a smoke test on a real cluster
@@ -91,6 +91,9 @@ NUMBERS = $(subst ., ,$(KUBERNETES:v%=%))
 kubectl: ## bin/kubectl
 	cd packaging/kubectl && go build -ldflags '-s -w$(KUBERNETES_VERSION)' -o $(CURDIR)/bin/kubectl .
 
+restic: ## bin/restic, with which bin/holt backs up volumes
+	go -C packaging/restic build -ldflags '-s -w' -o $(CURDIR)/bin/restic tool
+
 CROSS_amd64 := gcc-x86-64-linux-gnu libc6-dev-amd64-cross
 CROSS_arm64 := gcc-aarch64-linux-gnu libc6-dev-arm64-cross
 
@@ -98,7 +101,7 @@ dist: build-packages ## bin/dist: packages for ARCHES="amd64 arm64", and CLIENTS
 	$(call install,zstd $(if $(MINISIGN_KEY),minisign) $(foreach arch,$(filter-out $(shell go env GOHOSTARCH),$(ARCHES)),$(CROSS_$(arch))))
 	VERSION='$(VERSION)' SHIM_TAGS='$(SHIM_TAGS)' KUBECTL_LDFLAGS='-s -w$(KUBERNETES_VERSION)' packaging/dist.sh $(ARCHES) $(CLIENTS)
 
-run: build images kubectl ## start a local cluster of SERVERS=3 and AGENTS=2, and apply examples/
+run: build images kubectl restic ## start a local cluster of SERVERS=3 and AGENTS=2, and apply examples/
 	@if ! bin/holt hosts >/dev/null 2>&1; then \
 		rm -f $(KUBECONFIG); \
 		bin/holt up --servers $(SERVERS) --agents $(AGENTS) --images bin/images --kubeconfig $(KUBECONFIG); \

@@ -56,6 +56,14 @@ build_shim() {
 	libraries=(-glibc "$libc" -libseccomp "$seccomp")
 }
 
+# bundle FILE PACKAGE compresses a program, and adds it to overlay as the file PACKAGE/NAME.HASH.zst that internal/bundled expects.
+bundle() {
+	local hash
+	hash=$(sha256sum <"$1" | cut -c-16)
+	zstd -q -f -12 --single-thread -o "$1.zst" "$1"
+	overlay+=("\"$2/${1##*/}.$hash.zst\": \"$1.zst\"")
+}
+
 build() (
 	dir=$work/$1 program=holt libraries=()
 	export GOARCH=${1#*/}
@@ -63,13 +71,17 @@ build() (
 	[ "$GOOS" != windows ] || program=holt.exe
 	mkdir -p "$dir"
 	rm -f "$dir/$program.minisig"
-	[ "$GOOS" != linux ] || build_shim "$GOARCH" "$dir"
+	# The overlay embeds the other programs without a change to the checkout.
+	overlay=()
+	if [ "$GOOS" = linux ]; then
+		build_shim "$GOARCH" "$dir"
+		overlay+=("\"agent/shim/binary/holt-shim\": \"$dir/holt-shim\"")
+		go -C packaging/restic build -ldflags '-s -w' -o "$dir/restic" tool
+		bundle "$dir/restic" internal/restic/program
+	fi
 	go -C packaging/kubectl build -ldflags "$KUBECTL_LDFLAGS" -o "$dir/kubectl" .
-	packed=kubectl.$(sha256sum <"$dir/kubectl" | cut -c-16).zst
-	zstd -q -f -12 --single-thread -o "$dir/kubectl.zst" "$dir/kubectl"
-	# The overlay embeds both programs without a change to the checkout. A client does not link the shim's package.
-	printf '{"Replace": {"agent/shim/binary/holt-shim": "%s", "cli/kubectl/%s": "%s"}}' \
-		"$dir/holt-shim" "$packed" "$dir/kubectl.zst" >"$dir/overlay.json"
+	bundle "$dir/kubectl" cli/kubectl
+	(IFS=,; printf '{"Replace": {%s}}' "${overlay[*]}") >"$dir/overlay.json"
 	go build -overlay "$dir/overlay.json" -ldflags "-s -w -X github.com/holt-project/holt/cli.version=$VERSION" -o "$dir/$program" .
 	sign "$dir/$program"
 	"$work/tools" -version "$VERSION" -arch "$GOARCH" -programs "$dir" -out "$out" -goroot "$(go env GOROOT)" \

@@ -32,6 +32,7 @@ func TestDistSignsOnlyWithAKey(t *testing.T) {
 		for file in holt bin/dist/holt-v1.tar bin/dist/SHA256SUMS; do
 			test "$(minisign -V -H -Q -p key.pub -m $file)" = 'holt v1'
 		done
+		grep -E '"internal/restic/program/restic\.[0-9a-f]{16}\.zst": ' overlay.json
 		mv bin/dist first
 		MINISIGN_KEY='the key' packaging/dist.sh amd64
 		diff -r first bin/dist
@@ -39,7 +40,7 @@ func TestDistSignsOnlyWithAKey(t *testing.T) {
 		MINISIGN_KEY='the key' packaging/dist.sh windows/arm64
 		tar -xf bin/dist/holt-v1.tar
 		minisign -V -H -p key.pub -m holt.exe
-		test -z "$(tar -tf bin/dist/holt-v1.tar | grep shim)"
+		test -z "$(tar -tf bin/dist/holt-v1.tar | grep -e shim -e restic)"
 		packaging/dist.sh macos/arm64 2>&1 | grep 'CLIENTS takes'
 
 		MINISIGN_KEY=missing packaging/dist.sh amd64 2>&1 | grep 'not a readable file'

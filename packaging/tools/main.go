@@ -41,7 +41,7 @@ func main() {
 	flag.StringVar(&r.version, "version", "", "Holt's version, as git describe prints it")
 	flag.StringVar(&r.arch, "arch", "", "amd64 or arm64")
 	flag.StringVar(&r.client, "client", "", "darwin or windows, for an archive of only the client")
-	flag.StringVar(&r.programs, "programs", "", "directory of holt, of holt.minisig if it is signed, and of the holt-shim and kubectl inside it")
+	flag.StringVar(&r.programs, "programs", "", "directory of holt, of holt.minisig if it is signed, and of the holt-shim, kubectl and restic inside it")
 	flag.StringVar(&r.out, "out", "", "directory of the results")
 	flag.StringVar(&r.goroot, "goroot", "", "GOROOT")
 	flag.StringVar(&r.modules, "modules", "", "GOMODCACHE")

@@ -110,6 +110,33 @@ func TestTheSBOMHasTheConsolesPackages(t *testing.T) {
 	t.Errorf("xterm.js is missing: %v, %v", packages, err)
 }
 
+// The go command stands in for the other programs, and make restic builds the real one.
+func TestLinuxReleasesHaveTheLicencesOfRestic(t *testing.T) {
+	t.Chdir("../..")
+	modules, err := exec.Command("go", "env", "GOMODCACHE").Output()
+	must(t, err)
+	r := release{version: "v1", programs: t.TempDir(), goroot: ".", modules: strings.TrimSpace(string(modules))}
+	standIn, err := exec.LookPath("go")
+	must(t, err)
+	restic, err := filepath.Abs("bin/restic")
+	must(t, err)
+	for name, program := range map[string]string{"holt": standIn, "holt-shim": standIn, "kubectl": standIn, "restic": restic} {
+		must(t, os.Symlink(program, filepath.Join(r.programs, name)))
+	}
+	documents, err := r.documents()
+	if err != nil {
+		t.Fatalf("%v; run make shim restic first", err)
+	}
+	for _, module := range []string{"github.com/restic/restic", "github.com/restic/chunker"} {
+		if !bytes.Contains(documents["THIRD-PARTY-LICENSES"], []byte("======== "+module+" v")) {
+			t.Errorf("the licence of %s is missing", module)
+		}
+		if !bytes.Contains(documents["sbom.cdx.json"], []byte("pkg:golang/"+module+"@v")) {
+			t.Errorf("%s is missing from the SBOM", module)
+		}
+	}
+}
+
 // packClient returns the only file of a client's signed release. The go command stands in for the programs.
 func packClient(t *testing.T, client string) string {
 	t.Setenv("SOURCE_DATE_EPOCH", "1000000000")

@@ -77,7 +77,7 @@ func (r *release) components() ([]component, error) {
 	all := map[string]component{}
 	programs := []string{r.program(), "kubectl"}
 	if r.client == "" {
-		programs = append(programs, "holt-shim")
+		programs = append(programs, "holt-shim", "restic")
 		all["glibc"] = library("deb/debian", "glibc", r.glibc, "/usr/share", "doc/libc6-dev/copyright", "common-licenses/LGPL-2.1")
 		all["libseccomp"] = library("deb/debian", "libseccomp", r.libseccomp, "/usr/share", "doc/libseccomp-dev/copyright")
 	}
@@ -87,7 +87,12 @@ func (r *release) components() ([]component, error) {
 			return nil, err
 		}
 		all["stdlib"] = library("golang", "stdlib", strings.TrimPrefix(build.GoVersion, "go"), r.goroot, "LICENSE")
-		for _, m := range build.Deps {
+		modules := build.Deps
+		// The main module has a checksum if it was downloaded, as restic's is. The other programs are Holt's own code.
+		if build.Main.Sum != "" {
+			modules = append(modules, &build.Main)
+		}
+		for _, m := range modules {
 			id := m.Path + "@" + m.Version
 			dir := filepath.Join(r.modules, strings.ToLower(capital.ReplaceAllString(id, "!$0")))
 			licences, err := licencesIn(dir)

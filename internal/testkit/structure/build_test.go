@@ -9,6 +9,7 @@ import (
 var ownVersions = map[string]string{
 	"e2e/programs/helm":                "Helm requires newer versions",
 	"e2e/programs/linters":             "actionlint and govulncheck require other versions",
+	"packaging/restic":                 "restic is built as it was released",
 	"packaging/tools":                  "nfpm requires newer versions",
 	"e2e/programs/coredns":             "only gates and benchmarks build it",
 	"e2e/programs/peers":               "Holt is compared with Kubernetes as it was released",
