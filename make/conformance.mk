@@ -93,9 +93,6 @@ COMPARE ?=
 compare: build peers ## the API's answers against those of kube-apiserver; COMPARE="-kinds Pod -seed 2" selects
 	go run ./e2e/compare $(COMPARE)
 
-MINIO ?= $(shell command -v minio)
-
-e2e-volume-backups: build images kubectl test-packages ## the page on backups of volumes, with restic and the S3 server MINIO=FILE
-	@[ -x '$(MINIO)' ] || { echo "make: install MinIO, such as conda-forge's minio-server, and set MINIO=FILE" >&2; exit 1; }
+e2e-volume-backups: build images kubectl restic minio test-packages ## the page on backups of volumes, with restic and MinIO
 	$(call install,restic busybox-static)
-	HOLT_MINIO=$(abspath $(MINIO)) $(E2E) -v -run '^TestVolumeBackupsPage$$' ./e2e
+	HOLT_MINIO=$(CURDIR)/bin/minio $(E2E) -v -run '^TestVolumeBackupsPage$$' ./e2e

@@ -25,7 +25,7 @@ e2e: e2e-programs testreport ## clusters of several hosts on this machine, and a
 	$(E2E) -json -skip '^TestSmoke$$' $(CLUSTER_PACKAGES) $(REPORT)
 
 # The tests of ACME start Pebble with go run, which then finds it compiled.
-e2e-programs: build bin/holt-$(NEWEST) images kubectl helm operator csi devices distribution test-packages postgresql prometheus browser ## all that make e2e runs
+e2e-programs: build bin/holt-$(NEWEST) images kubectl restic minio helm operator csi devices distribution test-packages postgresql prometheus browser ## all that make e2e runs
 	$(call install,podman buildah)
 	go build -o /dev/null ./internal/testkit/acmetest/pebble
 
@@ -82,6 +82,23 @@ prometheus:
 	download || { apt-get update -qq; download; }; \
 	for package in *.deb; do dpkg-deb -x "$$package" .; done; \
 	install -D -t $(CURDIR)/bin usr/bin/prometheus usr/bin/promtool
+
+MINIO         ?= $(shell command -v minio)
+MINIO_VERSION := 2025.01.20.14.49.07
+
+# Debian has no MinIO, and building it from source takes minutes. conda-forge's program is static, so it needs no other package.
+minio: ## bin/minio, the S3 server of the tests: a copy of MINIO=FILE or of the one in PATH, or else conda-forge's
+	@if [ -n '$(MINIO)' ]; then \
+		[ '$(MINIO)' -ef bin/minio ] || install -D '$(MINIO)' bin/minio; \
+	elif [ ! -x bin/minio ]; then \
+		command -v micromamba >/dev/null || { echo 'make: the tests need MinIO; install micromamba, or install MinIO and set MINIO=FILE' >&2; exit 1; }; \
+		echo 'unpacking MinIO into bin/'; \
+		work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; \
+		micromamba create --quiet --yes --root-prefix "$$work/root" --prefix "$$work/env" --no-deps \
+			--override-channels --channel conda-forge minio-server=$(MINIO_VERSION); \
+		install -D "$$work/env/bin/minio" bin/minio.new; \
+		mv bin/minio.new bin/minio; \
+	fi
 
 # Without the check for .git, an archive would ask the repository in which it was unpacked.
 in-history = [ -e .git ] && git cat-file -e '$(COMMIT_$(1))^{commit}' 2>/dev/null
