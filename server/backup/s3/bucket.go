@@ -6,15 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 )
 
-// Limits on the result of List.
+// Limits on the result of List. A restic repository has one object for about 16 MiB of data.
 const (
 	maxPages  = 10_000
-	maxListed = 100_000
+	maxListed = 1_000_000
 )
 
 // Bucket is one bucket of a store.
@@ -52,7 +55,8 @@ func (b *Bucket) Put(ctx context.Context, key string, content io.ReaderAt) error
 	})
 }
 
-// Get opens an object. size is zero if the store does not report it.
+// Get opens an object. size is zero if the store does not report it. If the object is missing, the error matches
+// fs.ErrNotExist.
 func (b *Bucket) Get(ctx context.Context, key string) (content io.ReadCloser, size int64, err error) {
 	err = b.do(ctx, request{method: http.MethodGet, key: key}, func(resp *http.Response) error {
 		content = resp.Body
@@ -62,24 +66,78 @@ func (b *Bucket) Get(ctx context.Context, key string) (content io.ReadCloser, si
 	return content, size, err
 }
 
-// Delete removes an object.
+// GetRange is like Get for length bytes from offset on. size is less than length if the object ends before that.
+func (b *Bucket) GetRange(ctx context.Context, key string, offset, length int64) (content io.ReadCloser, size int64, err error) {
+	byteRange := fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)
+	err = b.do(ctx, request{method: http.MethodGet, key: key, byteRange: byteRange}, func(resp *http.Response) error {
+		isWholeObject := resp.StatusCode != http.StatusPartialContent
+		if resp.ContentLength < 0 || isWholeObject && (offset > 0 || resp.ContentLength > length) {
+			return errors.Join(errors.New("the store does not support range requests: check --s3-endpoint"), resp.Body.Close())
+		}
+		content = resp.Body
+		size = resp.ContentLength
+		return nil
+	})
+	if errors.Is(err, errPastTheEnd) {
+		return http.NoBody, 0, nil
+	}
+	return content, size, err
+}
+
+// Size returns the size of an object. If the object is missing, the error matches fs.ErrNotExist.
+func (b *Bucket) Size(ctx context.Context, key string) (int64, error) {
+	objects, err := b.List(ctx, key) // the answer to HEAD would not tell a missing object from a missing bucket
+	if err != nil {
+		return 0, err
+	}
+	at := slices.IndexFunc(objects, func(o Object) bool { return o.Key == key })
+	if at < 0 {
+		return 0, fmt.Errorf("%s: %w", b.Address(key), fs.ErrNotExist)
+	}
+	return objects[at].Size, nil
+}
+
+// Delete removes an object. It is no error if the object is missing.
 func (b *Bucket) Delete(ctx context.Context, key string) error {
-	return b.do(ctx, request{method: http.MethodDelete, key: key}, func(resp *http.Response) error {
+	err := b.do(ctx, request{method: http.MethodDelete, key: key}, func(resp *http.Response) error {
 		_, err := readDocument(resp)
 		return err
 	})
+	if errors.Is(err, fs.ErrNotExist) { // S3 itself answers with 204, but other stores do not
+		return nil
+	}
+	return err
 }
 
 // List returns all objects whose keys begin with prefix.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]Object, error) {
-	var all []Object
-	query := url.Values{"list-type": {"2"}, "prefix": {prefix}, "encoding-type": {"url"}} // XML cannot carry every key
-	for pages := 0; pages < maxPages && len(all) < maxListed; pages++ {
+	all, err := b.list(ctx, prefix, url.Values{})
+	return all.Contents, err
+}
+
+// Directories returns the names of the directories that are directly in dir, which is empty or ends with a slash.
+func (b *Bucket) Directories(ctx context.Context, dir string) ([]string, error) {
+	all, err := b.list(ctx, dir, url.Values{"delimiter": {"/"}})
+	var names []string
+	for _, common := range all.CommonPrefixes {
+		name := strings.TrimPrefix(common.Prefix, dir)
+		names = append(names, strings.TrimSuffix(name, "/"))
+	}
+	return names, err
+}
+
+// list returns the entries of all pages of a listing.
+func (b *Bucket) list(ctx context.Context, prefix string, query url.Values) (all page, err error) {
+	query.Set("list-type", "2")
+	query.Set("prefix", prefix)
+	query.Set("encoding-type", "url") // XML cannot carry every key
+	for pages := 0; pages < maxPages && len(all.Contents)+len(all.CommonPrefixes) < maxListed; pages++ {
 		var p page
 		if err := b.do(ctx, request{method: http.MethodGet, query: query}, p.read); err != nil {
-			return nil, err
+			return page{}, err
 		}
-		all = append(all, p.Contents...)
+		all.Contents = append(all.Contents, p.Contents...)
+		all.CommonPrefixes = append(all.CommonPrefixes, p.CommonPrefixes...)
 		if !p.IsTruncated {
 			return all, nil
 		}
@@ -88,13 +146,14 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 		}
 		query.Set("continuation-token", p.NextContinuationToken)
 	}
-	return nil, fmt.Errorf("the listing of %s is too long, or does not advance from one page to the next: use a directory with fewer objects", b.Address(prefix))
+	return page{}, fmt.Errorf("the listing of %s is too long, or does not advance from one page to the next: use a directory with fewer objects", b.Address(prefix))
 }
 
 // page is an answer of ListObjectsV2.
 type page struct {
 	XMLName                             xml.Name `xml:"ListBucketResult"`
 	Contents                            []Object
+	CommonPrefixes                      []struct{ Prefix string }
 	IsTruncated                         bool
 	EncodingType, NextContinuationToken string
 }
@@ -125,6 +184,13 @@ func (p *page) unescapeKeys() error {
 			return err
 		}
 		p.Contents[i].Key = key
+	}
+	for i, common := range p.CommonPrefixes {
+		prefix, err := url.QueryUnescape(common.Prefix)
+		if err != nil {
+			return err
+		}
+		p.CommonPrefixes[i].Prefix = prefix
 	}
 	return nil
 }

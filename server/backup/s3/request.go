@@ -34,6 +34,7 @@ type request struct {
 	method, key string
 	query       url.Values
 	body        payload
+	byteRange   string // the value of the Range header, or empty
 }
 
 // payload is a body with its hashes. Each attempt has its own reader, because the transport may still hold the last one.
@@ -101,7 +102,7 @@ func (b *Bucket) send(ctx context.Context, r request) (*http.Response, error) {
 func (b *Bucket) sign(ctx context.Context, r request) (*http.Request, error) {
 	id, secret, token, err := credentials(b.credentialsFile)
 	if err != nil {
-		return nil, err
+		return nil, errors.New(err.Error()) // not wrapped, or a missing credentials file would look like a missing object
 	}
 	target := b.base
 	target.Path += r.key
@@ -110,6 +111,9 @@ func (b *Bucket) sign(ctx context.Context, r request) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, r.method, target.String(), nil)
 	if err != nil {
 		return nil, err
+	}
+	if r.byteRange != "" {
+		req.Header.Set("Range", r.byteRange)
 	}
 	hash := sha256.New().Sum(nil)
 	if p := r.body; p.size > 0 {

@@ -3,13 +3,26 @@ package s3
 import (
 	"cmp"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
+	"slices"
 )
 
 // maxDocument bounds an XML document, in bytes.
 const maxDocument = 8 << 20
+
+// fullCodes are the error codes with which MinIO and Ceph report that a bucket has reached its quota.
+var fullCodes = []string{"XMinioAdminBucketQuotaExceeded", "QuotaExceeded"}
+
+var errPastTheEnd = errors.New("the range begins past the end of the object")
+
+// missingObject is an error that matches fs.ErrNotExist.
+type missingObject struct{ error }
+
+func (missingObject) Is(target error) bool { return target == fs.ErrNotExist }
 
 // errorDocument is S3's error document.
 type errorDocument struct {
@@ -51,6 +64,12 @@ func (r errorDocument) explain(status int) error {
 	switch {
 	case r.Code == "ExpiredToken", r.Code == "InvalidToken":
 		return advise("renew AWS_SESSION_TOKEN and its keys")
+	case status == http.StatusInsufficientStorage, slices.Contains(fullCodes, r.Code):
+		return advise("the bucket is full, so raise its quota or free up space")
+	case status == http.StatusRequestedRangeNotSatisfiable:
+		return errPastTheEnd
+	case r.Code == "NoSuchKey":
+		return missingObject{advise("check the bucket and the object name")}
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return advise("check the credentials, their permissions and this machine's clock")
 	case status == http.StatusNotFound:

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/holt-project/holt/server/backup/s3"
 )
@@ -24,7 +25,9 @@ import (
 type Store struct {
 	Config s3.Config
 	// Down makes every request fail.
-	Down    atomic.Bool
+	Down atomic.Bool
+	// Full makes every upload fail.
+	Full    atomic.Bool
 	objects sync.Map
 }
 
@@ -72,6 +75,8 @@ func (s *Store) serve(w http.ResponseWriter, r *http.Request) {
 		refuse(http.StatusNotFound, "NoSuchBucket")
 	case r.ContentLength < 0:
 		refuse(http.StatusLengthRequired, "MissingContentLength")
+	case r.Method == http.MethodPut && s.Full.Load():
+		refuse(http.StatusInsufficientStorage, "XMinioStorageFull")
 	case r.Method == http.MethodPut:
 		s.Put(key, string(body))
 		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, sha256.Sum256(body)))
@@ -79,22 +84,34 @@ func (s *Store) serve(w http.ResponseWriter, r *http.Request) {
 		s.objects.Delete(key)
 		w.WriteHeader(http.StatusNoContent)
 	case r.FormValue("list-type") == "2":
-		s.list(w, r.FormValue("prefix"), r.FormValue("continuation-token"))
+		s.list(w, r.FormValue("prefix"), r.FormValue("delimiter"), r.FormValue("continuation-token"))
 	case exists:
-		fmt.Fprint(w, content)
+		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(content.(string)))
 	default:
 		refuse(http.StatusNotFound, "NoSuchKey")
 	}
 }
 
-func (s *Store) list(w io.Writer, prefix, from string) {
+func (s *Store) list(w io.Writer, prefix, delimiter, from string) {
+	var entries []string // keys, and common prefixes
+	for _, key := range s.Keys() {
+		rest, matches := strings.CutPrefix(key, prefix)
+		if dir, _, nested := strings.Cut(rest, delimiter); nested && delimiter != "" {
+			key = prefix + dir + delimiter
+		}
+		if matches && key >= from {
+			entries = append(entries, key)
+		}
+	}
 	fmt.Fprint(w, `<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">`)
-	for i, key := range slices.DeleteFunc(s.Keys(), func(key string) bool { return key < from || !strings.HasPrefix(key, prefix) }) {
+	for i, key := range slices.Compact(entries) {
 		if i == 2 {
 			fmt.Fprintf(w, "<IsTruncated>true</IsTruncated><NextContinuationToken>%s</NextContinuationToken>", html.EscapeString(key))
 			break
 		}
-		if content, ok := s.objects.Load(key); ok {
+		if delimiter != "" && strings.HasSuffix(key, delimiter) {
+			fmt.Fprintf(w, "<CommonPrefixes><Prefix>%s</Prefix></CommonPrefixes>", html.EscapeString(key))
+		} else if content, ok := s.objects.Load(key); ok {
 			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size><LastModified>2026-01-02T03:04:05.000Z</LastModified></Contents>",
 				html.EscapeString(key), len(content.(string)))
 		}
