@@ -1,0 +1,43 @@
+package volumebackup
+
+import (
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/transfer"
+)
+
+const (
+	// RestoreAnnotation of a claim holds a Restore as JSON. It comes with transfer.IncompleteAnnotation, which holds the
+	// claim's pods back, and the leader removes both when the data is complete.
+	RestoreAnnotation = "volumes.holt.dev/restore"
+	// WaitForNodesAnnotation of a claim keeps its pods from being scheduled, so that the volumes of a restored cluster do not
+	// all end up on the first node. Its value is the number of Ready nodes at which the leader removes it. The leader also
+	// removes it when nodes have stopped joining.
+	WaitForNodesAnnotation = "volumes.holt.dev/wait-for-nodes"
+)
+
+// Restore asks the leader to fill a claim from a backup. It only ever fills an empty volume, so it does no harm if an old
+// request comes back with a backup of the cluster's state or with a manifest.
+type Restore struct {
+	// Backup is the ID of the backup, and Volume selects one of its volumes.
+	Backup string `json:"backup"`
+	Volume string `json:"volume"`
+	// Grant is needed if the backup was taken in a namespace with another UID. Only a cluster administrator can obtain it.
+	Grant string `json:"grant,omitempty"`
+	// Retain gives the new volume the reclaim policy Retain, because the old one had it.
+	Retain bool `json:"retain,omitempty"`
+}
+
+// RestoreOf returns the claim's request, if it has one. A malformed request is returned as the zero Restore.
+func RestoreOf(claim *corev1.PersistentVolumeClaim) (request Restore, requested bool) {
+	text := claim.Annotations[RestoreAnnotation]
+	if text == "" || claim.Annotations[transfer.IncompleteAnnotation] == "" {
+		return Restore{}, false
+	}
+	return decode[Restore](text), true
+}
+
+// Annotations returns the annotations that make the request.
+func (r Restore) Annotations() map[string]string {
+	return map[string]string{RestoreAnnotation: encode(r), transfer.IncompleteAnnotation: "true"}
+}
