@@ -23,12 +23,12 @@ import (
 var (
 	runContent   = []string{"pods", diskImagePattern, "drbd/calls", "drbd/devices", "images/control.sock", "shutdown/socket", "boot", kernel.ForwardingFile}
 	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "volumes/.transfers", "volumes/.labels", "volumes/.removed-*",
-		diskImagePattern, drbd.HandlerName, "logs/*_*_*", "bin/holt-shim*",
+		diskImagePattern, drbd.HandlerName, "logs/*_*_*", "bin/holt-shim*", resticPattern,
 		"images/images", "images/layers", "images/tmp", "images/mounts", "images/imports.json", "images/salt.json", "images/lock",
 		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "upgrade-failure",
 		logstore.DirName, nodepaths.RecordFile, "lock"}
 	serverContent = []string{"raft", "snapshots/holt-????????T??????Z.snapshot", "tls/identity.pem", keyringFile, "gossip.key",
-		"images/uploads", "images/*-*-*-*-*", "history",
+		"images/uploads", "images/*-*-*-*-*", "history", resticPattern,
 		"bootstrap.json", "cluster.json", "server-token", "agent-token", "admin.kubeconfig", "upgrade-failure", "lock"}
 )
 
@@ -38,6 +38,8 @@ const (
 	// diskImages has the files of sized and replicated volumes in the data directory, and their mounts in the run directory.
 	diskImages       = "diskimages"
 	diskImagePattern = diskImages + "/*"
+	// resticPattern matches the directories into which a server or an agent unpacks restic.
+	resticPattern = "bin/restic.*"
 )
 
 // checkDataDir fails if the directory belongs to the other role, or to a process that the reset would not stop.

@@ -187,3 +187,14 @@ func TestMistakenFoldersAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestUnpackedResticIsRemoved(t *testing.T) {
+	for _, content := range [][]string{serverContent, agentContent} {
+		dir := t.TempDir()
+		shell(t, dir, "mkdir -p bin/restic.0123456789abcdef; touch bin/restic.0123456789abcdef/restic bin/restic")
+		testkit.Must(t, directory{dir: dir, content: content}.remove(t.Context()))
+		if got := shell(t, dir, "find ."); got != ".\n./bin\n./bin/restic\n" {
+			t.Errorf("only the administrator's own file should be left, but found:\n%s", got)
+		}
+	}
+}

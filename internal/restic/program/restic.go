@@ -32,6 +32,8 @@ var defaultFinder = finder{
 // Find returns the absolute path of a usable restic. A build that carries restic unpacks it below cacheDir, or into the user's
 // cache directory if cacheDir is empty. Other builds look beside the running executable. PATH is the last resort of both.
 //
+// Servers and agents pass the directory bin of their data directory, which is where holt reset looks for the program.
+//
 // Call Find before each run. It remembers a success for as long as the file is unchanged, and never remembers a failure.
 func Find(ctx context.Context, cacheDir string) (string, error) {
 	return defaultFinder.find(ctx, cacheDir)
