@@ -35,7 +35,10 @@ func (h *host) spawn() error {
 	defer func() { _ = log.Close() }()
 	cmd := exec.Command(h.Command[0], h.Command[1:]...)
 	cmd.Dir = "/"
-	cmd.Env = append(os.Environ(), h.env...)
+	// A development build looks for restic beside itself, but an upgraded host runs a binary in another directory.
+	searchPath := append(filepath.SplitList(os.Getenv("PATH")), filepath.Dir(h.Command[0]))
+	cmd.Env = append(os.Environ(), "PATH="+strings.Join(searchPath, ":"))
+	cmd.Env = append(cmd.Env, h.env...)
 	// The hosts share one binary, so holt upgrade gives each host its own.
 	upgraded := filepath.Join(h.paths.dir, "holt")
 	cmd.Env = append(cmd.Env, upgrade.InstallVariable+"="+upgraded)

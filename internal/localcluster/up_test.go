@@ -54,6 +54,13 @@ func TestUpRunsEveryHost(t *testing.T) {
 		if !sameNetNS(t, h.PID, h.NetNS) {
 			t.Errorf("%s does not run in the network namespace %s", h.Name, h.NetNS)
 		}
+		binary, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", h.PID))
+		testkit.Must(t, err)
+		environment, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", h.PID))
+		testkit.Must(t, err)
+		if !strings.Contains(string(environment), "PATH="+os.Getenv("PATH")+":"+filepath.Dir(binary)+"\x00") {
+			t.Errorf("the PATH of %s does not end with the directory of %s", h.Name, binary)
+		}
 	}
 	want := []string{
 		"server-1 server .11 running true",
