@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/terminal"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/audit"
+	"github.com/holt-project/holt/server/backup/volumes"
 	"github.com/holt-project/holt/server/console/port"
 )
 
@@ -108,6 +109,7 @@ With --agent, the machine also runs pods. Three such machines make a highly avai
 	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "directory for scheduled backups (default: the \"snapshots\" subdirectory of data-dir)")
 	f.StringVar(&c.SnapshotS3, "snapshot-s3", "", "s3://BUCKET/PREFIX to copy scheduled backups to")
 	f.IntVar(&c.SnapshotS3Keep, "snapshot-s3-keep", server.DefaultSnapshotS3Keep, "number of this server's backups to keep in S3")
+	addVolumeBackups(cmd, &c)
 	s3Flags(cmd, &c.S3)
 	addImages(cmd, &c)
 	balancers.add(cmd)
@@ -144,6 +146,21 @@ func (n *nodeFlags) runServerWithAgent(ctx context.Context, c server.Config, age
 		return err
 	}
 	return n.runAt(ctx, "--bind", c.DataDir, c.Bind, agent.server.Upgrades, agent.runWithServer)
+}
+
+// addVolumeBackups adds the flags for the backups that include volumes.
+func addVolumeBackups(cmd *cobra.Command, c *server.Config) {
+	f := cmd.Flags()
+	policy := &c.VolumeBackups
+	defaults := volumes.DefaultPolicy
+	f.StringVar(&c.BackupTo, "backup-to", "",
+		"s3://BUCKET/PREFIX or directory to back up the cluster's state, pushed images and volumes to; must be the same on all servers")
+	durationFlag(f, &policy.MaxPause, "backup-max-pause", defaults.MaxPause, "how long the backup of a volume may freeze its pods")
+	durationFlag(f, &policy.KeepAll, "backup-keep-all", defaults.KeepAll, "how far back from a volume's newest backup to keep all of its backups")
+	f.IntVar(&policy.KeepDaily, "backup-keep-daily", defaults.KeepDaily, "number of days for which to keep one backup of each volume")
+	f.IntVar(&policy.KeepWeekly, "backup-keep-weekly", defaults.KeepWeekly, "number of weeks for which to keep one backup of each volume")
+	durationFlag(f, &policy.VerifyInterval, "backup-verify-interval", defaults.VerifyInterval,
+		"how often the leader reads all backups of volumes back; 0 turns this off")
 }
 
 // addImages adds the flags for pushed images.

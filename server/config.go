@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/backup/s3"
+	"github.com/holt-project/holt/server/backup/volumes"
 	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/console/port"
 	"github.com/holt-project/holt/server/controllers/portclaim"
@@ -69,6 +70,10 @@ type Config struct {
 	S3             s3.Config
 	// SnapshotS3Images makes the leader copy the pushed images to SnapshotS3 too.
 	SnapshotS3Images bool
+	// BackupTo is an s3:// URL or a directory that receives the scheduled backups, the pushed images and the backups of all
+	// volumes. It replaces SnapshotS3 and SnapshotS3Images. VolumeBackups has the further settings for volumes.
+	BackupTo      string
+	VolumeBackups volumes.Policy
 	// ImageQuota limits the size of pushed images on this server, in bytes. If it is 0, pushes are rejected. ImageReserve is
 	// how many bytes of the disk the images must leave free.
 	ImageQuota, ImageReserve int64

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/validation"
@@ -36,20 +38,11 @@ func (c *Config) validate() error {
 	if c.UnreachableSeconds < 0 {
 		errs = errors.Join(errs, errors.New("--unreachable-seconds must not be negative"))
 	}
-	if c.SnapshotInterval < 0 || c.SnapshotInterval > 0 && c.SnapshotKeep < 1 {
-		errs = errors.Join(errs, errors.New("--snapshot-interval must not be negative, and --snapshot-keep must be at least 1"))
-	}
-	if c.SnapshotS3Images && c.SnapshotS3 == "" {
-		errs = errors.Join(errs, errors.New("--snapshot-s3-images requires --snapshot-s3"))
-	}
-	if c.SnapshotS3 != "" && (c.SnapshotInterval == 0 || c.SnapshotS3Keep < 1) {
-		errs = errors.Join(errs, errors.New("--snapshot-s3 requires a nonzero --snapshot-interval, and --snapshot-s3-keep must be at least 1"))
-	}
 	if c.SnapshotDir == "" {
 		c.SnapshotDir = c.path("snapshots")
 	}
 	errs = errors.Join(errs, c.validateRanges(), c.validateGroup(), c.validateAudit(), c.validateClientAddresses(),
-		c.validateLoadBalancers(), c.Console.Validate())
+		c.validateLoadBalancers(), c.validateBackups(), c.Console.Validate())
 	c.Join = slices.Clone(c.Join)
 	for i, s := range c.Join {
 		// An invalid entry is overwritten too, which is harmless because the configuration is then rejected.
@@ -157,4 +150,28 @@ func (c *Config) validateLoadBalancers() error {
 		return fmt.Errorf("--load-balancer-range: %w", err)
 	}
 	return nil
+}
+
+func (c *Config) validateBackups() error {
+	var errs error
+	if c.SnapshotInterval < 0 || c.SnapshotInterval > 0 && c.SnapshotKeep < 1 {
+		errs = errors.New("--snapshot-interval must not be negative, and --snapshot-keep must be at least 1")
+	}
+	if c.SnapshotS3Images && c.SnapshotS3 == "" && c.BackupTo == "" {
+		errs = errors.Join(errs, errors.New("--snapshot-s3-images requires --snapshot-s3"))
+	}
+	flag, address := c.backupAddress()
+	if address != "" && (c.SnapshotInterval == 0 || c.SnapshotS3Keep < 1) {
+		errs = errors.Join(errs, fmt.Errorf("%s requires a nonzero --snapshot-interval, and --snapshot-s3-keep must be at least 1", flag))
+	}
+	if c.BackupTo == "" {
+		return errs
+	}
+	if c.SnapshotS3 != "" && c.SnapshotS3 != c.BackupTo {
+		errs = errors.Join(errs, errors.New("--backup-to includes what --snapshot-s3 does, so they cannot have different values: remove --snapshot-s3"))
+	}
+	if !strings.Contains(c.BackupTo, "://") && !filepath.IsAbs(c.BackupTo) {
+		errs = errors.Join(errs, fmt.Errorf("--backup-to %q: must be s3://BUCKET/PREFIX, or the absolute path of a directory", c.BackupTo))
+	}
+	return errors.Join(errs, c.VolumeBackups.Validate())
 }
