@@ -7,6 +7,7 @@
 //	holt-shim init         sets a container up from the inside; started by libcontainer
 //	holt-shim seclude DIR  drops its privileges and the node's mounts, then runs pause; started by serve
 //	holt-shim pause        the first process of a PID namespace that containers share
+//	holt-shim thaw ...     thaws a paused pod if its shim dies or hangs; started by serve
 //	holt-shim version
 //
 // Invariants:

@@ -1,4 +1,4 @@
-// Package cgroup finds, joins, watches, kills and removes control groups, on
+// Package cgroup finds, joins, watches, freezes, kills and removes control groups, on
 // cgroup v1 (any number of mounted hierarchies), on v2, and on both at once.
 //
 // It needs neither libcontainer nor cgo, so the agent can use it after a shim has died. It also reads usage, sets the

@@ -22,7 +22,7 @@ const pidfdWait = 200 * time.Millisecond
 // context's error. Children that are forked in the meantime are caught in the next round.
 func (g *Group) Kill(ctx context.Context) error {
 	for {
-		if err := g.thaw(); err != nil {
+		if err := g.thawAll(); err != nil {
 			return err
 		}
 		pids, err := g.Processes()
@@ -47,7 +47,7 @@ func (g *Group) SendKill() error {
 		pids = slices.DeleteFunc(pids, func(pid int) bool { return sent[pid] })
 		// Thaw even if the listing failed, so that the signals that were already sent take effect.
 		if err != nil || len(pids) == 0 {
-			return errors.Join(err, g.thaw())
+			return errors.Join(err, g.thawAll())
 		}
 		for _, pid := range pids {
 			if err := g.killOne(pid, 0); err != nil {
@@ -97,18 +97,13 @@ func (g *Group) killOne(pid int, wait time.Duration) error {
 	return nil
 }
 
-// thaw unfreezes the groups, because on v1 SIGKILL has no effect on a frozen process.
-func (g *Group) thaw() error {
+// thawAll unfreezes the group and its subgroups, because on v1 SIGKILL has no effect on a frozen process.
+func (g *Group) thawAll() error {
 	return g.walk(func(m mount, dir string) error {
-		name := "freezer.state"
-		value := "THAWED"
-		if m.v2 {
-			name = "cgroup.freeze"
-			value = "0"
-		} else if !m.has("freezer") {
+		if !m.v2 && !m.has("freezer") {
 			return nil
 		}
-		return writeIfPresent(dir, name, value)
+		return writeFrozen(dir, m.v2, false)
 	})
 }
 

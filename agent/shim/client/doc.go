@@ -6,7 +6,7 @@
 //
 // Invariants:
 //   - A spare shim exits with this process. A shim that serves a pod outlives it.
-//   - A Shim holds no connection and no goroutine between calls, so it need not be closed.
+//   - A Shim holds no connection and no goroutine between calls, so it need not be closed. A Pause holds both until Resume.
 //   - An agent may die at any point of a call, and the next agent may repeat the call.
 //   - For one directory, Start, Shutdown and Cleanup must not overlap. All other calls may be concurrent.
 package client

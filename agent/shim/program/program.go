@@ -54,6 +54,8 @@ func run(args []string) error {
 		return supervisor.Seclude(args[1])
 	case len(args) == 1 && args[0] == supervisor.PauseCommand:
 		supervisor.Pause()
+	case len(args) == 3 && args[0] == supervisor.ThawCommand:
+		return supervisor.GuardThaw(args[1], args[2])
 	case len(args) == 1 && args[0] == "version":
 		fmt.Println(protocol.Version)
 		return nil

@@ -12,6 +12,10 @@
 // client disconnects early, the shim kills the process with its session. OpAttach
 // uses the same frames for a container's first process, which outlives the client.
 //
+// After OpPause, a Response without an error says that the pod is frozen. The client ends the pause with OpResume. The shim
+// sends a second Response once it has thawed the pod, which has no error only if the pause lasted until OpResume. If the
+// pause breaks earlier, that Response comes at once. If the client disconnects, the shim thaws the pod.
+//
 // Both sides may be of different versions, since a shim outlives an upgrade of
 // its agent: fields are only added, and unknown ones are ignored.
 //

@@ -36,6 +36,9 @@ const (
 // EndEarly is how long before Pod.Until the shim kills the containers itself, and records their exits.
 const EndEarly = time.Second
 
+// MaxPause is the longest limit that OpPause accepts.
+const MaxPause = time.Minute
+
 // Pod describes the sandbox that a pod's containers share.
 type Pod struct {
 	UID       string `json:"uid"`
@@ -201,6 +204,8 @@ type State struct {
 	PodUID      string `json:"podUID"`
 	ShimPID     int    `json:"shimPID"`
 	ShimVersion string `json:"shimVersion"`
+	// CanPause means that the shim accepts OpPause. It is false for shims of v0.3.0 and earlier.
+	CanPause bool `json:"canPause,omitempty"`
 	// Containers are in the order of their creation.
 	Containers []ContainerStatus `json:"containers"`
 }
@@ -208,7 +213,7 @@ type State struct {
 // Op is what a Request asks for.
 type Op string
 
-// The operations. All except OpExec are idempotent.
+// The operations. All except OpExec and OpPause are idempotent.
 const (
 	OpCreate   Op = "create"
 	OpStart    Op = "start"
@@ -220,6 +225,8 @@ const (
 	OpExec     Op = "exec" // each request starts a new process
 	OpAttach   Op = "attach"
 	OpRenew    Op = "renew"
+	OpPause    Op = "pause"
+	OpResume   Op = "resume" // only as the second message on the connection of an OpPause
 	OpShutdown Op = "shutdown"
 )
 
@@ -234,6 +241,7 @@ type Request struct {
 	Resources *specs.LinuxResources `json:"resources,omitempty"`
 	Signal    int                   `json:"signal,omitempty"` // OpSignal
 	Until     time.Duration         `json:"until,omitempty"`  // OpRenew; as in Pod
+	Limit     time.Duration         `json:"limit,omitempty"`  // OpPause; counts from the request
 	// Replay asks OpAttach for the earlier output from these offsets on. Only a container with StdinOnce keeps
 	// output, and only for its first peer.
 	Replay *Offsets `json:"replay,omitempty"`
@@ -254,6 +262,7 @@ const (
 	CodeNotFound Code = "notFound" // no such container
 	CodeState    Code = "state"    // the container is in the wrong state
 	CodeRuntime  Code = "runtime"  // the container could not be created or started
+	CodeExpired  Code = "expired"  // a pause has reached its limit
 	CodeInternal Code = "internal" // the shim itself failed
 )
 

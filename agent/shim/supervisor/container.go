@@ -174,10 +174,14 @@ func (s *Supervisor) watchExit(c *container) {
 	if state != nil { // Wait returned an error only because of the exit code
 		err = nil
 	}
-	// If the container does not have its own PID namespace, its other processes are still running.
+	// If the container does not have its own PID namespace, its other processes are still running. On cgroup v1, they cannot
+	// be killed during a pause.
+	done := s.freezer.awaitThaw()
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
-	err = errors.Join(err, c.group.Kill(ctx), c.streams.drain())
+	killErr := c.group.Kill(ctx)
+	done()
+	err = errors.Join(err, killErr, c.streams.drain())
 	kills, oomErr := c.group.OOMKills()
 	err = errors.Join(err, oomErr)
 	if c.oom != nil {

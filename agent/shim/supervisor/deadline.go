@@ -95,6 +95,7 @@ func (d *deadline) set(until time.Duration) error {
 // any failures to kill a container.
 func (*deadline) expire(s *Supervisor) error {
 	s.log.Warn("killing the pod because no server confirmed in time that it may keep running")
+	s.freezer.interrupt("the pod's deadline has passed") // never marked as done, so no other pause begins
 	ctx, cancel := context.WithTimeout(context.Background(), protocol.EndEarly)
 	defer cancel()
 	state, _ := s.state()

@@ -15,6 +15,8 @@
 //   - An exec'd process is killed when its connection closes, its container exits or the shim dies.
 //     It runs in the container's own cgroup.
 //   - A pod that has a deadline is killed at that time, even while the shim is stopped.
+//   - A pause ends at its limit, when its connection closes, and before anything is signaled or the pod is killed. If the
+//     shim dies or hangs, a guard process thaws the pod. No process enters the pod's cgroup during a pause.
 //   - Every other operation can be repeated with the same outcome.
 //
 // Serve is called once in a process. Everything else is driven by the socket,

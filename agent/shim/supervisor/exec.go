@@ -29,7 +29,13 @@ type execution struct {
 // exec runs a process in a container for the peer of conn, until the process exits or the peer disconnects. Failed writes
 // to conn are not reported, because they mean that the peer is gone or has stopped reading.
 func (srv *server) exec(conn *net.UnixConn, in *protocol.Reader, request protocol.Request) {
+	done := srv.s.freezer.awaitThaw()
+	if hungUp(conn) { // the peer has given up during a pause
+		done()
+		return
+	}
 	e, err := startExec(srv.s, request)
+	done()
 	if err != nil {
 		_ = protocol.Write(conn, responseFor(err))
 		return
@@ -179,6 +185,8 @@ func (e *execution) kill() {
 }
 
 func (e *execution) killSession() {
+	done := e.s.freezer.awaitThaw()
+	defer done()
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	if err := e.c.group.KillSession(ctx, e.pid); err != nil {

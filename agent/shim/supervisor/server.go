@@ -112,6 +112,8 @@ func (srv *server) serve(conn *net.UnixConn) {
 		srv.exec(conn, in, request)
 	case protocol.OpAttach:
 		srv.attach(conn, in, request)
+	case protocol.OpPause:
+		srv.pause(conn, in, request.Limit)
 	default:
 		_ = protocol.Write(conn, srv.s.handle(request))
 	}

@@ -49,6 +49,7 @@ type Supervisor struct {
 	logPace   crilog.Pace
 
 	reaper     reaper
+	freezer    freezer
 	containers *containerTable
 
 	// creating orders creations, removals and the shutdown.
@@ -64,6 +65,7 @@ func newSupervisor(dir string, pod protocol.Pod, group *cgroup.Group, log *slog.
 		fork:       newThread(),
 		ended:      make(chan struct{}),
 		containers: newContainerTable(),
+		freezer:    freezer{changed: make(chan struct{})},
 		reaper:     reaper{wake: make(chan os.Signal, 1)},
 	}
 }
@@ -71,7 +73,8 @@ func newSupervisor(dir string, pod protocol.Pod, group *cgroup.Group, log *slog.
 // state returns a copy of the current state, and a channel that is closed at the next change.
 func (s *Supervisor) state() (protocol.State, <-chan struct{}) {
 	all, changed := s.containers.statuses()
-	return protocol.State{PodUID: s.pod.UID, ShimPID: os.Getpid(), ShimVersion: protocol.Version, Containers: all}, changed
+	state := protocol.State{PodUID: s.pod.UID, ShimPID: os.Getpid(), ShimVersion: protocol.Version, CanPause: s.canPause(), Containers: all}
+	return state, changed
 }
 
 func (s *Supervisor) recordPath(id string) string {
@@ -83,6 +86,8 @@ func (s *Supervisor) create(spec protocol.Container) error {
 	if err := spec.Validate(); err != nil {
 		return protocol.Errorf(protocol.CodeInvalid, "%s", err)
 	}
+	done := s.freezer.awaitThaw()
+	defer done()
 	s.creating.Lock()
 	defer s.creating.Unlock()
 	if s.closed {
@@ -113,6 +118,8 @@ func (s *Supervisor) start(id string) error {
 	if c == nil {
 		return notFound(id)
 	}
+	done := s.freezer.awaitThaw()
+	defer done()
 	return s.startContainer(c)
 }
 
@@ -125,12 +132,16 @@ func (s *Supervisor) signal(id string, number int) error {
 	if c == nil {
 		return notFound(id)
 	}
+	done := s.freezer.interrupt("container " + id + " had to be sent a signal")
+	defer done()
 	return c.signal(number)
 }
 
 // remove deletes an exited container. An unknown container counts as already removed. If the removal fails, the container
 // stays listed, so that the agent can try again.
 func (s *Supervisor) remove(id string) error {
+	done := s.freezer.awaitThaw()
+	defer done()
 	s.creating.Lock()
 	defer s.creating.Unlock()
 	c := s.containers.find(id)
@@ -163,6 +174,8 @@ func (s *Supervisor) destroy(c *container) error {
 // shutdown kills and removes every container, and releases the namespaces. It can be retried after a failure. After it
 // succeeds, the caller calls end.
 func (s *Supervisor) shutdown(ctx context.Context) error {
+	done := s.freezer.interrupt("the pod is being shut down")
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()
 	s.creating.Lock()
