@@ -44,7 +44,12 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 	if err := s.state.makeMessageFile(f.ID); err != nil {
 		return request, createError, err
 	}
+	done, err := s.m.pauses.beginStart(s.state.uid) // mounts creates the missing subPaths in the volumes
+	if err != nil {
+		return request, createError, err
+	}
 	mounts, err := s.box.files.mounts(ctx, pod, c, s.volumes.places, env, s.state.messageFile(f.ID))
+	done()
 	if errors.Is(err, volume.ErrNotInImage) {
 		return request, createError, err
 	}

@@ -217,11 +217,17 @@ func (s *starter) ensure(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 
 // launch creates and starts the next attempt of a container.
 func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container, img image.Image) (time.Duration, error) {
+	if s.m.pauses.delaysStart(s.state.uid) {
+		return forever, nil
+	}
 	if err := s.nextAttempt(ctx, pod, c, f, img); err != nil {
 		return 0, err
 	}
 	failpoint.Here(failpoint.AttemptNoted)
 	request, reason, err := s.configure(ctx, pod, c, f, img)
+	if errors.Is(err, errPaused) {
+		return forever, nil
+	}
 	if err != nil {
 		if errors.Is(err, image.ErrNotFound) { // the image was removed after the lookup, so look it up again
 			s.puller.used(c.Name)
@@ -230,6 +236,11 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	}
 	failpoint.Here(failpoint.RootfsMounted)
 
+	done, err := s.m.pauses.beginStart(s.state.uid)
+	if err != nil {
+		return forever, nil
+	}
+	defer done()
 	callCtx, cancel := context.WithTimeout(ctx, 6*s.m.cfg.Timing.Call)
 	defer cancel()
 	// If callCtx ends during the wait, take returns without a turn, and Create then fails with that error.
@@ -330,7 +341,7 @@ func (s *starter) clear(ctx context.Context, id string) error {
 
 // cleanUpContainer removes all but the log of a container that will not run again.
 func (s *starter) cleanUpContainer(ctx context.Context, f *status.Container) error {
-	if f.CleanedUp {
+	if f.CleanedUp || s.m.pauses.isFrozen(s.state.uid) { // the shim removes nothing during a pause
 		return nil
 	}
 	if err := s.clear(ctx, f.ID); err != nil {

@@ -34,6 +34,7 @@
 //   - Each container that the node stops gets an Event with the cause (cause.go).
 //   - Probes and hooks run in goroutines that the worker joins. They wake the worker, and only the worker changes the record.
 //   - The record has the results of probes and hooks, so a restart of the agent changes no container's readiness or deadline.
+//   - While a pod is paused (pause.go), the agent starts none of its containers, writes nothing to its PVCs and counts no probe.
 //   - Pods keep running without the API. Status writes and deletions are repeated until they succeed.
 //   - The worker restores a status that another client has overwritten.
 //   - Cluster.Finish is called only after the API has the last status, and nothing of the pod runs or is mounted.

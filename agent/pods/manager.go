@@ -49,6 +49,8 @@ type Manager struct {
 	users idRanges
 	// cgroups are the groups above the pods.
 	cgroups *nodeCgroups
+	// pauses keeps the agent from writing to the volumes of paused pods, and from probing them.
+	pauses *pauseTable
 	// refresh is the revision of the last RefreshVolumes.
 	refresh atomic.Uint64
 	metrics *metrics
@@ -75,6 +77,7 @@ func New(cfg Config, parts Parts, log *slog.Logger) *Manager {
 		appArmor:     oci.NodeAppArmor(),
 		pages:        hugepageSizes(),
 		users:        idRanges{pods: map[uint32]types.UID{}},
+		pauses:       newPauseTable(),
 		metrics:      newMetrics(),
 	}
 	m.admitter = &admitter{allocatable: cfg.Allocatable, nodeAdmits: parts.Admit,
@@ -235,6 +238,7 @@ func (m *Manager) start(ctx context.Context, group *sync.WaitGroup, uid types.UI
 	m.mu.Unlock()
 	group.Go(func() {
 		w.run(ctx)
+		m.pauses.forget(uid)
 		m.mu.Lock()
 		delete(m.workers, uid)
 		m.mu.Unlock()

@@ -98,7 +98,7 @@ func (p *probes) start(ctx context.Context, pod *corev1.Pod, c *corev1.Container
 		Kind: kind, Spec: spec, Started: f.Started,
 		Check: func(ctx context.Context) (probe.Outcome, error) {
 			// A probe that could not run is counted too, and its error is left to probe.Watch.
-			outcome, err := probe.Check(ctx, spec, at)
+			outcome, err := p.box.m.pauses.checkOutsidePauses(ctx, pod.UID, func() (probe.Outcome, error) { return probe.Check(ctx, spec, at) })
 			p.count(ProbeSeries{pod.Namespace, pod.Name, pod.UID, c.Name, kind, resultLabel(outcome, err)})
 			return outcome, err
 		},

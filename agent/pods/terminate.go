@@ -125,6 +125,7 @@ func (t *terminator) begin(pod *corev1.Pod, gone bool, why string) error {
 	t.state.cancelSync()
 	t.state.mu.Unlock()
 	t.state.log.Info("stopping the pod", "why", why)
+	t.m.pauses.interrupt(t.state.uid, why)
 	t.m.allocations.cancelResize(t.state.uid)
 	t.state.rec.Stage = terminating
 	t.m.admitter.update(t.state.uid, t.state.rec)

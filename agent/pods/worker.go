@@ -64,7 +64,8 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 	retry := m.cfg.Timing.retryBackoff()
 	box := &sandbox{m: m, state: state, files: &podFiles{dir: state.dataDir, cfg: &m.cfg}, deadline: loadShimDeadline(state.runDir, log)}
 	killer := &containerKiller{state: state, timing: m.cfg.Timing, box: box, all: map[string]*killProgress{}}
-	shared := volume.Node{Source: m.parts.Sources, Certificates: m.parts.Certificates, CSI: m.parts.CSI, Sized: m.parts.Sized,
+	source := pauseAwareSource{Source: m.parts.Sources, pauses: m.pauses, dir: box.files.volumes()}
+	shared := volume.Node{Source: source, Certificates: m.parts.Certificates, CSI: m.parts.CSI, Sized: m.parts.Sized,
 		Cache: &m.volumeCache, Paths: m.cfg.Paths, Observe: m.metrics.volumeSetUp}
 	volumes := &volumeKeeper{state: state, cfg: &m.cfg, refresh: &m.refresh, set: volume.New(shared, uid, box.files.volumes(), state.wakeUp, log)}
 	writer := &statusWriter{cluster: m.parts.Cluster, log: log, settled: state.wakeUp, kick: make(chan struct{}, 1), retry: retry}
