@@ -21,6 +21,7 @@ func (m *Manager) Abort(name string) error {
 	var renameErrs []error
 	v.locked(func() {
 		v.aborted = true
+		v.recall(ErrAborted)
 		for uid, use := range v.pods {
 			if !use.aborted {
 				renameErrs = append(renameErrs, os.Rename(v.file(podPrefix+string(uid)), v.file(abortedPrefix+string(uid))))

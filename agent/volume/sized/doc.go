@@ -10,8 +10,9 @@
 //	Dir/NAME/label.json   belongs to package inventory
 //	MountDir/NAME/data    the directory that pods see, inside the mounted file system
 //
-// Besides pods, a volume can be used by a holder, which is a move, an export or an import (hold.go, move.go). remove.go has
-// the decisions to erase an image, and scan.go lists the images for the node's report.
+// Besides pods, a volume can be used by a holder, which is a move, an export or an import (hold.go, move.go), and by a
+// borrower, which is a backup (borrow.go). remove.go has the decisions to erase an image, and scan.go lists the images for
+// the node's report.
 //
 // Invariants:
 //
@@ -21,6 +22,7 @@
 //   - A move fills only an image that it has created, and no pod gets that image before it is complete.
 //   - A pod's marker is written before its volume is opened, and removed after the volume is closed.
 //   - Pods and holders exclude each other. After Abort, nobody can use the volume until it has been closed.
+//   - A borrower never formats a volume, and is recalled as soon as it is in the way of anything else.
 //   - Observe, Abort, Used and Uses never wait for a volume's device.
 //
 // All methods except Observe are safe for concurrent use.

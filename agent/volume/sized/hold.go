@@ -60,6 +60,9 @@ func (m *Manager) hold(ctx context.Context, name string, kind holdKind, check fu
 		if err := check(v, record); err != nil {
 			return "", err
 		}
+		if err := v.takeBack(ctx, errHeld); err != nil {
+			return "", err
+		}
 		if err := h.begin(v, kind); err != nil {
 			return "", err
 		}

@@ -221,6 +221,12 @@ func (v *volume) grow(ctx context.Context, record *copies.VolumeCopies, size int
 		size = want
 	}
 
+	growsAtMount := current && spec.Mirror == nil && v.filled(record) < size && !diskimage.GrowsMounted(spec.FSType)
+	if growsAtMount {
+		if err := v.takeBack(ctx, errRemount); err != nil {
+			return size, err
+		}
+	}
 	mounted := mounts.At(v.mountDir) // false if it cannot tell; open checks again
 	filled := v.filled(record)
 	awaitsMount := spec.FSType != "" && !mounted

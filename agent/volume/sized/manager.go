@@ -141,6 +141,9 @@ func (m *Manager) Observe(old, now *copies.VolumeCopies) {
 	if v == nil {
 		v = m.add(name)
 	}
+	if err := v.checkLendable(now); err != nil {
+		v.recall(err)
+	}
 	// Interrupt the worker if the copy that it is working on is gone, has been replaced, or has just become obsolete.
 	if before := m.own(v.record); before != nil {
 		goneOrReplaced := own == nil || own.ID != before.ID
@@ -194,6 +197,7 @@ func (m *Manager) Run(ctx context.Context) {
 		select {
 		case <-m.added:
 		case <-ctx.Done():
+			m.recallAll(errStopping)
 			return
 		}
 	}

@@ -133,9 +133,10 @@ func createDataDir(path string) error {
 	return datadir.Sync(filepath.Dir(path))
 }
 
-// closeIfUnused closes the volume unless a pod or a holder is using it. It returns errPending while keepUntil delays that.
+// closeIfUnused closes the volume unless a pod, a holder or a borrower is using it. It returns errPending while keepUntil
+// delays that.
 func (v *volume) closeIfUnused(ctx context.Context) error {
-	if pods, holds := v.users(); pods+holds > 0 {
+	if pods, holds := v.users(); pods+holds > 0 || v.isBorrowed() {
 		return nil
 	}
 	if time.Now().Before(v.keepUntil) && v.checkAborted() == nil {
@@ -144,9 +145,10 @@ func (v *volume) closeIfUnused(ctx context.Context) error {
 	return v.close(ctx)
 }
 
-// close unmounts the volume and frees its device. The volume must have no users.
+// close unmounts the volume and frees its device. The volume must have no pods and no holders.
 // If it fails, the volume still counts as open, and the next call repeats the steps.
 func (v *volume) close(ctx context.Context) error {
+	v.dismissBorrowers()
 	if !v.closed {
 		if err := diskimage.Unmount(v.mountDir); err != nil {
 			return err

@@ -80,6 +80,11 @@ func (m *Manager) use(ctx context.Context, use Use) (path string, err error) {
 		if err := v.checkServes(record); err != nil {
 			return "", err
 		}
+		if v.needsRemount(record, use) {
+			if err := v.takeBack(ctx, errRemount); err != nil {
+				return "", err
+			}
+		}
 		if err := v.addPod(ctx, use); err != nil {
 			return "", err
 		}
@@ -254,7 +259,7 @@ func (m *Manager) Release(ctx context.Context, pod types.UID, name string) error
 }
 
 // leave marks a pod as stopped, and reports whether it was the last one. If so, it interrupts the worker, which may be
-// waiting in Mirror.Open.
+// waiting in Mirror.Open, and recalls the borrowers.
 func (v *volume) leave(pod types.UID) (last bool) {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
@@ -266,6 +271,7 @@ func (v *volume) leave(pod types.UID) (last bool) {
 	last = v.podCount() == 0
 	if last {
 		v.cancelStep()
+		v.recall(errLastPodLeft)
 	}
 	return last
 }

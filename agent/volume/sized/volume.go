@@ -41,6 +41,7 @@ type volume struct {
 	pods       map[types.UID]podUse
 	holds      int
 	holdKind   holdKind
+	borrowers  map[*borrower]bool
 	active     bool // the device may be open
 	aborted    bool
 	hasWorker  bool
@@ -80,6 +81,7 @@ func (m *Manager) add(name string) *volume {
 		wake:       make(signal, 1),
 		turn:       make(chan struct{}, 1),
 		pods:       map[types.UID]podUse{},
+		borrowers:  map[*borrower]bool{},
 		cancelStep: func() {},
 		changed:    make(chan struct{}),
 		closed:     true,
