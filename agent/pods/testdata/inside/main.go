@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 )
 
 func main() {
@@ -23,6 +24,14 @@ func main() {
 		signal.Notify(c, syscall.SIGTERM)
 		fmt.Println("ready")
 		<-c
+	case "count": // FILE: appends a byte every millisecond
+		f, err := os.OpenFile(os.Args[2], os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
+		for err == nil {
+			_, err = f.WriteString("x")
+			time.Sleep(time.Millisecond)
+		}
+		fmt.Println(err)
+		os.Exit(1)
 	case "stubborn": // SIGTERM is told, not obeyed
 		c := make(chan os.Signal, 1)
 		signal.Notify(c, syscall.SIGTERM)

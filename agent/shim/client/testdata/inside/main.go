@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 )
 
 func main() {
@@ -38,6 +39,14 @@ func main() {
 		fmt.Println("ready")
 		<-c
 		os.Exit(7)
+	case "count": // FILE: appends a byte every millisecond
+		f, err := os.OpenFile(os.Args[2], os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
+		for err == nil {
+			_, err = f.WriteString("x")
+			time.Sleep(time.Millisecond)
+		}
+		fmt.Println(err)
+		os.Exit(1)
 	case "stubborn": // SIGTERM is told, not obeyed
 		signal.Ignore(syscall.SIGPIPE) // as an orphan it may print after its exec has closed the pipe
 		c := make(chan os.Signal, 1)
