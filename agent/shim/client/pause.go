@@ -93,6 +93,13 @@ func HasProcesses(dir string) (bool, error) {
 	if !found {
 		return false, err
 	}
+	if pod.Runtime != "" { // it may keep its processes elsewhere
+		statuses, err := Recorded(dir)
+		hasContainer := slices.ContainsFunc(statuses, func(s protocol.ContainerStatus) bool { return s.Status != protocol.Exited })
+		if hasContainer || err != nil {
+			return hasContainer, err
+		}
+	}
 	group, err := cgroup.Open(pod.CgroupParent)
 	if err != nil {
 		return false, err

@@ -214,3 +214,16 @@ func TestAShimInsideItsPodNeverFreezesIt(t *testing.T) {
 	}
 	p.awaitCounting()
 }
+
+func wantPauseToStopCounter(t *testing.T, p *pod) {
+	p.run(p.container("counter", "count", "/tmp/count"))
+	p.awaitCounting()
+	pause := p.pause(time.Minute)
+	before := p.count()
+	<-time.After(100 * time.Millisecond) // the length of the pause
+	if after := p.count(); after != before {
+		t.Errorf("the counter went from %d to %d during the pause", before, after)
+	}
+	testkit.Must(t, pause.Resume(timeout(t)))
+	p.awaitCounting()
+}

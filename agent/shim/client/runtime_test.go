@@ -41,6 +41,7 @@ func TestOtherRuntimes(t *testing.T) {
 			if code, out, errs := p.exec("polite", "say", "4"); code != 4 || out != "to stdout\n" || errs != "to stderr\n" {
 				t.Errorf("exec ended with %d, %q, %q", code, out, errs)
 			}
+			wantPauseToStopCounter(t, p)
 			wantExecToEndWithCaller(t, p, "polite")
 			if err := p.Signal(timeout(t), "polite", int(unix.SIGTERM)); err != nil {
 				t.Fatal(err)

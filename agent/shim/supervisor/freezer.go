@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -143,6 +145,9 @@ func (s *Supervisor) keepFrozen(ctx context.Context, end context.CancelCauseFunc
 	if err := s.group.Freeze(ctx); err != nil {
 		return err
 	}
+	if err := s.checkRuntimeUsesCgroups(); err != nil {
+		return err
+	}
 	frozen()
 
 	// Nothing freezes the pod again after a thaw, so a pod that is frozen at the end has been frozen all along.
@@ -161,4 +166,24 @@ func (s *Supervisor) keepFrozen(ctx context.Context, end context.CancelCauseFunc
 			return nil
 		}
 	}
+}
+
+// checkRuntimeUsesCgroups fails if an external runtime runs a container outside its cgroup, where the freezer misses it.
+func (s *Supervisor) checkRuntimeUsesCgroups() error {
+	if s.pod.Runtime == "" {
+		return nil
+	}
+	statuses, _ := s.containers.statuses()
+	for _, status := range statuses {
+		members, err := s.group.Child(status.ID).Processes()
+		if err != nil {
+			return err
+		}
+		isAlive := status.Status != protocol.Exited && unix.Kill(status.PID, 0) == nil
+		if isAlive && len(members) == 0 {
+			return protocol.Errorf(protocol.CodeRuntime, "the runtime %s runs container %s outside its cgroup; enable cgroups in that runtime",
+				s.pod.Runtime, status.ID)
+		}
+	}
+	return nil
 }
