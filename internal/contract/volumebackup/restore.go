@@ -3,7 +3,9 @@ package volumebackup
 import (
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumedata"
 )
 
 const (
@@ -30,11 +32,26 @@ type Restore struct {
 
 // RestoreOf returns the claim's request, if it has one. A malformed request is returned as the zero Restore.
 func RestoreOf(claim *corev1.PersistentVolumeClaim) (request Restore, requested bool) {
-	text := claim.Annotations[RestoreAnnotation]
-	if text == "" || claim.Annotations[transfer.IncompleteAnnotation] == "" {
+	if !IsRestoring(claim) {
 		return Restore{}, false
 	}
-	return decode[Restore](text), true
+	return decode[Restore](claim.Annotations[RestoreAnnotation]), true
+}
+
+// IsRestoring reports whether the claim has a request. claim may be nil.
+func IsRestoring(claim *corev1.PersistentVolumeClaim) bool {
+	return claim != nil && claim.Annotations[RestoreAnnotation] != "" && claim.Annotations[transfer.IncompleteAnnotation] != ""
+}
+
+// RestoringHealth is the health of a usable volume whose claim is being restored.
+const RestoringHealth copies.Health = "Restoring"
+
+// HealthOfClaim is like volumedata.HealthOfClaim, but does not mistake a restore for an unfinished import. claim may be nil.
+func HealthOfClaim(claim *corev1.PersistentVolumeClaim, health copies.Health) copies.Health {
+	if IsRestoring(claim) && health != copies.Unavailable {
+		return RestoringHealth
+	}
+	return volumedata.HealthOfClaim(claim, health)
 }
 
 // Annotations returns the annotations that make the request.

@@ -147,7 +147,7 @@ func (d Disks) lastResort(v Volume, former []Found) (step, command string) {
 }
 
 // HealthOfClaim returns the health of a claim whose volume has this health. No pod can use a claim with an unfinished import,
-// whatever the state of its copies. claim may be nil.
+// whatever the state of its copies. claim may be nil. See volumebackup.HealthOfClaim for a claim that is being restored.
 func HealthOfClaim(claim *corev1.PersistentVolumeClaim, health copies.Health) copies.Health {
 	if ImportUnfinished(claim) {
 		return copies.Unavailable
@@ -156,6 +156,7 @@ func HealthOfClaim(claim *corev1.PersistentVolumeClaim, health copies.Health) co
 }
 
 // ImportUnfinished reports whether an import into the claim is running or has failed. claim may be nil.
+// A restore from a backup sets the same annotation, so check volumebackup.IsRestoring before giving advice about imports.
 func ImportUnfinished(claim *corev1.PersistentVolumeClaim) bool {
 	return claim != nil && claim.Annotations[transfer.IncompleteAnnotation] != ""
 }
