@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 )
@@ -207,13 +208,18 @@ func (r *Row) replaceIfTaken(claim *corev1.PersistentVolumeClaim) {
 	r.Command = volumedata.ReplaceIfTaken(r.Command, r.Volume, claim)
 }
 
-// showImport reports an unfinished import into the row's claim, which may be nil. The row gets no command, because the import
-// may still be running.
+// showImport reports an unfinished import or restore into the row's claim, which may be nil. The row gets no command,
+// because the import may still be running.
 func (r *Row) showImport(claim *corev1.PersistentVolumeClaim) {
 	if !volumedata.ImportUnfinished(claim) {
 		return
 	}
-	r.Health = volumedata.HealthOfClaim(claim, r.Health)
+	r.Health = volumebackup.HealthOfClaim(claim, r.Health)
+	if volumebackup.IsRestoring(claim) {
+		r.addNote("it is being restored from a backup, so its pods have to wait")
+		r.Next = cmp.Or(r.Next, "wait; holt why shows the claim's progress")
+		return
+	}
 	r.addNote("an import has not finished, so no pod can use the claim")
 	r.Next = cmp.Or(r.Next, "unless the import is still running, run holt volume import again")
 }
