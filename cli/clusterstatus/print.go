@@ -8,19 +8,20 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
-// Six problems and the summary fit on a screen of 24 lines.
+// Six problems and the summary fit on a screen of 24 lines, apart from the tables of backups and restores.
 const (
 	screenProblems = 6
 	screenReason   = 200
 )
 
-// Text formats the report. Unless all is set, it shows only the first few problems, and shortens long reasons.
+// Text formats the report. Unless all is set, it shows only the first few problems and PVCs, and shortens long reasons.
 func Text(r *statusapi.Report, all bool) string {
 	var b strings.Builder
 	problems := r.Problems
@@ -44,12 +45,14 @@ func Text(r *statusapi.Report, all bool) string {
 		fmt.Fprintf(&b, "and %d more; to see them, run: holt status --all\n", more)
 	}
 	b.WriteString("\n")
-	writeSummary(&b, r)
+	writeSummary(&b, r, all)
 	return b.String()
 }
 
-func writeSummary(b *strings.Builder, r *statusapi.Report) {
-	row := func(name, text string) { fmt.Fprintf(b, "%-15s %s\n", name, text) }
+func writeRow(b *strings.Builder, name, text string) { fmt.Fprintf(b, "%-15s %s\n", name, text) }
+
+func writeSummary(b *strings.Builder, r *statusapi.Report, all bool) {
+	row := func(name, text string) { writeRow(b, name, text) }
 	count := func(name string, c statusapi.Count, text string) {
 		if c.Total > 0 {
 			row(name, fmt.Sprintf("%d/%d %s", c.Healthy, c.Total, text))
@@ -87,7 +90,7 @@ func writeSummary(b *strings.Builder, r *statusapi.Report) {
 		valid += "; the next expires in " + duration.HumanDuration(r.NextExpiry.Sub(r.Time))
 	}
 	if !r.LastBackup.IsZero() {
-		backup = duration.HumanDuration(max(0, r.Time.Sub(r.LastBackup))) + " ago"
+		backup = age(r.LastBackup, r.Time)
 	}
 	if len(r.NodeVersions) > 0 {
 		versions += "; nodes: " + statusapi.Tally(r.NodeVersions)
@@ -97,13 +100,15 @@ func writeSummary(b *strings.Builder, r *statusapi.Report) {
 	}
 	count("Certificates", r.Certificates, valid)
 	row("Last backup", backup)
+	writeVolumeBackups(b, r, all)
+	writeRestores(b, r.Restores, all)
 	row("Versions", versions)
 	row("Reported by", r.Server+" at "+r.Time.UTC().Format(time.DateTime)+" UTC"+source)
 }
 
 func volumesText(v statusapi.Volumes) string {
 	var counts []string
-	for _, h := range []copies.Health{copies.Healthy, copies.Degraded, copies.Unavailable, volumedata.Unknown} {
+	for _, h := range []copies.Health{copies.Healthy, copies.Degraded, copies.Unavailable, volumedata.Unknown, volumebackup.RestoringHealth} {
 		if v.Health[h] > 0 {
 			counts = append(counts, fmt.Sprint(v.Health[h], " ", h))
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
@@ -26,14 +27,18 @@ var claimAdvice = []advice{
 
 func (v visit) claim(c *corev1.PersistentVolumeClaim) {
 	v.binding(c)
-	if len(v.chain) == 0 { // an unfinished import does not keep a pod from being scheduled
+	switch {
+	case len(v.chain) == 0: // neither an unfinished import nor a missing backup keeps a pod from being scheduled
 		v.unfinishedImport(c, whyapi.Warning)
+		v.claimBackups(c)
+	case volumebackup.IsRestoring(c):
+		v.restoreOfUnscheduled(c)
 	}
 }
 
 // unfinishedImport reports a claim that no agent will mount. The claim does not show whether the import is still running.
 func (v visit) unfinishedImport(c *corev1.PersistentVolumeClaim, severity whyapi.Severity) {
-	if !volumedata.ImportUnfinished(c) {
+	if !volumedata.ImportUnfinished(c) || volumebackup.IsRestoring(c) {
 		return
 	}
 	v.add(severity, "an import has not finished, so no pod can use the PVC",
@@ -41,10 +46,13 @@ func (v visit) unfinishedImport(c *corev1.PersistentVolumeClaim, severity whyapi
 			"to use the PVC with its current data instead, remove its annotation "+transfer.IncompleteAnnotation, "")
 }
 
-// importsOf examines the claims of a pod that is scheduled but has not started.
+// importsOf examines the imports and restores into the claims of a pod that is scheduled but has not started.
 func (v visit) importsOf(pod *corev1.Pod) {
 	for next, c := range v.boundClaims(pod) {
 		next.unfinishedImport(c, whyapi.Error)
+		if volumebackup.IsRestoring(c) {
+			next.restore(c)
+		}
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
@@ -29,6 +29,7 @@ func (v visit) persistentVolume(pv *corev1.PersistentVolume) {
 	}
 	v.localVolume(pv)
 	v.diskImage(pv)
+	v.volumeBackups(pv)
 }
 
 // copying explains a claim whose disk image is being filled from a data source.
@@ -95,7 +96,7 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 	}
 	image := whyapi.DiskImage{Health: verdict.Health, Bytes: record.Spec.Capacity, UsedBytes: v.fullness(pv, &record.Spec)}
 	if ref := volume.Claim(); ref != nil {
-		image.Health = volumedata.HealthOfClaim(volumeutil.Claim(v.View, ref.Namespace, ref.Name), image.Health)
+		image.Health = volumebackup.HealthOfClaim(volumeutil.Claim(v.View, ref.Namespace, ref.Name), image.Health)
 	}
 	text := fmt.Sprintf("%s, %s", image.Health, whyapi.Size(image.Bytes))
 	if image.UsedBytes != nil {

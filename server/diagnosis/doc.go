@@ -10,6 +10,7 @@
 //	CSI volumes     CSINodes, VolumeAttachments, and the conditions of claims
 //	disk images     the health of their VolumeCopies, and the usage that their nodes report
 //	volume data     the nodes' disk reports, joined with the records by package volumedata
+//	backups         the status that the leader writes to each claim, judged by package protection
 //	devices         ResourceClaims and their classes, then the scheduler's allocator
 //	containers      the statuses and Events that agents write
 //	sites           the translation, the nodes' reports, the proxy's parser of password files

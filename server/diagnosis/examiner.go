@@ -24,6 +24,7 @@ import (
 	"github.com/holt-project/holt/internal/netpolicy"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/controllers/ingress"
+	"github.com/holt-project/holt/server/diagnosis/protection"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -62,6 +63,7 @@ type Examiner struct {
 	judges    map[string]*netpolicy.Judge                    // by namespace
 	mounted   map[string]map[nodestats.ClaimRef]nodestats.FS // by node
 	disks     *volumedata.Disks
+	backups   *protection.Cluster
 	unused    *[]volumeutil.UnusedData
 	ranking   volumedata.Ranking // set along with unused
 	sites     *ingress.Examiner

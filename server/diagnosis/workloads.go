@@ -53,7 +53,7 @@ func (v visit) workload(obj metav1.Object, r replicas, all []*corev1.Pod, causes
 	case !r.complete():
 		v.wait("some of its pods are not ready or not up to date", "wait; if this persists, check its Events", v.kubectl("describe"))
 	}
-	if !v.Live && r.ready == 0 && r.desired > 0 && len(v.d.Findings) > 0 {
+	if !v.Live && r.ready == 0 && r.desired > 0 && len(v.d.Findings) > 0 && !onlyRestores(v.d.Findings) {
 		v.d.Findings[0].Severity = whyapi.Error
 	}
 }
@@ -103,6 +103,9 @@ func (v visit) deployment(d *appsv1.Deployment) {
 			v.warn("its rollout is paused", "resume the rollout", v.change("rollout resume"))
 		}
 	})
+	if onlyRestores(v.d.Findings) { // a restore can outlast the progress deadline, and a rollback would not help
+		return
+	}
 	for _, c := range s.Conditions {
 		if !r.complete() && c.Type == appsv1.DeploymentProgressing && c.Status == corev1.ConditionFalse {
 			v.fail(c.Message, "fix the problem with its pods, or roll back the Deployment", v.change("rollout undo"))

@@ -37,6 +37,9 @@ type Report struct {
 	// NextExpiry is the earliest expiry of a valid certificate.
 	NextExpiry time.Time `json:"nextExpiry,omitzero"`
 	LastBackup time.Time `json:"lastBackup,omitzero"`
+	// Servers of v0.3.0 send neither VolumeBackups nor Restores.
+	VolumeBackups VolumeBackups `json:"volumeBackups,omitzero"`
+	Restores      Restores      `json:"restores,omitzero"`
 	// NodeVersions counts the nodes by their version.
 	NodeVersions map[string]int `json:"nodeVersions"`
 }

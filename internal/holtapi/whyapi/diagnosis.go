@@ -67,6 +67,8 @@ type Finding struct {
 	Topic string `json:"-"`
 	// OfPods is set if a Service is correct, and only lacks ready pods.
 	OfPods bool `json:"-"`
+	// OfRestore is set if the cause is a claim that is being restored from a backup.
+	OfRestore bool `json:"-"`
 }
 
 // Transient reports whether the finding is a warning that resolves by itself.

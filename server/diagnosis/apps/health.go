@@ -56,7 +56,8 @@ func StatusOf(v fsm.View, app *fsm.Object, now time.Time) Status {
 	c := count(v, Pods(v, app), now)
 	s := Status{Health: Healthy, Ready: c.ready, Desired: g.desired, Recheck: c.recheck}
 	short := c.ready < g.desired
-	faulty := g.failed || c.faulty > 0 || (short && c.stranded > 0)
+	failed := g.failed && !c.restoring // a restore can outlast a Deployment's progress deadline
+	faulty := failed || c.faulty > 0 || (short && c.stranded > 0)
 	if short && !faulty && c.changing == 0 { // no pod is on its way
 		faulty = c.lastFailed || refused(v, app)
 		s.Recheck = Earlier(s.Recheck, now.Add(refusalInterval))
@@ -124,7 +125,9 @@ type census struct {
 	ready, faulty, stranded, changing int32
 	// lastFailed is set if no pod is newer than a failed pod.
 	lastFailed bool
-	recheck    time.Time
+	// restoring is set if a pod is late because it is waiting for a restore.
+	restoring bool
+	recheck   time.Time
 }
 
 func count(v fsm.View, pods []*corev1.Pod, now time.Time) (c census) {
@@ -132,6 +135,7 @@ func count(v fsm.View, pods []*corev1.Pod, now time.Time) (c census) {
 	for _, pod := range pods {
 		s := PodStatusOf(v, pod, now)
 		c.recheck = Earlier(c.recheck, s.Recheck)
+		c.restoring = c.restoring || s.Restoring
 		if s.Serves {
 			c.ready++
 		}

@@ -9,7 +9,10 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // State sums up a pod.
@@ -44,11 +47,13 @@ type PodStatus struct {
 	Faulty bool
 	// Serves is set if the pod takes traffic. A pod may do so between two crashes.
 	Serves bool
+	// Restoring is set if the pod would be late, were it not waiting for a claim that is being restored from a backup.
+	Restoring bool
 	// Recheck, unless zero, is when the status changes although the pod and its node do not.
 	Recheck time.Time
 }
 
-// PodStatusOf returns the state of a pod. It reads only the pod's node from the view.
+// PodStatusOf returns the state of a pod. It reads only the pod's node from the view, and the claims of a pod that is late.
 func PodStatusOf(v fsm.View, pod *corev1.Pod, now time.Time) PodStatus {
 	node, found := v.Get(fsm.Key{Resource: "nodes", Name: pod.Spec.NodeName})
 	lost := found && fence.Lost(node.Value.(*corev1.Node))
@@ -62,11 +67,31 @@ func PodStatusOf(v fsm.View, pod *corev1.Pod, now time.Time) PodStatus {
 	case len(pod.Spec.SchedulingGates) > 0:
 		return PodStatus{State: Waiting}
 	case pod.Spec.NodeName == "":
-		return unplaced(pod, now)
+		return excuseRestore(v, pod, unplaced(pod, now), now)
 	case lost:
 		return PodStatus{State: Unknown, Faulty: true}
 	}
-	return placed(pod, now)
+	return excuseRestore(v, pod, placed(pod, now), now)
+}
+
+// excuseRestore clears the fault of a pod that cannot start because a claim is being restored, which may take hours.
+func excuseRestore(v fsm.View, pod *corev1.Pod, status PodStatus, now time.Time) PodStatus {
+	if !status.Faulty || pod.Status.Phase != corev1.PodPending {
+		return status
+	}
+	for _, name := range podrules.VolumeClaims(pod) {
+		claim := volumeutil.Claim(v, pod.Namespace, name)
+		if !volumebackup.IsRestoring(claim) {
+			continue
+		}
+		if pod.Spec.NodeName != "" {
+			return PodStatus{State: Starting, Restoring: true, Recheck: now.Add(slack)}
+		}
+		if claim.Annotations[volumebackup.WaitForNodesAnnotation] != "" {
+			return PodStatus{State: Waiting, Restoring: true, Recheck: now.Add(slack)}
+		}
+	}
+	return status
 }
 
 func unplaced(pod *corev1.Pod, now time.Time) PodStatus {

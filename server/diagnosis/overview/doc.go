@@ -1,7 +1,7 @@
 // Package overview summarizes a cluster for holt status.
 //
 // A server builds the report from its own view and from the other servers' answers, so the report needs no leader. Its
-// size does not grow with the cluster: it has counts, and a bounded list of problems. See package statusapi for its types.
+// size does not grow with the cluster: it has counts, and bounded lists of problems and claims. See package statusapi for its types.
 //
 // Package diagnosis examines the objects, so holt status and holt why agree. A report connects to webhooks, to some pods, and
 // to the nodes with disk images, for a few seconds at most.

@@ -64,7 +64,7 @@ func Build(ctx context.Context, in Input) *Result {
 		Requested: map[string]int{}, NodeVersions: map[string]int{}}}
 	checks := []func(*Result, Input){separately(checkServers), checkNodes, checkPodRanges, checkWebhooks, checkAPIServices,
 		checkNamespaces, checkWorkloads, checkClaims, countTrash, checkLoadBalancers, checkSites, checkKeptHosts, checkCertificates,
-		separately(checkBackups), checkKeys, checkDeletions}
+		separately(checkBackups), checkVolumeBackups, checkKeys, checkDeletions}
 	if in.Starting {
 		checks = []func(*Result, Input){separately(checkServers), reportUnchecked, separately(checkBackups)}
 	}

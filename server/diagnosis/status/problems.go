@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/cluster/virtualip"
 	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/diagnosis/protection"
 )
 
 // stillStarting returns the reason why a server has not caught up yet, or nil. It does not wait.
@@ -53,6 +54,8 @@ func virtualIPProblems(holder *virtualip.Address, ip netip.Addr) []statusapi.Own
 // backupProblems warns if backups are stored elsewhere, but their key has never been exported. Only the leader warns
 // of the files of holt snapshot save, so that the warning appears once.
 func backupProblems(v fsm.View, uploads, leads bool) []statusapi.OwnProblem {
+	uploads = uploads || leads && protection.Read(v).Enabled // the backups of volumes need the exported keys too
+
 	for i, key := range keyring.Listed(v) {
 		where := "backups from \"holt snapshot save\" are encrypted"
 		switch {

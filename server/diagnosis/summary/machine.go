@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/contract/selectednode"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules"
@@ -22,6 +23,7 @@ import (
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/diagnosis/overview"
+	"github.com/holt-project/holt/server/diagnosis/protection"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -75,8 +77,11 @@ func VolumeOf(x *diagnosis.Examiner, c *corev1.PersistentVolumeClaim, usage Usag
 	out := Volume{Phase: string(c.Status.Phase), Class: volumeutil.ClassName(c), Node: c.Annotations[selectednode.Annotation],
 		Size: Amount{Requested: c.Spec.Resources.Requests.Storage().AsApproximateFloat64(), Limit: c.Status.Capacity.Storage().AsApproximateFloat64()}}
 	if volume := recordsOf(v, c); volume.Exists() {
-		out.Health = string(volumedata.HealthOfClaim(c, x.Disks().Health(volume).Health))
+		out.Health = string(volumebackup.HealthOfClaim(c, x.Disks().Health(volume).Health))
 		out.Node = mainNode(volume.Spec())
+	}
+	if verdict := x.Backups().VisibleTo(may).Judge(c, x.Now); verdict.State != "" {
+		out.Backup = protection.Describe(c, verdict)
 	}
 	for o := range v.ByIndex("pods", kinds.ByClaim, c.Namespace+"/"+c.Name) {
 		out.App = VisibleID(apps.Of(v, o), may)

@@ -152,6 +152,8 @@ type Volume struct {
 	App    string `json:"app,omitempty"`
 	Size   Amount `json:"size"`
 	Health string `json:"health,omitempty"`
+	// Backup is zero if the cluster does not back up its volumes, unless the claim is being restored.
+	Backup statusapi.ClaimBackup `json:"backup,omitzero"`
 }
 
 // UnusedData is a directory or a disk image on a node that no volume uses.
