@@ -146,6 +146,19 @@ export interface Line {
   partial?: boolean;
 }
 
+/** overview.ClaimBackup */
+export interface ClaimBackup {
+  namespace: string;
+  name: string;
+  state: "Protected" | "Waiting" | "Failing" | "Overdue" | "Unprotected" | "Excluded" | "Restoring";
+  reason?: string;
+  warning?: string;
+  lastGood?: string;
+  verified?: string;
+  restoredBytes?: number;
+  totalBytes?: number;
+}
+
 /** overview.Count */
 export interface Count {
   healthy: number;
@@ -190,7 +203,17 @@ export interface Report {
   requested: Record<string, number>;
   nextExpiry?: string;
   lastBackup?: string;
+  volumeBackups?: VolumeBackups;
+  restores?: Restores;
   nodeVersions: Record<string, number>;
+}
+
+/** overview.Restores */
+export interface Restores {
+  count: number;
+  restoredBytes: number;
+  totalBytes: number;
+  claims: Array<ClaimBackup>;
 }
 
 /** overview.Server */
@@ -213,6 +236,16 @@ export interface Server {
 export interface Trash {
   volumes: number;
   bytes: number;
+}
+
+/** overview.VolumeBackups */
+export interface VolumeBackups {
+  enabled: boolean;
+  notBackedUp?: number;
+  location?: string;
+  intervalSeconds?: number;
+  states?: Record<string, number>;
+  claims?: Array<ClaimBackup>;
 }
 
 /** overview.Volumes */
@@ -435,6 +468,7 @@ export interface Volume {
   app?: string;
   size: Amount;
   health?: string;
+  backup?: ClaimBackup;
 }
 
 /** table.Series */

@@ -1,5 +1,5 @@
 import { apps, forbidden, machines, nameOf, namespaceOf, report, sorted, unusedData, volumes } from "../api/live";
-import type { Report, Server } from "../api/wire";
+import type { Report, Server, Volume } from "../api/wire";
 import { bytes, cores, count, known, matches, type Unit } from "../format";
 import { parameter, toApp, toMachine, toObject } from "../frame/route";
 import { Cause } from "../parts/Cause";
@@ -7,8 +7,9 @@ import { dotted, Filter, Section, Title } from "../parts/Layout";
 import { MachineCards } from "../parts/MachineCards";
 import { Meter } from "../parts/Meter";
 import { Forbidden } from "../parts/States";
-import { Table, usePages } from "../parts/Table";
+import { type Column, Table, usePages } from "../parts/Table";
 import { Ago } from "../parts/Text";
+import { needsAttention, unfoldBackup, VolumeBackup } from "../parts/VolumeBackup";
 import { AppLink } from "./Apps";
 
 export function Machines() {
@@ -64,14 +65,29 @@ function Consumers({ title, metric, unit }: { title: string; metric: "cpu" | "me
   );
 }
 
+/** Claims whose backups need attention come first, then those that are being restored, and then the fullest. */
 function Volumes() {
   const fullest = sorted(volumes).map((volume) => ({ ...volume, part: (volume.size.used ?? 0) / (volume.size.limit || 1) }));
+  const urgency = ({ backup }: Volume) => (needsAttention(backup) ? 2 : Number(backup?.state === "Restoring"));
+  const backupColumn: Column<Volume> = {
+    title: "Last good backup",
+    cell: ({ backup }) =>
+      backup && (
+        <span title={backup.reason}>
+          <VolumeBackup backup={backup} />
+        </span>
+      ),
+  };
+  const backupsOff = !!report.value?.volumeBackups?.notBackedUp;
   const [rows, more] = usePages(
-    fullest.sort((a, b) => b.part - a.part),
+    fullest.sort((a, b) => urgency(b) - urgency(a) || b.part - a.part),
     10,
   );
   return (
-    <Section title="Volumes">
+    <Section
+      title="Volumes"
+      beside={backupsOff && <small>Volumes are not backed up. To change that, start the servers with --backup-to.</small>}
+    >
       <Table
         label="Volumes"
         rows={rows}
@@ -90,7 +106,9 @@ function Volumes() {
           { title: "Class", class: "wide muted", cell: (volume) => volume.class },
           { title: "State", class: "wide", cell: ({ phase, health }) => dotted(phase, health) },
           { title: "Usage", cell: ({ size }) => <Meter amount={{ used: size.used, limit: size.limit ?? size.requested }} unit={bytes} /> },
+          ...(fullest.some((volume) => volume.backup) ? [backupColumn] : []),
         ]}
+        below={({ backup }) => unfoldBackup(backup)}
       />
       {more}
     </Section>

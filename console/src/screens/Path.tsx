@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { latest } from "../api/history";
-import { apps, kindOf, nameOf, namespaceOf, pods } from "../api/live";
+import { apps, kindOf, nameOf, namespaceOf, pods, volumes } from "../api/live";
 import type { Charts, Detail, Hop, PodDetail } from "../api/wire";
 import { count, imageTag, rate } from "../format";
 import { toObject } from "../frame/route";
@@ -8,6 +8,7 @@ import { stateLabel } from "../parts/Cells";
 import { dotted } from "../parts/Layout";
 import { usePages } from "../parts/Table";
 import { PodName } from "../parts/Text";
+import { backupReasons, VolumeBackup } from "../parts/VolumeBackup";
 
 /** More boxes than this fold. */
 const maxBoxes = 8;
@@ -56,11 +57,28 @@ function Hops({ title, namespace, hops, traffic }: { title: string; namespace: s
         >
           <b>{hop.name}</b>
           <small>{hop.detail}</small>
+          {hop.object.startsWith("persistentvolumeclaim/") && <BackupLines claim={`${namespace}/${hop.name}`} />}
           {hop.problem && <small class="error">{hop.problem}</small>}
         </a>
       ))}
       {more}
     </Stage>
+  );
+}
+
+function BackupLines({ claim }: { claim: string }) {
+  const backup = volumes.value.get(claim)?.backup;
+  if (!backup) return null;
+  return (
+    <>
+      <small>
+        {backup.state !== "Restoring" && "Backup: "}
+        <VolumeBackup backup={backup} />
+      </small>
+      {backupReasons(backup).map((reason) => (
+        <small key={reason}>{reason}</small>
+      ))}
+    </>
   );
 }
 

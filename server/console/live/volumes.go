@@ -29,6 +29,7 @@ func (r *run) volumeSource() *source {
 	measured := r.usage.changes()
 	resources := []string{volumeutil.Claims, volumeutil.Volumes, copies.Store, nodes, pods}
 	return &source{resources: resources, maxDelay: time.Second, compute: r.volume, mark: func(p *pass) {
+		// The regular measurements also pick up new settings for backups, and the backups that have become overdue.
 		all := measured() || p.complete
 		for _, e := range p.events {
 			switch obj := e.Object.Value.(type) {

@@ -4,7 +4,11 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/server/console/consoletest"
 )
@@ -49,5 +53,33 @@ func TestALocalVolumeWithoutFilesIsUnavailable(t *testing.T) {
 		f.report("b", volumedata.Report{Missing: []string{"v"}})
 		c.after(2 * time.Second).wantProblems("error persistentvolumeclaim/db .*files are missing.*holt volume import db FILE")
 		consoletest.Equal(t, "health", c.Volumes["default/db"].Health, "Unavailable")
+	})
+}
+
+func TestABackupBecomesOverdueWithoutAnyEvent(t *testing.T) {
+	withShop(t, func(t *testing.T, f *fixture) {
+		f.answer()
+		f.report("b", volumedata.Report{})
+		f.Grant(consoletest.ViewResources...)
+		settings := volumebackup.Settings{Interval: metav1.Duration{Duration: time.Hour}, Problem: "s3://hidden is full"}
+		f.Put(&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: volumebackup.SettingsNamespace, Name: volumebackup.SettingsName}, Data: settings.Data()})
+		f.Put(f.Object("persistentvolumes", "/v", `metadata: {annotations: {pv.kubernetes.io/provisioned-by: holt.dev/local, holt.dev/node: b}},
+			spec: {local: {path: /v}, claimRef: {namespace: default, name: db}}`))
+		status := volumebackup.Status{Claim: "db", LastGood: time.Now().Add(-2*time.Hour + 5*time.Second), Warning: "a pack is missing"}
+		f.Put(f.Object("persistentvolumeclaims", "default/db", `metadata: {uid: db, annotations: {`+volumebackup.StatusAnnotation+`: '`+status.Encode()+`'}},
+			spec: {volumeName: v}, status: {phase: Bound}`))
+		admin := f.open(consoletest.Admin)
+		tenant := f.open(consoletest.Tenant)
+		if got := admin.Volumes["default/db"].Backup; got.State != volumebackup.Protected || !got.LastGood.Equal(status.LastGood) {
+			t.Errorf("got %+v", got)
+		}
+
+		const damage = "warning persistentvolumeclaim/db .*a pack is missing"
+		admin.after(15*time.Second).wantProblems("warning cluster/volume-backups .*s3://hidden is full; .* overdue for 1 PVC",
+			"warning server/s1", damage)
+		consoletest.Equal(t, "reason", admin.Volumes["default/db"].Backup.Reason, settings.Problem)
+		tenant.after(0).wantProblems(damage)
+		consoletest.Equal(t, "state", tenant.Volumes["default/db"].Backup.State, volumebackup.Overdue)
+		tenant.neverSaw("hidden")
 	})
 }
