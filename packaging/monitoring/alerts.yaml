@@ -150,6 +150,45 @@ groups:
     annotations:
       summary: A replicated volume has only one usable copy.
       description: Run holt status. It names the claim and the next step.
+- name: holt-volume-backups
+  rules:
+  - alert: HoltVolumeBackupOverdue
+    expr: max by (cluster) (holt_volume_backup_claims{state="Overdue"}) > 0
+    for: 15m
+    labels: {severity: critical}
+    annotations:
+      summary: A volume has had no good backup for two intervals.
+      description: Run holt status to see the cause and the affected PVCs.
+  - alert: HoltVolumeBackupFailing
+    expr: |-
+      max by (cluster) (holt_volume_backup_claims{state="Failing"}) > 0
+        or max by (cluster) (holt_volume_backup_cluster_failing) > 0
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: Backups of volumes are failing.
+      description: Run holt status to see the cause and the affected PVCs.
+  - alert: HoltVolumeUnprotected
+    expr: max by (cluster) (holt_volume_backup_claims{state="Unprotected"}) > 0
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: A volume cannot be backed up.
+      description: Run holt status to see the cause and the affected PVCs.
+  - alert: HoltVolumeBackupDamaged
+    expr: max by (cluster) (holt_volume_backup_warnings) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: A volume's earlier backups are damaged, or could not be verified or pruned.
+      description: Run holt status to see the cause and the affected PVCs.
+  - alert: HoltVolumeRestoreFailing
+    expr: max by (cluster) (holt_volume_restores_failing) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The restore of a volume keeps failing.
+      description: Run holt status to see the cause and the affected PVCs.
 - name: holt-traffic
   rules:
   - alert: HoltSiteErrors

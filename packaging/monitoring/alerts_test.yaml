@@ -360,3 +360,86 @@ tests:
       exp_annotations:
         summary: A replicated volume has only one usable copy.
         description: Run holt status. It names the claim and the next step.
+- name: HoltVolumeBackupOverdue
+  interval: 1m
+  input_series:
+  - {series: 'holt_volume_backup_claims{cluster="stuck",instance="a",state="Overdue"}', values: 1x40}
+  - {series: 'holt_volume_backup_claims{cluster="stuck",instance="b",state="Overdue"}', values: 1x40}
+  - {series: 'holt_volume_backup_claims{cluster="recovered",state="Overdue"}', values: 1x9 0x30}
+  - {series: 'holt_volume_backup_claims{cluster="recent",state="Overdue"}', values: 0x9 1x30}
+  - {series: 'holt_volume_backup_claims{cluster="fine",state="Protected"}', values: 3x40}
+  alert_rule_test:
+  - alertname: HoltVolumeBackupOverdue
+    eval_time: 16m
+    exp_alerts:
+    - exp_labels: {severity: critical, cluster: stuck}
+      exp_annotations:
+        summary: A volume has had no good backup for two intervals.
+        description: Run holt status to see the cause and the affected PVCs.
+- name: HoltVolumeBackupFailing
+  interval: 1m
+  input_series:
+  - {series: 'holt_volume_backup_claims{cluster="stuck",instance="a",state="Failing"}', values: 1x40}
+  - {series: 'holt_volume_backup_claims{cluster="stuck",instance="b",state="Failing"}', values: 1x40}
+  - {series: 'holt_volume_backup_claims{cluster="recovered",state="Failing"}', values: 1x9 0x30}
+  - {series: 'holt_volume_backup_claims{cluster="recent",state="Failing"}', values: 0x9 1x30}
+  - {series: 'holt_volume_backup_claims{cluster="fine",state="Protected"}', values: 3x40}
+  - {series: 'holt_volume_backup_cluster_failing{cluster="unreachable"}', values: 1x40}
+  alert_rule_test:
+  - alertname: HoltVolumeBackupFailing
+    eval_time: 31m
+    exp_alerts:
+    - exp_labels: {severity: warning, cluster: stuck}
+      exp_annotations:
+        summary: Backups of volumes are failing.
+        description: Run holt status to see the cause and the affected PVCs.
+    - exp_labels: {severity: warning, cluster: unreachable}
+      exp_annotations:
+        summary: Backups of volumes are failing.
+        description: Run holt status to see the cause and the affected PVCs.
+- name: HoltVolumeUnprotected
+  interval: 1m
+  input_series:
+  - {series: 'holt_volume_backup_claims{cluster="stuck",instance="a",state="Unprotected"}', values: 1x40}
+  - {series: 'holt_volume_backup_claims{cluster="stuck",instance="b",state="Unprotected"}', values: 1x40}
+  - {series: 'holt_volume_backup_claims{cluster="recovered",state="Unprotected"}', values: 1x9 0x30}
+  - {series: 'holt_volume_backup_claims{cluster="recent",state="Unprotected"}', values: 0x9 1x30}
+  - {series: 'holt_volume_backup_claims{cluster="fine",state="Protected"}', values: 3x40}
+  alert_rule_test:
+  - alertname: HoltVolumeUnprotected
+    eval_time: 31m
+    exp_alerts:
+    - exp_labels: {severity: warning, cluster: stuck}
+      exp_annotations:
+        summary: A volume cannot be backed up.
+        description: Run holt status to see the cause and the affected PVCs.
+- name: HoltVolumeBackupDamaged
+  interval: 1m
+  input_series:
+  - {series: 'holt_volume_backup_warnings{cluster="stuck",instance="a"}', values: 1x40}
+  - {series: 'holt_volume_backup_warnings{cluster="stuck",instance="b"}', values: 1x40}
+  - {series: 'holt_volume_backup_warnings{cluster="recovered"}', values: 1x9 0x30}
+  - {series: 'holt_volume_backup_warnings{cluster="recent"}', values: 0x9 1x30}
+  alert_rule_test:
+  - alertname: HoltVolumeBackupDamaged
+    eval_time: 16m
+    exp_alerts:
+    - exp_labels: {severity: warning, cluster: stuck}
+      exp_annotations:
+        summary: A volume's earlier backups are damaged, or could not be verified or pruned.
+        description: Run holt status to see the cause and the affected PVCs.
+- name: HoltVolumeRestoreFailing
+  interval: 1m
+  input_series:
+  - {series: 'holt_volume_restores_failing{cluster="stuck",instance="a"}', values: 1x40}
+  - {series: 'holt_volume_restores_failing{cluster="stuck",instance="b"}', values: 1x40}
+  - {series: 'holt_volume_restores_failing{cluster="recovered"}', values: 1x9 0x30}
+  - {series: 'holt_volume_restores_failing{cluster="recent"}', values: 0x9 1x30}
+  alert_rule_test:
+  - alertname: HoltVolumeRestoreFailing
+    eval_time: 16m
+    exp_alerts:
+    - exp_labels: {severity: warning, cluster: stuck}
+      exp_annotations:
+        summary: The restore of a volume keeps failing.
+        description: Run holt status to see the cause and the affected PVCs.

@@ -13,7 +13,8 @@
 // Invariants:
 //
 //   - No client chooses a label's value. Values come from the registered kinds and from this code. Requests for unknown
-//     resources are counted with empty labels.
+//     resources are counted with empty labels. The one exception is the name of a claim in the metrics of backups. Those
+//     series are read at scrape time, so they disappear along with the claim.
 //   - A request costs one lookup and a few atomic additions, and allocates nothing (BenchmarkSeries). The map of
 //     counters is replaced instead of locked. Values that can be read at scrape time are not counted.
 //   - There is no global registry: each Set has its own.

@@ -3,6 +3,7 @@ package metrics
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -57,7 +58,7 @@ var (
 	fsmCached    = desc("holt_fsm_encodings", "Objects whose JSON is cached.")
 	fsmCacheSize = desc("holt_fsm_encoding_bytes", "Memory used by the cached JSON.")
 	objects      = desc("apiserver_storage_objects", "Objects of each resource.", "resource")
-	volumes      = desc("holt_volumes", "Number of volumes in the \"sized\" and \"replicated\" storage classes, by health: Healthy, Degraded, Unavailable or Unknown.", "health")
+	volumes      = desc("holt_volumes", "Number of volumes in the \"sized\" and \"replicated\" storage classes, by health: Healthy, Degraded, Unavailable, Unknown or Restoring.", "health")
 	objectsOf    = desc("apiserver_resource_objects", "Objects of each resource.", "group", "resource")
 )
 
@@ -67,6 +68,7 @@ func (s *State) Describe(to chan<- *prometheus.Desc) {
 		fsmBytes, fsmLimit, fsmEvents, fsmEventSize, fsmCached, fsmCacheSize, objects, objectsOf, raftTimeout, raftVoters, raftWrites, volumes, localVolumes, unusedData} {
 		to <- d
 	}
+	describeVolumeBackups(to)
 }
 
 // Collect implements prometheus.Collector.
@@ -100,6 +102,7 @@ func (s *State) Collect(to chan<- prometheus.Metric) {
 	gauge(fsmCached, float64(st.Encodings))
 	gauge(fsmCacheSize, float64(st.EncodingBytes))
 	collectVolumes(s.store.View(), to)
+	collectVolumeBackups(s.store.View(), time.Now(), to)
 	counts := s.count()
 	for _, k := range slices.Concat(s.kinds.All(), s.kinds.Custom().All()) {
 		if k.Custom != nil && s.kinds.ByStore(k.GroupResource().String()) != nil {

@@ -6,12 +6,13 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 var (
-	localVolumes = desc("holt_local_volumes", "Number of local volumes, by health: Healthy, Unavailable or Unknown.", "health")
+	localVolumes = desc("holt_local_volumes", "Number of local volumes, by health: Healthy, Unavailable, Unknown or Restoring.", "health")
 	unusedData   = desc("holt_unused_volume_copies", "Directories and disk images that no volume uses, by health: Unclaimed or Trashed.", "health")
 )
 
@@ -49,7 +50,7 @@ func healthOf(v fsm.View, disks volumedata.Disks, volume volumedata.Volume) copi
 	if ref == nil {
 		return health
 	}
-	return volumedata.HealthOfClaim(volumeutil.Claim(v, ref.Namespace, ref.Name), health)
+	return volumebackup.HealthOfClaim(volumeutil.Claim(v, ref.Namespace, ref.Name), health)
 }
 
 func sendByHealth(to chan<- prometheus.Metric, d *prometheus.Desc, counts map[copies.Health]float64) {
