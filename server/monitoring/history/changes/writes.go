@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/holtapi/fielddiff"
 	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -173,7 +174,8 @@ func intent(v fsm.Value) (data []byte, err error) {
 
 // routineAnnotations are prefixes of the annotations that programs keep for themselves.
 var routineAnnotations = []string{corev1.LastAppliedConfigAnnotation, "deployment.kubernetes.io/", "deprecated.daemonset.template.generation",
-	"control-plane.alpha.kubernetes.io/leader", "pv.kubernetes.io/", "volume.kubernetes.io/", "volume.beta.kubernetes.io/storage-provisioner"}
+	"control-plane.alpha.kubernetes.io/leader", "pv.kubernetes.io/", "volume.kubernetes.io/", "volume.beta.kubernetes.io/storage-provisioner",
+	volumebackup.StatusAnnotation}
 
 func annotationsOf(v fsm.Value) map[string]string {
 	_, isNode := v.(*corev1.Node)
