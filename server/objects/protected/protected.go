@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 )
 
@@ -24,6 +25,10 @@ var ConsoleOpen = fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: "h
 
 // volumeTrash is the ConfigMap without which the nodes erase a deleted volume at once.
 var volumeTrash = fsm.Key{Resource: "configmaps", Namespace: volumedata.TrashNamespace, Name: volumedata.TrashName}
+
+// volumeBackups is the ConfigMap without which nothing warns about missing backups of volumes. The leader also relies on it to
+// notice that a backup location has lost its contents.
+var volumeBackups = fsm.Key{Resource: "configmaps", Namespace: volumebackup.SettingsNamespace, Name: volumebackup.SettingsName}
 
 var (
 	secretNames = []string{
@@ -52,7 +57,7 @@ func Hidden(k fsm.Key) bool {
 // Locked reports whether only administrators and servers may create, change or delete the object.
 func Locked(k fsm.Key) bool {
 	isRemovedServer := k.Resource == "configmaps" && k.Namespace == Namespace && strings.HasPrefix(k.Name, removedServers)
-	return Hidden(k) || k == ConsoleOpen || k == volumeTrash || isRemovedServer
+	return Hidden(k) || k == ConsoleOpen || k == volumeTrash || k == volumeBackups || isRemovedServer
 }
 
 // MayHide reports whether a collection can hold hidden objects. The empty namespace means all namespaces.
