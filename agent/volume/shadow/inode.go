@@ -3,7 +3,10 @@ package shadow
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -69,6 +72,24 @@ func statIfExists(dir int, name string) (fileInfo, error) {
 		return fileInfo{}, nil
 	}
 	return info, err
+}
+
+// statInParallel returns the zero value for each name whose stat fails.
+func statInParallel(dir int, names []string) []fileInfo {
+	infos := make([]fileInfo, len(names))
+	var taken atomic.Int64
+	work := func() {
+		for i := taken.Add(1) - 1; i < int64(len(names)); i = taken.Add(1) - 1 {
+			infos[i], _ = statAt(dir, names[i])
+		}
+	}
+	var workers sync.WaitGroup
+	for range min(runtime.GOMAXPROCS(0), maxWorkers) - 1 {
+		workers.Go(work)
+	}
+	work()
+	workers.Wait()
+	return infos
 }
 
 func nanoseconds(t unix.StatxTimestamp) int64 { return t.Sec*int64(time.Second) + int64(t.Nsec) }

@@ -21,6 +21,9 @@ const (
 	shownPath = 300
 	// quickSort is how many names can be sorted without delaying a cancellation.
 	quickSort = 20_000
+	// statBatch is how many names Finish stats at a time. Fewer than minStatBatch are not worth waking another thread.
+	statBatch    = 512
+	minStatBatch = 64
 
 	directoryFlags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_NOATIME
 )
@@ -145,14 +148,9 @@ func (p *pass) copyDirectory(d *directory) error {
 			return err
 		}
 	}
-	for _, name := range names {
-		if err := p.visit(d, name); err != nil {
+	for batch := range slices.Chunk(names, statBatch) {
+		if err := p.visitBatch(d, batch); err != nil {
 			return err
-		}
-		if d.source == closed {
-			if err := p.reopen(d); err != nil {
-				return err
-			}
 		}
 	}
 	// The metadata comes last, because creating and removing entries changes the mtime.
@@ -164,14 +162,38 @@ func (p *pass) copyDirectory(d *directory) error {
 	return p.checkUnchanged(d.source, d.info)
 }
 
-// visit copies one entry of a directory. It may leave the directory closed.
-func (p *pass) visit(d *directory, name string) error {
+func (p *pass) visitBatch(d *directory, names []string) error {
+	// Finish spends most of its time on stats. Update cannot stat ahead, because it would miss the changes in between, and
+	// leave them to Finish. The limit on the depth bounds the memory.
+	var infos []fileInfo
+	if p.final && len(names) >= minStatBatch && d.depth < openLevels {
+		infos = statInParallel(d.source, names)
+	}
+	for i, name := range names {
+		var info fileInfo
+		if infos != nil {
+			info = infos[i]
+		}
+		if err := p.visit(d, name, info); err != nil {
+			return err
+		}
+		if d.source == closed {
+			if err := p.reopen(d); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// visit copies one entry of a directory, whose info may be unknown. It may leave the directory closed.
+func (p *pass) visit(d *directory, name string, info fileInfo) error {
 	if err := p.ctx.Err(); err != nil {
 		return err
 	}
 	parentLength := len(p.key)
 	p.key = append(append(p.key, 0), name...)
-	err := p.copyEntry(d, name)
+	err := p.copyEntry(d, name, info)
 	if err != nil {
 		leftForFinish := !p.final && (errors.Is(err, ErrChanged) || errors.Is(err, errLeased))
 		if leftForFinish {
@@ -183,8 +205,10 @@ func (p *pass) visit(d *directory, name string) error {
 	return err
 }
 
-func (p *pass) copyEntry(d *directory, name string) error {
-	info, err := statAt(d.source, name)
+func (p *pass) copyEntry(d *directory, name string, info fileInfo) (err error) {
+	if !info.exists() {
+		info, err = statAt(d.source, name)
+	}
 	switch {
 	case err != nil:
 		return changedIfGone(err)
