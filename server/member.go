@@ -18,7 +18,6 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/backup"
-	"github.com/holt-project/holt/server/cluster/bootstrap"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/cluster/virtualip"
 	"github.com/holt-project/holt/server/consensus"
@@ -174,38 +173,6 @@ func answerWhileOpening(l *listener.Listener, cfg api.Config) (stop func()) {
 			<-served
 		}
 	}
-}
-
-// newBackups wires the backups of a server. cluster is the cluster's ID.
-func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.Server, keys *encryption.Holder,
-	forwarder admin.Forwarder, meters *metrics.Set) (backup.Service, error) {
-	here := backup.Header{
-		Cluster: cluster, Server: cfg.Name, Holt: cfg.Version, Kubernetes: api.DefaultVersion.GitVersion,
-		ClusterCIDR: cfg.clusterCIDRs().String(), ServiceCIDR: cfg.serviceCIDRs().String(),
-	}
-	saver := backup.NewSaver(raftlog.State{Store: store, Raft: raft}, keys.Ring, here)
-	restorer := backup.NewRestorer(raftlog.Restore{Raft: raft}, saver, backup.Directory{Path: cfg.SnapshotDir}, bootstrap.ClusterIdentity)
-	var schedule *backup.Schedule
-	if cfg.SnapshotInterval > 0 {
-		schedule = &backup.Schedule{Dir: cfg.SnapshotDir, Interval: cfg.SnapshotInterval, Keep: cfg.SnapshotKeep,
-			Saver: saver, KeysRevision: keysRevision, Log: cfg.Log}
-		if cfg.SnapshotS3 != "" {
-			bucket, prefix, err := cfg.S3.Open(cfg.SnapshotS3)
-			if err != nil {
-				return backup.Service{}, fmt.Errorf("--snapshot-s3: %w", err)
-			}
-			schedule.Uploader = backup.NewUploader(bucket, prefix, here, cfg.SnapshotS3Keep)
-		}
-		for _, c := range schedule.Collectors() {
-			if err := meters.Register(c); err != nil {
-				return backup.Service{}, err
-			}
-		}
-	}
-	return backup.Service{Store: store, Handler: &backup.Handler{
-		Saver: saver, Restorer: restorer, Schedule: schedule,
-		Forwarder: forwarder, Members: raft.Members, Allow: admin.Allowed, Log: cfg.Log,
-	}}, nil
 }
 
 // openVirtualIP lets the port listen on the virtual IP too. It returns nil if the server has no virtual IP. If it fails, the

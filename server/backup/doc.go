@@ -23,11 +23,12 @@
 // text over TLS.
 //
 // A Saver writes backups, a Restorer reads them back, and a Schedule keeps some on the server's disk. A Handler offers
-// all three over HTTP to a Client. An Uploader copies a Schedule's files to an S3 store. SaveTo and Fetch reach a store
+// all three over HTTP to a Client. An Uploader copies a Schedule's files to a location. SaveTo and Fetch reach a bucket
 // from the client's machine, so a new cluster needs no credentials for a restore.
 //
-// A Schedule also saves a backup when its newest one predates the cluster's keys. An Inventory reports which keys the
-// retained backups need, so that holt keys drop can protect them.
+// A Schedule also saves a backup when its newest one predates the cluster's keys, and when SaveNow asks for one. An Inventory
+// reports which keys the retained backups need, so that holt keys drop can protect them. No listing enters the directory with
+// the backups of volumes, which has too many files.
 //
 // Concurrency: a Handler, a Schedule and an Inventory may be used by any number of goroutines; Schedule.Run is called once.
 // Everything else belongs to one goroutine at a time.

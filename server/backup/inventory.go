@@ -9,33 +9,32 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holt-project/holt/internal/holtapi/keysapi"
-	"github.com/holt-project/holt/server/backup/s3"
+	"github.com/holt-project/holt/server/backup/location"
 )
 
-// maxHeaderReads is how many headers an Inventory reads from S3 at once.
+// maxHeaderReads is how many headers an Inventory reads from a location at once.
 const maxHeaderReads = 8
 
 // Inventory finds out which keys the backups that a server retains are encrypted with. It recognizes a backup by its
 // header, whatever its name is. Any goroutine may use it.
 type Inventory struct {
 	server, dir string
-	uploader    *Uploader // nil without S3
+	uploader    *Uploader // nil without a location
 
 	mu sync.Mutex
-	// keys caches the key of each object in S3, so that a check which timed out gets further the next time. Guarded by mu.
-	keys map[s3.Object]string
+	// keys caches the key of each file in the location, so that a check which timed out gets further the next time. Guarded by mu.
+	keys map[location.File]string
 }
 
-// NewInventory creates an Inventory of the server's backup directory, and of the cluster's directory in the schedule's S3
-// store. schedule may be nil, because the directory can hold backups without one.
+// NewInventory creates an Inventory of the server's backup directory, and of the cluster's directory in the schedule's
+// location. schedule may be nil, because the directory can hold backups without one.
 func NewInventory(server, dir string, schedule *Schedule) *Inventory {
-	inventory := &Inventory{server: server, dir: dir, keys: map[s3.Object]string{}}
+	inventory := &Inventory{server: server, dir: dir, keys: map[location.File]string{}}
 	if schedule != nil {
 		inventory.uploader = schedule.Uploader
 	}
@@ -49,12 +48,12 @@ func (i *Inventory) Stores(ctx context.Context) []keysapi.BackupStore {
 	if i.uploader == nil {
 		return stores
 	}
-	keys, err = i.keysInBucket(ctx)
-	return append(stores, countKeys(i.uploader.bucket.Address(i.uploader.clusterDir), keys, err))
+	keys, err = i.keysInLocation(ctx)
+	return append(stores, countKeys(i.uploader.cluster.Address(""), keys, err))
 }
 
-func countKeys(location string, keys []string, err error) keysapi.BackupStore {
-	store := keysapi.BackupStore{Location: location, Keys: map[string]int{}}
+func countKeys(address string, keys []string, err error) keysapi.BackupStore {
+	store := keysapi.BackupStore{Location: address, Keys: map[string]int{}}
 	for _, key := range keys {
 		if key != "" {
 			store.Keys[key]++
@@ -109,10 +108,10 @@ func readKey(r io.Reader) (string, error) {
 	return file.Key, nil
 }
 
-// keysInBucket returns the key of each readable object in the cluster's directory, and the first error. That directory
+// keysInLocation returns the key of each readable object in the cluster's directory, and the first error. That directory
 // also holds the backups of removed servers.
-func (i *Inventory) keysInBucket(ctx context.Context) ([]string, error) {
-	objects, err := i.uploader.bucket.List(ctx, i.uploader.clusterDir)
+func (i *Inventory) keysInLocation(ctx context.Context) ([]string, error) {
+	objects, err := listWithout(ctx, i.uploader.cluster, location.ImagesDir, location.VolumesDir)
 	if err != nil {
 		return nil, err
 	}
@@ -121,8 +120,7 @@ func (i *Inventory) keysInBucket(ctx context.Context) ([]string, error) {
 	var reads errgroup.Group
 	reads.SetLimit(maxHeaderReads)
 	for n, object := range objects {
-		// No server's name begins with an underscore. The files of pushed images are in such a directory.
-		if object.Size == 0 || strings.HasPrefix(object.Key, i.uploader.clusterDir+"_") {
+		if object.Size == 0 {
 			continue
 		}
 		reads.Go(func() (err error) {
@@ -134,14 +132,14 @@ func (i *Inventory) keysInBucket(ctx context.Context) ([]string, error) {
 	return keys, err
 }
 
-func (i *Inventory) keyOfObject(ctx context.Context, object s3.Object) (string, error) {
+func (i *Inventory) keyOfObject(ctx context.Context, object location.File) (string, error) {
 	i.mu.Lock()
 	key, cached := i.keys[object]
 	i.mu.Unlock()
 	if cached {
 		return key, nil
 	}
-	body, _, err := i.uploader.bucket.Get(ctx, object.Key)
+	body, _, err := i.uploader.cluster.Get(ctx, object.Key)
 	if err != nil {
 		return "", err
 	}
@@ -162,10 +160,10 @@ func (i *Inventory) keyOfObject(ctx context.Context, object s3.Object) (string, 
 }
 
 // forgetAllBut removes the objects that were deleted or replaced from the cache.
-func (i *Inventory) forgetAllBut(objects []s3.Object) {
+func (i *Inventory) forgetAllBut(objects []location.File) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	kept := map[s3.Object]string{}
+	kept := map[location.File]string{}
 	for _, object := range objects {
 		if key, ok := i.keys[object]; ok {
 			kept[object] = key

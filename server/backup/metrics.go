@@ -2,7 +2,8 @@ package backup
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Collectors returns the metrics of the schedule, for the targets disk and s3.
+// Collectors returns the metrics of the schedule, for the targets disk and s3. The target s3 is the location, even if that is
+// a directory.
 func (s *Schedule) Collectors() []prometheus.Collector {
 	all := gauges("disk", func() *Status { return new(s.Status()) })
 	interval := prometheus.GaugeOpts{Name: "holt_backup_interval_seconds", Help: "Time between two scheduled backups."}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/location"
 	"github.com/holt-project/holt/server/backup/s3/s3test"
 )
 
@@ -55,7 +56,7 @@ func TestADamagedFileHoldsUpNoUpload(t *testing.T) {
 	store := s3test.New(t)
 	s := schedule(t, folderWith(t, damaged), newCluster(t), plenty)
 	s.Interval = 200 * 365 * 24 * time.Hour // no further file is due
-	bucket, _, openErr := store.Config.Open("s3://bucket")
+	root, openErr := location.Open(store.Config, "s3://bucket")
 	saved, saveErr := s.Saver.Begin(t.Context(), false)
 	f, err := os.Create(filepath.Join(s.Dir, sound))
 	err = errors.Join(openErr, saveErr, err)
@@ -65,7 +66,7 @@ func TestADamagedFileHoldsUpNoUpload(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Uploader = backup.NewUploader(bucket, "", backup.Header{Cluster: "c", Server: "s"}, 2)
+	s.Uploader = backup.NewUploader(root, backup.Header{Cluster: "c", Server: "s"}, 2)
 	store.Put("c/s/holt-20000101T000000Z.snapshot", "stays in place of the damaged file")
 	store.Put("c/s/holt-29990101T000000Z.snapshot", "of a wrong clock")
 	var wg sync.WaitGroup

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/location"
 	"github.com/holt-project/holt/server/backup/s3/s3test"
 )
 
@@ -90,9 +91,9 @@ func TestASeriesOfRotationsDisplacesOneOlderBackup(t *testing.T) {
 
 // uploading gives the schedule an uploader to the directory c/s1 of the store.
 func uploading(t *testing.T, s *backup.Schedule, store *s3test.Store, keep int) {
-	bucket, _, err := store.Config.Open("s3://bucket")
+	root, err := location.Open(store.Config, "s3://bucket")
 	testkit.Must(t, err)
-	s.Uploader = backup.NewUploader(bucket, "", here, keep)
+	s.Uploader = backup.NewUploader(root, here, keep)
 }
 
 func TestASeriesOfRotationsKeepsTheOlderBackupsInS3(t *testing.T) {

@@ -21,8 +21,7 @@ import (
 const (
 	// retryDelay is the delay after a failure, unless the interval is shorter.
 	retryDelay = time.Minute
-	// keysCheckInterval is how often the schedule checks whether the keys have changed. It is longer than a second, so that
-	// the backup after a rotation never gets the name of the previous file.
+	// keysCheckInterval is how often the schedule checks whether the keys have changed.
 	keysCheckInterval = 2 * time.Second
 	// diskReserve is the disk space that a scheduled backup leaves free, in bytes. The Raft log is often on the same disk,
 	// and a server exits if it cannot write its log.
@@ -45,7 +44,7 @@ type Schedule struct {
 	// KeysRevision, unless nil, returns the revision at which the keys in the state last changed. It returns 0 during a
 	// rotation.
 	KeysRevision func(fsm.View) uint64
-	// Uploader, unless nil, copies the files to an S3 store.
+	// Uploader, unless nil, copies the files to a location.
 	Uploader *Uploader
 	// Free returns how many bytes the file system of a directory has left. Nil asks the kernel.
 	Free func(dir string) (uint64, error)
@@ -54,6 +53,10 @@ type Schedule struct {
 	mu        sync.Mutex
 	lastError string // why the last attempt failed; empty if it did not; guarded by mu
 	latest    Header // of the newest readable file; zero if there is none; guarded by mu
+	// request is shared by the calls of SaveNow that wait for the next backup to begin. It may be nil. Guarded by mu.
+	request *saveRequest
+	// interrupt ends Run's current wait. It may be nil. Guarded by mu.
+	interrupt context.CancelFunc
 }
 
 // Entry is one scheduled file.
@@ -75,7 +78,7 @@ type Status struct {
 	Key string `json:"key,omitempty"`
 	// Error is why the last attempt failed; empty if it did not.
 	Error string `json:"error,omitempty"`
-	// S3 is the status of the copies in an S3 store. It is nil without a store.
+	// S3 is the status of the copies in the location, which may also be a directory. It is nil without a location.
 	S3 *Status `json:"s3,omitempty"`
 }
 
@@ -97,34 +100,48 @@ func (s *Schedule) Run(ctx context.Context) {
 	}
 	// If the directory is empty or unreadable, newest returns the zero time, so the first snapshot is due at once.
 	wait := min(time.Until(s.newest().Add(s.Interval)), s.Interval) // the clock may have been set back
-	s.waitUntilDue(ctx, wait)
-	for ctx.Err() == nil {
-		err := s.backUp(ctx)
+	due := time.Now().Add(max(0, wait))
+	s.waitUntilDue(ctx, due)
+	for s.waitForNewName(ctx) {
+		request := s.takeRequest()
+		isRegular := !time.Now().Before(due) || s.predatesKeys()
+		name, err := s.backUp(ctx)
+		if ctx.Err() == nil {
+			s.recordResult(err)
+		}
+		s.passOn(request, name, err)
 		if ctx.Err() != nil {
 			return
 		}
-		s.recordResult(err)
-		if s.Uploader != nil {
-			s.Uploader.wake()
-		}
 		if err != nil {
 			s.Log.Error("the scheduled snapshot failed; retrying", "error", err)
-			sleep.For(ctx, min(s.Interval, retryDelay))
-		} else {
-			s.waitUntilDue(ctx, s.Interval)
+			s.pause(ctx, min(s.Interval, retryDelay))
+			continue
 		}
+		if isRegular {
+			due = time.Now().Add(s.Interval)
+		}
+		s.waitUntilDue(ctx, due)
 	}
 }
 
-// waitUntilDue returns when the wait is over, the keys have changed, or ctx ends.
-func (s *Schedule) waitUntilDue(ctx context.Context, wait time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
-	for sleep.For(ctx, keysCheckInterval) {
+// waitUntilDue returns when the time has come, the keys have changed, SaveNow is called, or ctx ends.
+func (s *Schedule) waitUntilDue(ctx context.Context, due time.Time) {
+	for time.Now().Before(due) && s.pause(ctx, min(keysCheckInterval, time.Until(due))) {
 		if s.predatesKeys() {
 			return
 		}
 	}
+}
+
+// waitForNewName waits until a new file would get a later name than the newest one, because names only have whole seconds.
+// It returns false if ctx has ended.
+func (s *Schedule) waitForNewName(ctx context.Context) bool {
+	wait := time.Until(s.newest().Add(time.Second))
+	if wait > 0 {
+		sleep.For(ctx, wait)
+	}
+	return ctx.Err() == nil
 }
 
 // predatesKeys reports whether the newest backup is from before a rotation. It compares the file's header with the
@@ -172,27 +189,27 @@ func (s *Schedule) removePartialFiles() error {
 }
 
 // backUp writes a backup, and then removes the surplus old ones. It removes none if the write failed. If only a removal
-// fails, the new backup stays, and the error is returned.
-func (s *Schedule) backUp(ctx context.Context) error {
+// fails, the new backup stays, and its name is returned with the error.
+func (s *Schedule) backUp(ctx context.Context) (name string, err error) {
 	saved, err := s.Saver.Begin(ctx, false)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
-		return err
+		return "", err
 	}
-	name := nameAt(saved.Created)
+	name = nameAt(saved.Created)
 	err = datadir.Replace(filepath.Join(s.Dir, name), func(w io.Writer) error {
 		return saved.Write(&spaceCheckingWriter{ctx: ctx, w: w, checkSpace: s.checkFreeSpace})
 	})
 	if err != nil {
-		return err
+		return "", err
 	}
 	written := saved.Header
 	written.Key = saved.ring.Primary()
 	s.setLatest(written)
 	s.Log.Info("a scheduled snapshot was written", "name", name, "revision", saved.Revision)
-	return s.prune()
+	return name, s.prune()
 }
 
 // prune removes all but Keep files. It continues past any failure, and returns all errors together. An

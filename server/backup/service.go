@@ -58,7 +58,7 @@ func (s Service) Status() *Status {
 	return &st
 }
 
-// Uploads reports whether the scheduled backups are copied to an S3 store.
+// Uploads reports whether the scheduled backups are copied to a location.
 func (s Service) Uploads() bool {
 	return s.Handler.Schedule != nil && s.Handler.Schedule.Uploader != nil
 }

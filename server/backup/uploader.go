@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,34 +13,50 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/server/backup/s3"
+	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/server/backup/location"
 )
 
-// Uploader copies the files of a Schedule to an S3 store, and removes the oldest there. The schedule never waits for it.
+// Uploader copies the files of a Schedule to a location, and removes the oldest there. The schedule never waits for it.
 type Uploader struct {
-	bucket *s3.Bucket
-	// clusterDir holds the directories of all servers, and dir is this server's. Both end with a slash.
-	clusterDir, dir string
-	keep            int
-	written         chan struct{}
+	// cluster holds the directories of all servers, and dir is this server's.
+	cluster, dir location.Location
+	keep         int
+	written      chan struct{}
 
 	mu     sync.Mutex
 	status Status // guarded by mu
+	// requests wait for the next sync. Guarded by mu.
+	requests []*saveRequest
 }
 
-// NewUploader creates an uploader that keeps keep files in prefix/CLUSTER/SERVER/. It touches no other directory, so
-// clusters can share a prefix, and a server with a wrong clock cannot remove another server's files.
-func NewUploader(bucket *s3.Bucket, prefix string, here Header, keep int) *Uploader {
-	clusterDir := path.Join("/", prefix, fmt.Sprintf("%.16s", here.Cluster))[1:] + "/"
-	dir := path.Join(clusterDir, here.Server) + "/"
+// NewUploader creates an uploader that keeps keep files in root/CLUSTER/SERVER/. It touches no other directory, so
+// clusters can share a location, and a server with a wrong clock cannot remove another server's files.
+func NewUploader(root location.Location, here Header, keep int) *Uploader {
+	cluster := root.Cluster(here.Cluster)
+	dir := cluster.Sub(here.Server)
 	return &Uploader{
-		bucket:     bucket,
-		clusterDir: clusterDir,
-		dir:        dir,
-		keep:       keep,
-		written:    make(chan struct{}, 1),
-		status:     Status{Dir: bucket.Address(dir)},
+		cluster: cluster,
+		dir:     dir,
+		keep:    keep,
+		written: make(chan struct{}, 1),
+		status:  Status{Dir: dir.Address("")},
 	}
+}
+
+// enqueue makes the next sync answer the request.
+func (u *Uploader) enqueue(request *saveRequest) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.requests = append(u.requests, request)
+}
+
+func (u *Uploader) takeRequests() []*saveRequest {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	requests := u.requests
+	u.requests = nil
+	return requests
 }
 
 func (u *Uploader) wake() {
@@ -54,14 +70,14 @@ func (u *Uploader) wake() {
 // after retryDelay.
 func (u *Uploader) run(ctx context.Context, s *Schedule) {
 	for {
-		err := u.sync(ctx, s)
+		err := u.syncAndAnswer(ctx, s)
 		if ctx.Err() != nil {
 			return
 		}
 		var retry <-chan time.Time
 		failure := ""
 		if err != nil {
-			s.Log.Error("could not update the backups in S3; retrying", "error", err)
+			s.Log.Error("could not update the copies of the scheduled backups; retrying", "location", u.dir.String(), "error", err)
 			retry = time.After(retryDelay)
 			failure = err.Error()
 		}
@@ -77,18 +93,56 @@ func (u *Uploader) run(ctx context.Context, s *Schedule) {
 	}
 }
 
-// sync uploads the files that the store lacks, the newest first. It removes old files only after all uploads.
-// A damaged file is reported and left out.
-func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
-	stored, err := u.names(ctx)
+// syncAndAnswer runs one sync. It answers each waiting request as soon as its file or a newer one is in the location, so a
+// problem with an older file does not fail the request.
+func (u *Uploader) syncAndAnswer(ctx context.Context, s *Schedule) error {
+	requests := u.takeRequests()
+	err := u.sync(ctx, s, func(name string) {
+		requests = slices.DeleteFunc(requests, func(request *saveRequest) bool {
+			isCovered := request.name <= name && (name == request.name || name < firstFutureName())
+			if isCovered {
+				request.finish(nil)
+			}
+			return isCovered
+		})
+	})
+	for _, request := range requests {
+		switch {
+		case errors.Is(err, errReplaced):
+			u.enqueue(request)
+		case err != nil:
+			request.finish(fmt.Errorf("copy the backup to %s: %w", u.dir, err))
+		default:
+			request.finish(fmt.Errorf("the backup %s was removed before it was copied to %s: try again", request.name, u.dir))
+		}
+	}
+	if errors.Is(err, errReplaced) {
+		u.wake()
+		return nil
+	}
+	return err
+}
+
+// errReplaced means that the schedule has replaced a file with a newer one during the upload.
+var errReplaced = errors.New("the backup was replaced")
+
+// sync uploads the files that the location lacks, the newest first, and calls isStored for each local file that the location
+// then has. It removes old files only after all uploads. A damaged file is reported and left out.
+func (u *Uploader) sync(ctx context.Context, s *Schedule, isStored func(name string)) error {
+	stored, partial, err := u.names(ctx)
 	if err != nil {
 		return err
+	}
+	for _, name := range partial { // only this server writes here, so a crash has left them
+		if err := u.dir.Delete(ctx, name); err != nil {
+			return err
+		}
 	}
 	local, err := s.names()
 	if err != nil {
 		return err
 	}
-	var current []string // the local files that the store has
+	var current []string // the local files that the location has
 	var damaged error
 	skipped := surplus(local, u.keep, s.Interval, nil)
 	for _, name := range slices.Backward(local) {
@@ -105,11 +159,11 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 				continue
 			}
 			if err == nil {
-				err = upload(ctx, u.bucket, u.dir+name, file, nil)
+				err = upload(ctx, u.dir, name, file, nil)
 			}
 			if err != nil {
 				if _, statErr := os.Stat(file); errors.Is(statErr, os.ErrNotExist) {
-					return nil // the schedule has replaced the file with a newer one, and will wake the uploader again
+					return errReplaced
 				}
 				return err
 			}
@@ -118,32 +172,37 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 		if len(current) == 1 {
 			u.noteNewest(s.entry(name))
 		}
+		isStored(name)
 	}
 
 	all := slices.Concat(stored, current)
 	sortByAge(all)
 	for _, name := range surplus(slices.Compact(all), u.keep, s.Interval, current) {
-		if err := u.bucket.Delete(ctx, u.dir+name); err != nil {
+		if err := u.dir.Delete(ctx, name); err != nil {
 			return err
 		}
 	}
 	return damaged
 }
 
-// names returns the scheduled files in the directory, the oldest first.
-func (u *Uploader) names(ctx context.Context) (names []string, err error) {
-	objects, err := u.bucket.List(ctx, u.dir)
+// names returns the scheduled files in the directory, the oldest first, and the half-written ones.
+func (u *Uploader) names(ctx context.Context) (names, partial []string, err error) {
+	files, err := u.dir.List(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	for _, o := range objects {
-		name, inside := strings.CutPrefix(o.Key, u.dir)
-		if _, scheduled := timeOf(name); inside && scheduled {
+	for _, file := range files {
+		name, _, _ := strings.Cut(file.Key, datadir.HalfSuffix)
+		_, scheduled := timeOf(name)
+		switch {
+		case scheduled && name == file.Key:
 			names = append(names, name)
+		case scheduled && location.IsPartial(file.Key):
+			partial = append(partial, file.Key)
 		}
 	}
 	sortByAge(names)
-	return slices.Compact(names), nil
+	return slices.Compact(names), partial, nil
 }
 
 func (u *Uploader) noteNewest(file Entry) {
@@ -159,15 +218,20 @@ func (u *Uploader) report() *Status {
 	return new(u.status)
 }
 
-func upload(ctx context.Context, bucket *s3.Bucket, key, file string, progress Progress) error {
+// fileStore is a location or a bucket.
+type fileStore interface {
+	Put(ctx context.Context, name string, content io.ReaderAt) error
+}
+
+func upload(ctx context.Context, to fileStore, name, file string, progress Progress) error {
 	f, err := os.Open(file)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	if progress == nil {
-		return bucket.Put(ctx, key, f)
+		return to.Put(ctx, name, f)
 	}
 	size := sizeOf(f) // zero if Stat fails, which only affects the progress display
-	return bucket.Put(ctx, key, progressReaderAt{f, func(done int64) { progress("uploading", done, size) }})
+	return to.Put(ctx, name, progressReaderAt{f, func(done int64) { progress("uploading", done, size) }})
 }

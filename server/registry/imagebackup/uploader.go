@@ -64,6 +64,17 @@ func (u *Uploader) Run(ctx context.Context) {
 	}
 }
 
+// SyncNow returns once all images that were pushed before the call are in the location. A nil Uploader does nothing.
+func (u *Uploader) SyncNow(ctx context.Context) error {
+	if u == nil {
+		return nil
+	}
+	if err := u.replica.Linearize(ctx); err != nil {
+		return err
+	}
+	return u.sync(ctx, u.replica.Store.View(), time.Now().Truncate(u.interval).UTC().Format(listLayout))
+}
+
 // round brings S3 up to date. If that succeeds, it waits until the manifests change or the next interval begins.
 func (u *Uploader) round(ctx context.Context) {
 	v := u.replica.Store.View()
