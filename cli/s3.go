@@ -23,25 +23,17 @@ func s3Flags(cmd *cobra.Command, c *s3.Config) {
 	f.BoolVar(&c.VirtualHost, "s3-virtual-host", false, "address the bucket as BUCKET.HOST instead of HOST/BUCKET")
 }
 
-// bucketFile is an item in the JSON of holt snapshot list, for an S3 bucket.
+// bucketFile is an item in the JSON of holt snapshot list, for a bucket or a directory.
 type bucketFile struct {
 	Name     string    `json:"name"`
 	Uploaded time.Time `json:"uploaded"`
 	Bytes    int64     `json:"bytes"`
 }
 
-func printBucket(cmd *cobra.Command, store s3.Config, address string, output outputFlag) error {
-	bucket, prefix, err := store.Open(address)
-	if err != nil {
-		return err
-	}
-	objects, err := bucket.List(cmd.Context(), prefix)
-	if err != nil {
-		return err
-	}
+func printFiles(cmd *cobra.Command, objects []s3.Object, output outputFlag) error {
 	files := []bucketFile{}
 	for _, object := range objects {
-		files = append(files, bucketFile{Name: bucket.Address(object.Key), Uploaded: object.LastModified, Bytes: object.Size})
+		files = append(files, bucketFile{Name: object.Key, Uploaded: object.LastModified, Bytes: object.Size})
 	}
 	if output.isJSON() {
 		return printJSON(cmd, files)

@@ -107,8 +107,8 @@ With --agent, the machine also runs pods. Three such machines make a highly avai
 		"time between scheduled backups to this server's disk; 0 turns them off")
 	f.IntVar(&c.SnapshotKeep, "snapshot-keep", server.DefaultSnapshotKeep, "number of scheduled backups to keep on disk")
 	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "directory for scheduled backups (default: the \"snapshots\" subdirectory of data-dir)")
-	f.StringVar(&c.SnapshotS3, "snapshot-s3", "", "s3://BUCKET/PREFIX to copy scheduled backups to")
-	f.IntVar(&c.SnapshotS3Keep, "snapshot-s3-keep", server.DefaultSnapshotS3Keep, "number of this server's backups to keep in S3")
+	f.StringVar(&c.SnapshotS3, "snapshot-s3", "", "s3://BUCKET/PREFIX to copy scheduled backups to; --backup-to includes this")
+	f.IntVar(&c.SnapshotS3Keep, "snapshot-s3-keep", server.DefaultSnapshotS3Keep, "number of this server's backups to keep in --backup-to or --snapshot-s3")
 	addVolumeBackups(cmd, &c)
 	s3Flags(cmd, &c.S3)
 	addImages(cmd, &c)
@@ -171,7 +171,7 @@ func addImages(cmd *cobra.Command, c *server.Config) {
 	f.Var((*sizeFlag)(&c.ImageQuota), "image-quota", "disk space that pushed images may use on this server; 0 rejects all pushes")
 	f.Var((*sizeFlag)(&c.ImageReserve), "image-reserve", "disk space that pushed images must leave free for the cluster's state")
 	f.BoolVar(&c.SnapshotS3Images, "snapshot-s3-images", false,
-		"also copy pushed images to --snapshot-s3, unencrypted; must be the same on all servers")
+		"also copy pushed images to --snapshot-s3; must be the same on all servers")
 }
 
 // addConsole adds the flags for the console's port.

@@ -117,19 +117,19 @@ With --plain the file is not encrypted, and anyone who has it can read all Secre
 				// Save the images even if printing fails, and return both errors.
 				if output.isJSON() {
 					err = printJSON(cmd, header)
-					return errors.Join(err, saveImages(cmd, cmd.ErrOrStderr(), c, store, images))
+					return errors.Join(err, saveImages(cmd, cmd.ErrOrStderr(), c, store, images, header.Key == ""))
 				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s contains %d objects at revision %d, %s\n",
 					args[0], header.Objects, header.Revision, describeEncryption(header))
-				return errors.Join(err, saveImages(cmd, cmd.OutOrStdout(), c, store, images))
+				return errors.Join(err, saveImages(cmd, cmd.OutOrStdout(), c, store, images, header.Key == ""))
 			})
 		},
 	}
 	cluster.add(cmd)
 	output.add(cmd)
 	cmd.Flags().StringVar(&images, "images", "",
-		"also copy pushed images to this `directory` or s3://BUCKET/PREFIX, unencrypted; several backups can share it")
-	cmd.Flags().BoolVar(&plain, "plain", false, "do not encrypt the file")
+		"also copy pushed images to this `directory` or s3://BUCKET/PREFIX; several backups can share it")
+	cmd.Flags().BoolVar(&plain, "plain", false, "do not encrypt the file or the images")
 	cmd.Flags().BoolVar(&force, "force", false, "overwrite the file if it exists")
 	s3Flags(cmd, &store)
 	return cmd
@@ -367,21 +367,28 @@ func newSnapshotList() *cobra.Command {
 	var cluster clusterFlags
 	var fromServer string
 	cmd := &cobra.Command{
-		Use:   "list [s3://BUCKET/PREFIX]",
-		Short: "List the backups on a server, or the files in an S3 bucket",
-		Long: `List the backups on a server, or the files in an S3 bucket.
+		Use:   "list [LOCATION]",
+		Short: "List the backups on a server, or the files in a bucket or directory",
+		Long: `List the backups on a server, or the files in a bucket or directory.
 
 Without an argument, the command lists the backups on the disk of the server that the context points to, or of
-the server in --from-server. These are its scheduled backups, and the ones that it saved before restores.`,
+the server in --from-server. These are its scheduled backups, and the ones that it saved before restores.
+
+LOCATION is s3://BUCKET/PREFIX or a directory on this machine, such as the value of --backup-to. The list
+leaves out the files of volume backups.`,
 		Example: `  holt snapshot list
   holt snapshot list s3://backups/holt`,
-		Args: arguments("[s3://BUCKET/PREFIX]"),
+		Args: arguments("[LOCATION]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 && fromServer != "" {
-				return errors.New("pass either a bucket or --from-server, but not both")
+				return errors.New("pass either a location or --from-server, but not both")
 			}
 			if len(args) == 1 {
-				return printBucket(cmd, store, args[0], output)
+				files, err := backup.ListAt(cmd.Context(), store, args[0])
+				if err != nil {
+					return err
+				}
+				return printFiles(cmd, files, output)
 			}
 			return cluster.withClient(cmd.Context(), func(_ context.Context, c *client.Client) error {
 				entries, err := listBackups(cmd.Context(), backup.NewClient(c), fromServer)

@@ -24,19 +24,30 @@ func newSnapshotRestoreImages() *cobra.Command {
 	var output outputFlag
 	var store s3.Config
 	var cluster clusterFlags
+	var keyring string
 	cmd := &cobra.Command{
 		Use:   "restore-images DIRECTORY",
 		Short: "Upload the pushed images that the cluster is missing after a restore",
 		Long: `Upload the pushed images that the cluster is missing after a restore.
 
-DIRECTORY is where holt snapshot save --images or --snapshot-s3-images copied the images to. It can also be
-the directory images in the data directory of a damaged or removed server. The command changes no objects,
-so it is safe to run again.`,
+DIRECTORY is where holt snapshot save --images copied the images to, or CLUSTER/_images in a backup location.
+It can also be the directory images in the data directory of a damaged or removed server. The command changes
+no objects, so it is safe to run again. A cluster with --backup-to restores its own images by itself.
+
+Encrypted images are decrypted on this machine, with the cluster's key ring. If they come from another cluster,
+or their keys were dropped, pass --keyring with a file from holt keys export.`,
 		Example: "  holt snapshot restore-images s3://backups/images\n  holt snapshot restore-images /mnt/old-disk/server/images",
 		Args:    arguments("DIRECTORY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			ring, err := readRing(keyring)
+			if err != nil {
+				return err
+			}
 			return cluster.withClient(cmd.Context(), func(_ context.Context, c *client.Client) error {
-				result, err := copyImages(cmd, c, store, args[0], (*imagebackup.Client).Restore)
+				result, err := copyImages(cmd, c, store, args[0], func(copier *imagebackup.Client) (imagebackup.Result, error) {
+					copier.Ring = ring
+					return copier.Restore(cmd.Context())
+				})
 				if err != nil {
 					return err
 				}
@@ -48,13 +59,14 @@ so it is safe to run again.`,
 		},
 	}
 	cluster.add(cmd)
+	cmd.Flags().StringVar(&keyring, "keyring", "", "key ring file, as printed by holt keys export (default: the cluster's key ring)")
 	s3Flags(cmd, &store)
 	output.add(cmd)
 	return cmd
 }
 
 // saveImages copies the pushed images to dir. If dir is empty, it only warns that the backup does not include them.
-func saveImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Config, dir string) error {
+func saveImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Config, dir string, plain bool) error {
 	if dir == "" {
 		manifests, _ := imagebackup.Manifests(cmd.Context(), c) // a failed hint must not fail a backup
 		if len(manifests) > 0 {
@@ -62,7 +74,10 @@ func saveImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Co
 		}
 		return nil
 	}
-	result, err := copyImages(cmd, c, store, dir, (*imagebackup.Client).Save)
+	result, err := copyImages(cmd, c, store, dir, func(copier *imagebackup.Client) (imagebackup.Result, error) {
+		copier.Plain = plain
+		return copier.Save(cmd.Context())
+	})
 	if err != nil {
 		return fmt.Errorf("%w\nThe backup was saved, but some of its images were not. "+
 			"Run the command again with --force, which copies only the missing files", err)
@@ -72,14 +87,14 @@ func saveImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Co
 
 // copyImages runs transfer between the cluster and dir, in either direction.
 func copyImages(cmd *cobra.Command, c *client.Client, store s3.Config, dir string,
-	transfer func(*imagebackup.Client, context.Context) (imagebackup.Result, error)) (imagebackup.Result, error) {
+	transfer func(*imagebackup.Client) (imagebackup.Result, error)) (imagebackup.Result, error) {
 	bar := progress.New(cmd.ErrOrStderr())
 	copier, err := imagebackup.NewClient(cmd.Context(), c, store, dir, bar.Show)
 	if err != nil {
 		return imagebackup.Result{}, err
 	}
 	defer bar.End()
-	return transfer(copier, cmd.Context())
+	return transfer(copier)
 }
 
 func printCopiedImages(out io.Writer, destination string, result imagebackup.Result) error {

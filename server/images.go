@@ -3,11 +3,11 @@ package server
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/backup/location"
 	"github.com/holt-project/holt/server/registry"
 	"github.com/holt-project/holt/server/registry/blobs"
 	"github.com/holt-project/holt/server/registry/imagebackup"
@@ -32,14 +32,21 @@ func openImages(cfg *Config, m *member) (*replica.Replica, error) {
 		Transport: m.servers(), Log: cfg.Log}), nil
 }
 
-// newImageUploader returns nil unless the scheduled backups in S3 include the images.
+// newImageUploader returns nil unless the scheduled backups in the location include the images.
 func newImageUploader(cfg *Config, m *member) (*imagebackup.Uploader, error) {
-	if !cfg.SnapshotS3Images {
+	if !cfg.SnapshotS3Images && cfg.BackupTo == "" {
 		return nil, nil
 	}
-	// _images is not a valid server name, so it cannot collide with the backups of a server.
-	location := fmt.Sprintf("%s/%.16s/_images", strings.TrimSuffix(cfg.SnapshotS3, "/"), m.clusterID)
-	return imagebackup.NewUploader(m.images, cfg.S3, location, cfg.SnapshotInterval, cfg.SnapshotS3Keep)
+	root, err := cfg.openBackupLocation()
+	if err != nil {
+		return nil, err
+	}
+	settings := imagebackup.Config{Replica: m.images, Dir: root.Cluster(m.clusterID).Sub(location.ImagesDir), Ring: m.keys.Ring,
+		Interval: cfg.SnapshotInterval, Keep: cfg.SnapshotS3Keep}
+	if cfg.BackupTo != "" {
+		settings.VerifyInterval = cfg.VolumeBackups.VerifyInterval
+	}
+	return imagebackup.NewUploader(settings), nil
 }
 
 // newRegistry adds the routes of pushed images to own, and returns the service that keeps their files.

@@ -36,6 +36,11 @@ func (c *call) manifest() (*images.Manifest, error) {
 }
 
 func (g *Registry) send(c *call, digest, mediaType, unknown string) error {
+	if c.Method == http.MethodGet { // a push asks with HEAD, and should upload the blob instead of waiting
+		if err := g.Replica.AwaitRestore(c.Context(), c.key(digest)); err != nil {
+			return err
+		}
+	}
 	c.w.Header().Set("Content-Type", mediaType)
 	c.w.Header().Set(headerDigest, digest)
 	return orUnknown(g.Replica.Serve(c.w, c.Request, c.key(digest)), http.StatusNotFound, unknown)

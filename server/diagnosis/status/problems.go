@@ -62,7 +62,7 @@ func backupProblems(v fsm.View, uploads, leads bool) []statusapi.OwnProblem {
 		case key.Exported:
 			continue
 		case uploads && i == 0:
-			where = "the backups in S3 are encrypted"
+			where = "the copies of the scheduled backups are encrypted"
 		case !leads || !key.Saved:
 			continue
 		}
@@ -72,7 +72,7 @@ func backupProblems(v fsm.View, uploads, leads bool) []statusapi.OwnProblem {
 	return nil
 }
 
-// droppedKeyProblems warns if the cluster cannot decrypt this server's latest scheduled backup, on its disk or in S3.
+// droppedKeyProblems warns if the cluster cannot decrypt this server's latest scheduled backup, on its disk or in the location.
 // backups is nil without a schedule.
 func droppedKeyProblems(backups *backup.Status, ring encryption.Ring) []statusapi.OwnProblem {
 	if backups == nil {

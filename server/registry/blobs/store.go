@@ -117,6 +117,9 @@ type Owner struct {
 	Space string
 	// Tenant is nil if the namespace's share does not apply.
 	Tenant *limits.Tenant
+	// Temporary marks a file that is never committed. It must leave the reserve free, but does not count against the quota,
+	// so that a full store can still be backed up.
+	Temporary bool
 }
 
 // Need is the room that an owner asks for. The zero value asks for nothing.
@@ -143,7 +146,7 @@ func (s *Store) check(need Need, without []unusedBlob) error {
 		}
 	}
 	used := s.used - freed
-	if need.Bytes > s.cfg.Quota-used {
+	if need.Bytes > s.cfg.Quota-used && !need.Temporary {
 		return fmt.Errorf("%w: they would exceed the --image-quota of %d MiB", ErrNoRoom, s.cfg.Quota>>20)
 	}
 	free, _, err := s.cfg.Space(s.cfg.Dir)

@@ -81,7 +81,12 @@ func (w *Writer) reclaiming(try func(Need) error, bytes int64) error {
 	return try(need)
 }
 
+func (w *Writer) fits(need Need) error { return w.store.fits(need) }
+
 func (w *Writer) take(bytes int64) error {
+	if w.owner.Temporary {
+		return w.reclaiming(w.fits, bytes)
+	}
 	err := w.reclaiming(w.store.take, bytes)
 	if err == nil {
 		w.taken += bytes
@@ -91,8 +96,7 @@ func (w *Writer) take(bytes int64) error {
 
 // Append adds all of r. If the announced size does not fit, Append fails before it reads. A negative size is unknown.
 func (w *Writer) Append(r io.Reader, announced int64) error {
-	fits := func(need Need) error { return w.store.fits(need) }
-	if err := w.reclaiming(fits, max(announced, 0)); err != nil {
+	if err := w.reclaiming(w.fits, max(announced, 0)); err != nil {
 		return err
 	}
 	buffer := make([]byte, bufferSize)
@@ -143,7 +147,7 @@ func (w *Writer) Size() int64 { return w.size }
 func (w *Writer) Digest() string { return w.sum.Digest().String() }
 
 // Content returns the bytes so far.
-func (w *Writer) Content() io.Reader { return io.NewSectionReader(w.file, 0, w.size) }
+func (w *Writer) Content() *io.SectionReader { return io.NewSectionReader(w.file, 0, w.size) }
 
 // Commit makes the content the blob k, or fails with ErrDigest. Only Close may follow, and after a failure it discards
 // the temporary file.

@@ -2,66 +2,147 @@ package imagebackup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
-	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/sets"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/sleep"
-	"github.com/holt-project/holt/server/backup/s3"
+	"github.com/holt-project/holt/server/backup/location"
+	"github.com/holt-project/holt/server/registry/blobs"
 	"github.com/holt-project/holt/server/registry/replica"
 )
 
-const (
-	listLayout = "used-20060102T150405Z"
-	maxList    = 64 << 20
-	// minRoundInterval is the shortest time between two rounds, unless the interval is shorter.
-	minRoundInterval = time.Minute
-)
+// minRoundInterval is the shortest time between two rounds, unless the interval is shorter.
+const minRoundInterval = time.Minute
 
-// Uploader keeps the blobs for the scheduled backups of all servers in one directory of S3.
+// Config describes an Uploader.
+type Config struct {
+	Replica *replica.Replica
+	Dir     location.Location
+	// Ring returns this server's current key ring.
+	Ring func() encryption.Ring
+	// A blob stays for Keep intervals after its last use, which is as long as the backups that name it.
+	Interval time.Duration
+	Keep     int
+	// VerifyInterval is how often all files are read back. Zero turns that off.
+	VerifyInterval time.Duration
+}
+
+// Uploader keeps the blobs for the scheduled backups of all servers in one directory, and restores the blobs that the cluster
+// has lost from there.
 type Uploader struct {
-	replica *replica.Replica
-	bucket  bucket
-	// A blob stays for keep intervals after its last use, which is as long as the backups that name it.
-	interval time.Duration
-	keep     int
-	failure  atomic.Value // a string
+	Config
+	restorer *restorer
+	// changingBlobs is held during an upload and while pruning, which could otherwise delete a file that the upload has
+	// just found. changingKeys is held while a data key is created or released, so that ReleaseKey overlooks none.
+	changingBlobs, changingKeys *semaphore.Weighted
+	// These strings say why the last attempt at each task failed.
+	uploadFailure, keysFailure, verifyFailure atomic.Value
+	// damaged counts the blobs that the last round has found no intact copy of.
+	damaged atomic.Int64
 }
 
-// NewUploader creates an uploader for the directory at address.
-func NewUploader(r *replica.Replica, store s3.Config, address string, interval time.Duration, keep int) (*Uploader, error) {
-	b, err := openBucket(store, address)
-	return &Uploader{replica: r, bucket: b, interval: interval, keep: keep}, err
+// NewUploader creates an Uploader. It does not access the directory.
+func NewUploader(cfg Config) *Uploader {
+	return &Uploader{Config: cfg, restorer: newRestorer(cfg), changingBlobs: semaphore.NewWeighted(1), changingKeys: semaphore.NewWeighted(1)}
 }
 
-// Failure says why the last round failed. It is empty after a success, and for a nil Uploader.
-func (u *Uploader) Failure() (text string) {
-	if u != nil {
-		text, _ = u.failure.Load().(string)
+// Status describes the work of an Uploader.
+type Status struct {
+	// Dir is the address of the directory.
+	Dir string
+	// Failure says why the directory is not up to date, and VerifyFailure why it could not be read back.
+	Failure, VerifyFailure string
+	// Damaged counts the blobs that are damaged in the directory, and that could not be uploaded again.
+	Damaged int64
+	// RestoredBytes counts what the leader has, out of the TotalBytes of all images, during and after a restore.
+	RestoredBytes, TotalBytes int64
+	// RestoreFailure says why the last attempt at a restore was interrupted.
+	RestoreFailure string
+}
+
+// Status returns the zero Status for a nil Uploader.
+func (u *Uploader) Status() Status {
+	if u == nil {
+		return Status{}
 	}
+	status := Status{Dir: u.Dir.String(), Failure: textOf(&u.uploadFailure), VerifyFailure: textOf(&u.verifyFailure), Damaged: u.damaged.Load(),
+		RestoredBytes: u.restorer.done.Load(), TotalBytes: u.restorer.total.Load(), RestoreFailure: textOf(&u.restorer.failure)}
+	if status.Failure == "" {
+		status.Failure = textOf(&u.keysFailure)
+	}
+	return status
+}
+
+func textOf(v *atomic.Value) string {
+	text, _ := v.Load().(string)
 	return text
 }
+
+// recordResult logs a failure, and keeps it for holt status. An error during shutdown is not reported.
+func (c Config) recordResult(ctx context.Context, failure *atomic.Value, message string, err error) {
+	if err == nil || ctx.Err() != nil {
+		failure.Store("")
+		return
+	}
+	c.Replica.Log.Error(message, "location", c.Dir.String(), "error", err)
+	failure.Store(err.Error())
+}
+
+func (u *Uploader) roundInterval() time.Duration { return min(minRoundInterval, u.Interval) }
 
 // Run works until ctx ends. Only the leader runs it. A nil Uploader does nothing.
 func (u *Uploader) Run(ctx context.Context) {
 	if u == nil {
 		return
 	}
-	defer u.failure.Store("")
-	for {
-		u.round(ctx)
-		if !sleep.For(ctx, min(minRoundInterval, u.interval)) {
-			return
+	var wg sync.WaitGroup
+	wg.Go(func() { u.restorer.run(ctx) })
+	wg.Go(func() { u.followKeys(ctx) })
+	startVerifying := sync.OnceFunc(func() { wg.Go(func() { u.verifyRegularly(ctx) }) })
+	var pruned time.Time // the start of the last interval in which a round has pruned
+	for ctx.Err() == nil {
+		revision := u.Replica.Store.View().Revision()
+		interval := time.Now().Truncate(u.Interval)
+		err := u.round(ctx, !interval.Equal(pruned))
+		u.recordResult(ctx, &u.uploadFailure, "could not update the backed-up images; retrying", err)
+		startVerifying()
+		if err == nil {
+			pruned = interval
+			waiting, cancel := context.WithDeadline(ctx, interval.Add(u.Interval))
+			_ = u.Replica.Store.WaitChange(waiting, revision, images.ManifestStore) // reaching the deadline is not a failure
+			cancel()
 		}
+		sleep.For(ctx, u.roundInterval())
 	}
+	wg.Wait()
+	for _, failure := range []*atomic.Value{&u.uploadFailure, &u.keysFailure, &u.verifyFailure} {
+		failure.Store("")
+	}
+	u.damaged.Store(0)
+}
+
+// round brings the directory up to date. It encrypts the unencrypted files even if the upload fails, because an image that
+// the cluster has lost can make that fail for a long time.
+func (u *Uploader) round(ctx context.Context, prune bool) error {
+	d, err := u.sync(ctx, prune)
+	if d == nil {
+		return err
+	}
+	encryptErr := u.encryptOldFiles(ctx, d)
+	if err != nil {
+		return err
+	}
+	return encryptErr
 }
 
 // SyncNow returns once all images that were pushed before the call are in the location. A nil Uploader does nothing.
@@ -69,128 +150,140 @@ func (u *Uploader) SyncNow(ctx context.Context) error {
 	if u == nil {
 		return nil
 	}
-	if err := u.replica.Linearize(ctx); err != nil {
-		return err
+	if _, err := u.sync(ctx, false); err != nil {
+		return fmt.Errorf("copy the pushed images to %s: %w", u.Dir, err)
 	}
-	return u.sync(ctx, u.replica.Store.View(), time.Now().Truncate(u.interval).UTC().Format(listLayout))
+	return nil
 }
 
-// round brings S3 up to date. If that succeeds, it waits until the manifests change or the next interval begins.
-func (u *Uploader) round(ctx context.Context) {
-	v := u.replica.Store.View()
-	began := time.Now().Truncate(u.interval)
-	// A failure is kept for holt status, and the caller starts another round. An error during shutdown is not reported.
-	err := u.sync(ctx, v, began.UTC().Format(listLayout))
-	if err != nil && ctx.Err() == nil {
-		u.replica.Log.Error("could not update the images in S3; retrying", "error", err)
-		u.failure.Store(err.Error())
-		return
+// sync writes the interval's list of blobs, uploads the missing blobs, and prunes if it is asked to. It stops at the first step
+// that fails, so nothing is pruned after a failed upload. It returns the directory if it got as far as the upload.
+func (u *Uploader) sync(ctx context.Context, prune bool) (*directory, error) {
+	if err := u.changingBlobs.Acquire(ctx, 1); err != nil {
+		return nil, err
 	}
-	u.failure.Store("")
-
-	waiting, cancel := context.WithDeadline(ctx, began.Add(u.interval))
-	defer cancel()
-	_ = u.replica.Store.WaitChange(waiting, v.Revision(), images.ManifestStore) // reaching the deadline is not a failure
-}
-
-// sync writes the interval's list of blobs, uploads the missing blobs, and prunes. It stops at the first step that fails,
-// so nothing is pruned after a failed upload.
-func (u *Uploader) sync(ctx context.Context, v fsm.View, list string) error {
-	files, err := u.bucket.sizes(ctx)
+	defer u.changingBlobs.Release(1)
+	if err := u.Replica.Linearize(ctx); err != nil {
+		return nil, err
+	}
+	v := u.Replica.Store.View()
+	d, err := u.openAndWrap(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	used := sets.New[string]()
-	_, listed := files[list]
-	if listed {
-		if err := u.readList(ctx, list, used); err != nil {
-			return err
+	list := time.Now().Truncate(u.Interval).UTC().Format(listLayout)
+	used, err := d.extendList(ctx, list, v)
+	if err != nil {
+		return nil, err
+	}
+	err = u.upload(ctx, d, v)
+	if err == nil && prune {
+		err = u.prune(ctx, d, list, used)
+	}
+	u.damaged.Store(d.countDamaged())
+	return d, err
+}
+
+// upload copies the blobs that the directory has no usable copy of. If the problem lies with one blob, it goes on with the
+// others, and returns the first such error at the end. Any other failure stops it at once.
+func (u *Uploader) upload(ctx context.Context, d *directory, v fsm.View) (skipped error) {
+	for space, m := range replica.Manifests(v) {
+		for _, b := range m.Spec.Blobs {
+			if len(d.usable(b)) > 0 {
+				continue
+			}
+			content, err := u.Replica.Open(ctx, space, b)
+			if err == nil {
+				_, err = u.put(ctx, d, b, content)
+				_ = content.Close() // put has returned any error of reading
+				if err != nil && !concernsOneBlob(err) {
+					return err
+				}
+			}
+			if err != nil && skipped == nil {
+				skipped = fmt.Errorf("%s in namespace %s: %w", m.Name, m.Namespace, err)
+			}
 		}
 	}
-	for k := range replica.Needed(v) {
-		used.Insert(k.Digest)
-	}
-	content := strings.Join(sets.List(used), "\n") + "\n"
-	if err := u.bucket.Put(ctx, u.bucket.prefix+list, strings.NewReader(content)); err != nil {
-		return err
-	}
-	if err := u.upload(ctx, v, files); err != nil {
-		return err
-	}
-	if listed {
-		return nil // only the first round of an interval prunes
-	}
-	return u.prune(ctx, files, used)
+	return skipped
 }
 
-func (u *Uploader) readList(ctx context.Context, name string, into sets.Set[string]) error {
-	content, err := u.bucket.get(ctx, name)
+func concernsOneBlob(err error) bool {
+	causes := []error{errTooLarge, errDamaged, blobs.ErrDigest, blobs.ErrNoRoom}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+}
+
+// put stores a blob, encrypted.
+func (u *Uploader) put(ctx context.Context, d *directory, b images.Blob, content io.Reader) (blobFile, error) {
+	dataKey, err := u.writingKey(ctx, d)
+	if err != nil {
+		return blobFile{}, err
+	}
+	return d.put(ctx, b, content, dataKey, u.spool)
+}
+
+// spool keeps its temporary file among the server's unfinished blobs, so that the disk's reserve stays free.
+func (u *Uploader) spool(content io.Reader, size int64, use func(io.ReaderAt) error) error {
+	w, err := u.Replica.Create(blobs.Owner{Temporary: true})
+	if err == nil {
+		defer w.Close()
+		err = w.Append(content, size)
+	}
+	if err != nil {
+		return fmt.Errorf("write an encrypted copy of %d MiB for the upload: %w", size>>20, err)
+	}
+	return use(w.Content())
+}
+
+// encryptOldFiles replaces the unencrypted files. It does not hold changingBlobs, because it may take hours, and each blob has
+// a copy all the time.
+func (u *Uploader) encryptOldFiles(ctx context.Context, d *directory) (skipped error) {
+	if u.Ring().Primary() == "" {
+		return nil
+	}
+	for _, plain := range d.blobFiles() {
+		if plain.dataKey != "" {
+			continue
+		}
+		err := u.encryptFile(ctx, d, plain)
+		if err == nil {
+			continue
+		}
+		err = fmt.Errorf("encrypt %s: %w", plain.name, err)
+		if !concernsOneBlob(err) {
+			return err
+		}
+		if skipped == nil {
+			skipped = err
+		}
+	}
+	return skipped
+}
+
+// encryptFile deletes an unencrypted file once it has read an encrypted copy back. It keeps a damaged file that has no such
+// copy, and marks it.
+func (u *Uploader) encryptFile(ctx context.Context, d *directory, plain blobFile) error {
+	isIntact := func(f blobFile) bool { return f.dataKey != "" && d.canOpen(f) && d.readBack(ctx, f) == nil }
+	if slices.ContainsFunc(d.blobs[plain.digest], isIntact) {
+		return d.remove(ctx, plain)
+	}
+	if d.isMarkedDamaged(plain) {
+		return nil
+	}
+	content, err := d.open(ctx, plain)
 	if err != nil {
 		return err
 	}
 	defer content.Close()
-	text, err := io.ReadAll(io.LimitReader(content, maxList))
+	encrypted, err := u.put(ctx, d, plain.blob(), content)
+	if errors.Is(err, errDamaged) {
+		return errors.Join(err, d.markDamaged(ctx, plain))
+	}
 	if err != nil {
-		return fmt.Errorf("read %s: %w", u.bucket.Address(u.bucket.prefix+name), err)
+		return err
 	}
-	if len(text) == maxList {
-		return fmt.Errorf("%s is too large to be a list of blobs: delete that file", u.bucket.Address(u.bucket.prefix+name))
+	if err := d.readBack(ctx, encrypted); err != nil {
+		return err
 	}
-	into.Insert(strings.Fields(string(text))...)
-	return nil
-}
-
-// upload copies the blobs that S3 lacks. It skips a blob that is too large for S3 or that cannot be opened for any reason,
-// and returns one of those errors at the end. A failure to upload or close a blob stops it at once.
-func (u *Uploader) upload(ctx context.Context, v fsm.View, files map[string]int64) (lost error) {
-	for space, m := range replica.Manifests(v) {
-		for _, b := range m.Spec.Blobs {
-			if size, ok := files[images.FileName(b.Digest)]; ok && size == b.Size {
-				continue
-			}
-			if b.Size > s3.MaxObject {
-				lost = fmt.Errorf("%s in namespace %s has a layer larger than %d GiB: split the layer", m.Name, m.Namespace, s3.MaxObject>>30)
-				continue
-			}
-			content, err := u.replica.Open(ctx, space, b)
-			if err != nil {
-				if lost == nil {
-					lost = err
-				}
-				continue
-			}
-			putErr := u.bucket.put(ctx, b, content)
-			closeErr := content.Close() // also after a failed upload, so that the file does not leak
-			if putErr != nil {
-				return putErr
-			}
-			if closeErr != nil {
-				return closeErr
-			}
-			files[images.FileName(b.Digest)] = b.Size
-		}
-	}
-	return lost
-}
-
-// prune keeps the newest earlier lists and their blobs. It counts lists instead of hours, so an outage deletes nothing. It
-// stops at the first failure, so an unreadable list never causes its blobs to be deleted.
-func (u *Uploader) prune(ctx context.Context, files map[string]int64, used sets.Set[string]) (err error) {
-	lists := 0
-	for _, name := range slices.Backward(slices.Sorted(maps.Keys(files))) { // the lists come before the blobs
-		digest, isBlob := images.DigestOf(name)
-		_, parseErr := time.Parse(listLayout, name)
-		isList := parseErr == nil
-		switch {
-		case isList && lists <= u.keep:
-			lists++
-			err = u.readList(ctx, name, used)
-		case isList, isBlob && !used.Has(digest):
-			err = u.bucket.Delete(ctx, u.bucket.prefix+name)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return d.remove(ctx, plain)
 }

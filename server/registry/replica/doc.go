@@ -6,6 +6,8 @@
 //	GET, HEAD  /holt/v1/blobs/SPACE/DIGEST   the server's own file
 //	POST       /holt/v1/blobs/SPACE/         a list of blobs; the answer comes once the server holds them all
 //
+// If no server has a blob, the leader's Restorer may bring it back from a backup. Pulls wait for that (AwaitRestore).
+//
 // Invariants:
 //
 //   - Spread succeeds only if a majority of the voters has held all its blobs since the call began.

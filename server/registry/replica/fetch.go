@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -27,14 +28,12 @@ var ErrUnknown = errors.New("no reachable server has the blob")
 
 var errNoAnswer = errors.New("does not answer")
 
-func (r *Replica) request(ctx context.Context, method string, s Server, k blobs.Key, byteRange string, body []byte) (*http.Response, error) {
+func (r *Replica) request(ctx context.Context, method string, s Server, k blobs.Key, header http.Header, body []byte) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, s.URL+Path+k.Space+"/"+k.Digest, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
-	if byteRange != "" {
-		req.Header.Set("Range", byteRange)
-	}
+	maps.Copy(req.Header, header)
 	return r.Transport.RoundTrip(req)
 }
 
@@ -43,6 +42,8 @@ type holder struct {
 	Server
 	size int64
 	err  error
+	// restoring is the answer to headerRestoring.
+	restoring bool
 }
 
 // locate returns the first other server that has the blob. If it finds none and ctx has ended, it returns ctx's error. Any
@@ -72,22 +73,26 @@ func (r *Replica) locate(ctx context.Context, k blobs.Key, except ...string) (ho
 
 // ask asks a server whether it has the blob. A failed request or an unexpected status is reported as errNoAnswer.
 func (r *Replica) ask(ctx context.Context, s Server, k blobs.Key) holder {
+	return r.askWith(ctx, s, k, nil)
+}
+
+func (r *Replica) askWith(ctx context.Context, s Server, k blobs.Key, header http.Header) holder {
 	timeout := askTimeout
 	if !s.Alive {
 		timeout = askDeadTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if resp, err := r.request(ctx, http.MethodHead, s, k, "", nil); err == nil {
+	if resp, err := r.request(ctx, http.MethodHead, s, k, header, nil); err == nil {
 		defer resp.Body.Close()
 		switch resp.StatusCode {
 		case http.StatusOK:
-			return holder{s, resp.ContentLength, nil}
+			return holder{Server: s, size: resp.ContentLength}
 		case http.StatusNotFound:
-			return holder{s, 0, ErrUnknown}
+			return holder{Server: s, err: ErrUnknown, restoring: resp.Header.Get(headerRestoring) != ""}
 		}
 	}
-	return holder{s, 0, errNoAnswer}
+	return holder{Server: s, err: errNoAnswer}
 }
 
 // Size returns the size of a blob that any server has.
@@ -156,7 +161,7 @@ func (r *Replica) download(from holder, k blobs.Key) error {
 	defer cancel(nil)
 	stall := time.AfterFunc(StallTimeout, func() { cancel(errors.New("the transfer has stalled")) })
 	defer stall.Stop()
-	resp, err := r.request(ctx, http.MethodGet, from.Server, k, "", nil)
+	resp, err := r.request(ctx, http.MethodGet, from.Server, k, nil, nil)
 	if err != nil {
 		return err
 	}

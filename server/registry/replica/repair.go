@@ -27,6 +27,8 @@ var ErrFetching = errors.New("it is fetching them from the other servers")
 type Missing struct {
 	Image images.Reference
 	Cause error
+	// Blobs are the blobs that this server lacks.
+	Blobs []blobs.Key
 }
 
 // Missing returns the result of the last round. The caller must not change it.
@@ -59,29 +61,36 @@ func (r *Replica) repair(ctx context.Context, v fsm.View) {
 	incomplete := map[*images.Manifest]string{}
 	var pending, failed []Missing
 	for space, m := range Manifests(v) {
-		if !r.complete(space, m) { // a file that cannot be examined counts as missing
+		lacking := r.lacking(space, m)
+		if len(lacking) > 0 {
 			incomplete[m] = space
-			pending = append(pending, Missing{nameOf(v, m), ErrFetching})
+			pending = append(pending, Missing{nameOf(v, m), ErrFetching, lacking})
 		}
 	}
 	if len(r.Missing()) == 0 { // known causes stay until the round ends
 		r.missing.Store(&pending)
 	}
+	restorer := r.currentRestorer()
+	if restorer != nil && len(incomplete) > 0 {
+		restorer.Wake()
+	}
 	for m, space := range incomplete { // the random order spreads servers that fetch at the same time
 		if err := r.obtain(ctx, space, m.Spec.Blobs, r.Blobs.Stat); err != nil {
-			failed = append(failed, Missing{nameOf(v, m), err})
+			failed = append(failed, Missing{nameOf(v, m), err, r.lacking(space, m)})
 		}
 	}
 	r.missing.Store(&failed)
 }
 
-func (r *Replica) complete(space string, m *images.Manifest) bool {
+// lacking returns the blobs of a manifest that this server lacks. A file that cannot be examined counts as missing.
+func (r *Replica) lacking(space string, m *images.Manifest) (keys []blobs.Key) {
 	for _, b := range m.Spec.Blobs {
-		if size, ok := r.Blobs.Stat(blobs.Key{Space: space, Digest: b.Digest}); !ok || size != b.Size {
-			return false
+		k := blobs.Key{Space: space, Digest: b.Digest}
+		if size, ok := r.Blobs.Stat(k); !ok || size != b.Size {
+			keys = append(keys, k)
 		}
 	}
-	return true
+	return keys
 }
 
 // nameOf prefers a tag to the digest.

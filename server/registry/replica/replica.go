@@ -41,11 +41,12 @@ type Config struct {
 type Replica struct {
 	Config
 	// life is canceled when Run returns. Each fetch holds one of the slots.
-	life    context.Context
-	end     context.CancelFunc
-	fetches singleflight.Group
-	slots   *semaphore.Weighted
-	missing atomic.Pointer[[]Missing]
+	life     context.Context
+	end      context.CancelFunc
+	fetches  singleflight.Group
+	slots    *semaphore.Weighted
+	missing  atomic.Pointer[[]Missing]
+	restorer atomic.Pointer[Restorer]
 }
 
 // New creates a Replica.
@@ -53,6 +54,7 @@ func New(cfg Config) *Replica {
 	r := &Replica{Config: cfg, slots: semaphore.NewWeighted(maxFetches)}
 	r.life, r.end = context.WithCancel(context.Background())
 	r.missing.Store(new([]Missing))
+	r.SetRestorer(nil)
 	return r
 }
 

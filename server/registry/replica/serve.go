@@ -31,6 +31,9 @@ func (r *Replica) ServePeer(w http.ResponseWriter, req *http.Request, _ auth.Use
 	if req.Method == http.MethodPost {
 		r.serveHold(w, req, k.Space)
 	} else if !r.serveOwn(w, req, k) {
+		if req.Header.Get(headerRestoring) != "" && r.hurry(k) {
+			w.Header().Set(headerRestoring, "true")
+		}
 		http.NotFound(w, req)
 	}
 }
@@ -84,7 +87,11 @@ func (r *Replica) Serve(w http.ResponseWriter, req *http.Request, k blobs.Key) e
 	if err != nil {
 		return err
 	}
-	resp, err := r.request(req.Context(), req.Method, h.Server, k, req.Header.Get("Range"), nil)
+	header := http.Header{}
+	if byteRange := req.Header.Get("Range"); byteRange != "" {
+		header.Set("Range", byteRange)
+	}
+	resp, err := r.request(req.Context(), req.Method, h.Server, k, header, nil)
 	if err != nil {
 		return fmt.Errorf("server %s: %w", h.Name, err)
 	}
