@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -18,6 +19,8 @@ import (
 const (
 	reasonNoVolume = "node(s) didn't find available persistent volumes to bind"
 	reasonNoSpace  = "node(s) did not have enough free storage"
+	// reasonAwaitsNodes follows the name of a claim.
+	reasonAwaitsNodes = "is waiting for more nodes to join before it is restored from its backup"
 )
 
 // volumes holds the demands of a pod's claims on its node.
@@ -85,7 +88,7 @@ func (cache *clusterCache) volumesOf(pod *corev1.Pod) *volumes {
 	return all
 }
 
-// unusable says why the pod cannot have the claim, in Kubernetes' words; empty if it can.
+// unusable says why the pod cannot have the claim, in Kubernetes' words where it has any; empty if it can.
 func unusable(v fsm.View, pod *corev1.Pod, c *corev1.PersistentVolumeClaim, name string, ephemeral bool) string {
 	switch {
 	case c == nil && ephemeral:
@@ -98,6 +101,8 @@ func unusable(v fsm.View, pod *corev1.Pod, c *corev1.PersistentVolumeClaim, name
 		return fmt.Sprintf("persistentvolumeclaim %q bound to non-existent persistentvolume %q", name, c.Spec.VolumeName)
 	case ephemeral && !metav1.IsControlledBy(c, pod):
 		return volumeutil.Foreign(pod, c)
+	case c.Annotations[volumebackup.WaitForNodesAnnotation] != "":
+		return fmt.Sprintf("persistentvolumeclaim %q %s", name, reasonAwaitsNodes)
 	case !volumeutil.FullyBound(c) && !volumeutil.Delayed(v, c):
 		return "pod has unbound immediate PersistentVolumeClaims"
 	}

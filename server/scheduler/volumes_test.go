@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/selectednode"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/ephemeral"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
@@ -175,5 +176,29 @@ func TestAPodGetsTheVolumeThatFitsBest(t *testing.T) {
 		if got := ct.Get[*corev1.PersistentVolumeClaim](c, name).Spec.VolumeName; got != want {
 			t.Errorf("claim %s has volume %q, want %q", name, got, want)
 		}
+	}
+}
+
+func TestAPodWaitsWhileItsRestoredClaimWaitsForNodes(t *testing.T) {
+	c, loops := volumeCluster(t)
+	claim := claimOf("data", "local", corev1.ReadWriteOnce)
+	claim.Annotations = map[string]string{volumebackup.WaitForNodesAnnotation: "3"}
+	c.Create(claim, podUsing("db", "data"))
+	c.Settle(nil, loops...)
+	if got := place(c, "db"); !strings.Contains(got, `"data" is waiting for more nodes to join`) {
+		t.Fatalf("the pod's place is %q", got)
+	}
+	help := scheduler.Explain(c.Store.View(), ct.Get[*corev1.Pod](c, "db")).Help
+	if !strings.Contains(strings.Join(help, " "), volumebackup.WaitForNodesAnnotation+"-") {
+		t.Errorf("the help is %q", help)
+	}
+
+	c.Now = c.Now.Add(10 * time.Second) // the longest backoff
+	ct.Edit(c, "data", func(claim *corev1.PersistentVolumeClaim) {
+		delete(claim.Annotations, volumebackup.WaitForNodesAnnotation)
+	})
+	c.Settle(nil, loops...)
+	if got := place(c, "db"); got != "a" && got != "b" {
+		t.Errorf("without the annotation, the pod's place is %q", got)
 	}
 }

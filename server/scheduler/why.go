@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/scheduler/dra"
@@ -154,6 +155,10 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 		if why, image := strings.CutPrefix(c.why(slot)[0], cannotPrefix); image {
 			return []string{"The node cannot " + why + ". Run holt volume list to see what is using its space, " +
 				"and holt check on the machine to see what is missing."}
+		}
+		if strings.HasSuffix(c.why(slot)[0], reasonAwaitsNodes) {
+			return []string{"Join the cluster's other machines, so that the restored volumes are spread over them. " +
+				"To restore them to the present nodes instead, run: kubectl annotate pvc --all -A " + volumebackup.WaitForNodesAnnotation + "-"}
 		}
 		if c.why(slot)[0] == reasonNoSpace {
 			return []string{"The CSI driver reports no capacity for the PVC on this node: request less, or add storage. " +

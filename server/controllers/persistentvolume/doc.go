@@ -24,6 +24,7 @@
 //
 // A claim gets neither a volume nor a record while its data may exist on some node (see Hold), because a volume's name comes
 // from the claim's UID, which a restore brings back. Only holt volume adopt attaches such data, by creating the volume itself.
+// A claim with volumebackup.WaitForNodesAnnotation is held too.
 //
 // Each record carries the volumedata.Label of its volume, and keeps the last one once the volume is being deleted.
 //

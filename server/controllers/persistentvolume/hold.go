@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
@@ -23,7 +24,8 @@ const (
 )
 
 // Hold explains why a claim gets no new volume: its data may exist already, and its pod must not start on an empty volume.
-// A restore brings back claims that were Pending in the backup and have been filled since.
+// A restore brings back claims that were Pending in the backup and have been filled since. After the loss of every
+// machine, a claim is also held until enough nodes have joined.
 type Hold struct {
 	Cause, Next string
 	// Command carries out the next step. It may be empty.
@@ -56,7 +58,21 @@ func HoldOf(v fsm.View, c *corev1.PersistentVolumeClaim, now time.Time) *Hold {
 			return holdForReports()
 		}
 	}
-	return nil
+	return holdForMoreNodes(c)
+}
+
+// holdForMoreNodes holds a claim of a restored cluster while nodes are still joining. The scheduler does that for most claims,
+// but has no say if the class binds immediately.
+func holdForMoreNodes(c *corev1.PersistentVolumeClaim) *Hold {
+	if c.Annotations[volumebackup.WaitForNodesAnnotation] == "" {
+		return nil
+	}
+	return &Hold{
+		Cause: "no volume is created until more nodes have joined, so that the restored volumes are spread over them",
+		Next: "join the cluster's other machines; to use only the present nodes, run: kubectl annotate pvc --all -A " +
+			volumebackup.WaitForNodesAnnotation + "-",
+		ResolvesItself: true,
+	}
 }
 
 // nodesThatMayHold returns the nodes whose reports mention the volume or a restore. Searching the text spares parsing the

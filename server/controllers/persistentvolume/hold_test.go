@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -61,6 +62,15 @@ func TestAClaimWithDataOnANodeGetsNoEmptyVolume(t *testing.T) {
 		f.report("b", dataOf(id))
 		f.wantHeld("holt volume adopt " + id + " c -n default --node b")
 		f.report("b", dataOf(id+"-other"))
+		f.wantBound(id)
+	})
+}
+
+func TestARestoredClaimWaitsForMoreNodes(t *testing.T) {
+	withPendingClaim(t, func(f *fixture, _, id string) {
+		ct.Edit(f.Cluster, "c", func(c *claim) { c.Annotations[volumebackup.WaitForNodesAnnotation] = "5" })
+		f.wantHeld("until more nodes have joined")
+		ct.Edit(f.Cluster, "c", func(c *claim) { delete(c.Annotations, volumebackup.WaitForNodesAnnotation) })
 		f.wantBound(id)
 	})
 }
