@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
 	"github.com/holt-project/holt/internal/testkit"
@@ -188,6 +189,9 @@ func TestNoEmptyVolumeReplacesData(t *testing.T) {
 	dataOnNode := annotation(volumedata.DataOnNodeAnnotation)
 	incomplete := annotation(transfer.IncompleteAnnotation)
 	importing := func() *corev1.PersistentVolumeClaim { return annotated(claim(), transfer.IncompleteAnnotation, "true") }
+	request := annotation(volumebackup.RestoreAnnotation)
+	awaitedNodes := annotation(volumebackup.WaitForNodesAnnotation)
+	restoring := annotated(annotated(importing(), volumebackup.RestoreAnnotation, "{}"), volumebackup.WaitForNodesAnnotation, "3")
 	empty := state{claim(), sized(), emptyRecord("a")}
 	fromReport := record("a").Spec
 	fromReport.Capacity = image.Image.Capacity
@@ -218,6 +222,10 @@ func TestNoEmptyVolumeReplacesData(t *testing.T) {
 		{"a bound claim", state{claim(), local("a")}, state{local("a")}, dataOnNode, ""},
 		{"an import that began since", state{claim()}, state{importing()}, incomplete, "true"},
 		{"an import that finished since", state{importing()}, state{claim()}, incomplete, ""},
+		{"a restore that began since", state{claim()}, state{restoring}, request, "{}"},
+		{"a restore that finished since", state{restoring}, state{claim()}, request, ""},
+		{"a wait for nodes that began since", state{claim()}, state{restoring}, awaitedNodes, "3"},
+		{"a wait for nodes that ended since", state{restoring}, state{importing()}, awaitedNodes, ""},
 		{"an import into a namesake", state{importing()}, state{with(claim(), func(c *corev1.PersistentVolumeClaim) { c.UID = "x" })},
 			incomplete, "true"},
 	} {

@@ -15,6 +15,8 @@
 //	effects.go     where the restored records and the data disagree
 //	reports.go     the reports of the restored Nodes
 //
+// After the loss of every machine, package totalloss makes further changes.
+//
 // Invariants:
 //
 //   - Data counts as gone only if every node has said so. Without a present state, all data may exist.

@@ -10,6 +10,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -75,7 +76,11 @@ func (a *amendment) advanceRecord(record *copies.VolumeCopies) {
 	}
 }
 
-// markClaims keeps claims from getting an empty volume, and pods from mounting a half-imported one.
+// fillingMarks are the annotations of a claim that is waiting for an import or for a backup of its data. They describe the
+// data, so they follow the present state.
+var fillingMarks = []string{transfer.IncompleteAnnotation, volumebackup.RestoreAnnotation, volumebackup.WaitForNodesAnnotation}
+
+// markClaims keeps claims from getting an empty volume, and pods from mounting a half-filled one.
 func (a *amendment) markClaims() {
 	labeled := a.present.nodesByLabel()
 	for key, claim := range a.backup.claims {
@@ -88,10 +93,12 @@ func (a *amendment) markClaims() {
 		if now == nil || now.UID != claim.UID {
 			continue
 		}
-		if mark, incomplete := now.Annotations[transfer.IncompleteAnnotation]; incomplete {
-			volumeutil.Annotate(claim, transfer.IncompleteAnnotation, mark)
-		} else {
-			delete(claim.Annotations, transfer.IncompleteAnnotation)
+		for _, mark := range fillingMarks {
+			if value, marked := now.Annotations[mark]; marked {
+				volumeutil.Annotate(claim, mark, value)
+			} else {
+				delete(claim.Annotations, mark)
+			}
 		}
 	}
 }
