@@ -43,7 +43,7 @@ func TestScheduledBackupsToS3(t *testing.T) {
 	})
 	eventually(t, func() bool {
 		return shows("/metrics", `holt_backup_failing{target="s3"} 1`) && shows("/metrics", `holt_backup_failing{target="disk"} 0`) &&
-			shows(statusapi.Path, "the backup to S3 failed")
+			shows(statusapi.Path, "the backup could not be copied to its location")
 	})
 
 	const old = "holt-20000101T000000Z.snapshot"

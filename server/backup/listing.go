@@ -85,51 +85,30 @@ func listAddresses(ctx context.Context, store s3.Config, address string) ([]loca
 
 // listWithout returns the complete files below dir, sorted by name. It does not enter directories with the skipped names.
 func listWithout(ctx context.Context, dir location.Location, skipped ...string) ([]location.File, error) {
-	parts, _, err := splitAround(ctx, dir, "", skipped)
+	files, err := dir.Files(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var all []location.File
-	for _, part := range parts {
-		files, err := dir.Sub(part).List(ctx)
+	files = slices.DeleteFunc(files, func(file location.File) bool { return dir.IsDirectory() && location.IsPartial(file.Key) })
+	names, err := dir.Directories(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		leadsBack := name == "" || name == "." || name == ".." // a bucket allows such names
+		isRootOnly := name == "lost+found"
+		if leadsBack || isRootOnly || slices.Contains(skipped, name) {
+			continue
+		}
+		nested, err := listWithout(ctx, dir.Sub(name), skipped...)
 		if err != nil {
 			return nil, err
 		}
-		for _, file := range files {
-			file.Key = part + file.Key
-			if !location.IsPartial(file.Key) || !dir.IsDirectory() {
-				all = append(all, file)
-			}
+		for _, file := range nested {
+			file.Key = name + "/" + file.Key
+			files = append(files, file)
 		}
 	}
-	slices.SortFunc(all, func(a, b location.File) int { return strings.Compare(a.Key, b.Key) })
-	return all, nil
-}
-
-// splitAround returns the largest directories at or below prefix that contain no skipped directory. A location can only list
-// whole trees, so these parts lack the files that are directly in a parent of a skipped directory.
-func splitAround(ctx context.Context, root location.Location, prefix string, skipped []string) (parts []string, isSplit bool, err error) {
-	names, err := root.Sub(prefix).Directories(ctx)
-	if err != nil {
-		return nil, false, err
-	}
-	for _, name := range names {
-		if slices.Contains(skipped, name) || name == "lost+found" { // only root can read that directory of a mounted disk
-			isSplit = true
-			continue
-		}
-		if path.Clean("/"+name) != "/"+name || name == "" { // a bucket allows such names, but they lead back to the parent
-			continue
-		}
-		nested, nestedIsSplit, err := splitAround(ctx, root, prefix+name+"/", skipped)
-		if err != nil {
-			return nil, false, err
-		}
-		parts = append(parts, nested...)
-		isSplit = isSplit || nestedIsSplit
-	}
-	if !isSplit {
-		return []string{prefix}, false, nil
-	}
-	return parts, true, nil
+	slices.SortFunc(files, func(a, b location.File) int { return strings.Compare(a.Key, b.Key) })
+	return files, nil
 }

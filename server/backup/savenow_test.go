@@ -105,6 +105,7 @@ func TestListings(t *testing.T) {
 		"prod/c/s1/holt-20010101T000000Z.snapshot",
 		"prod/c/s1/holt-29990101T000000Z.snapshot",
 		"prod/c/s2/holt-20020101T000000Z.snapshot",
+		"prod/c/saved-by-hand.holt",
 	}
 	for _, key := range append(keys, "prod/c/_volumes/holt-20030101T000000Z.snapshot") {
 		store.Put(key, "content")

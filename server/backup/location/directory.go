@@ -52,13 +52,21 @@ func (d directory) explain(err error) error {
 }
 
 func (d directory) List(ctx context.Context, dir string) ([]File, error) {
+	return d.list(ctx, dir, true)
+}
+
+func (d directory) Files(ctx context.Context, dir string) ([]File, error) {
+	return d.list(ctx, dir, false)
+}
+
+func (d directory) list(ctx context.Context, dir string, recursive bool) ([]File, error) {
 	entries, err := d.readDir(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
 	var files []File
 	for _, entry := range entries {
-		if entry.IsDir() {
+		if entry.IsDir() && recursive {
 			nested, err := d.List(ctx, dir+entry.Name()+"/")
 			if err != nil {
 				return nil, err

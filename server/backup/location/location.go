@@ -24,12 +24,25 @@ type File = s3.Object
 
 // store is a bucket, or a directory that behaves like one. See s3.Bucket for the methods.
 type store interface {
-	Address(key string) string
+	lister
+	reader
+	writer
+}
+
+type lister interface {
 	List(ctx context.Context, dir string) ([]File, error)
+	Files(ctx context.Context, dir string) ([]File, error)
 	Directories(ctx context.Context, dir string) ([]string, error)
+}
+
+type reader interface {
+	Address(key string) string
 	Size(ctx context.Context, key string) (int64, error)
 	Get(ctx context.Context, key string) (io.ReadCloser, int64, error)
 	GetRange(ctx context.Context, key string, offset, length int64) (io.ReadCloser, int64, error)
+}
+
+type writer interface {
 	Put(ctx context.Context, key string, content io.ReaderAt) error
 	Delete(ctx context.Context, key string) error
 }
@@ -100,6 +113,15 @@ func (l Location) String() string { return strings.TrimSuffix(l.Address(""), "/"
 // writing or has left behind in a crash, which IsPartial recognizes.
 func (l Location) List(ctx context.Context) ([]File, error) {
 	files, err := l.store.List(ctx, l.prefix)
+	for i := range files {
+		files[i].Key = strings.TrimPrefix(files[i].Key, l.prefix)
+	}
+	return files, err
+}
+
+// Files is like List, but leaves out the subdirectories.
+func (l Location) Files(ctx context.Context) ([]File, error) {
+	files, err := l.store.Files(ctx, l.prefix)
 	for i := range files {
 		files[i].Key = strings.TrimPrefix(files[i].Key, l.prefix)
 	}

@@ -115,6 +115,12 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 	return all.Contents, err
 }
 
+// Files returns the objects that are directly in dir, which is empty or ends with a slash.
+func (b *Bucket) Files(ctx context.Context, dir string) ([]Object, error) {
+	all, err := b.list(ctx, dir, url.Values{"delimiter": {"/"}})
+	return all.Contents, err
+}
+
 // Directories returns the names of the directories that are directly in dir, which is empty or ends with a slash.
 func (b *Bucket) Directories(ctx context.Context, dir string) ([]string, error) {
 	all, err := b.list(ctx, dir, url.Values{"delimiter": {"/"}})

@@ -61,7 +61,7 @@ func checkBackups(r *Result, in Input) {
 			r.LastBackup = s.LastBackup
 		}
 		if s.S3Error != "" {
-			r.add(whyapi.Warning, "", "server/"+s.Name, "the backup to S3 failed: "+s.S3Error, "holt snapshot list "+s.S3Folder)
+			r.add(whyapi.Warning, "", "server/"+s.Name, "the backup could not be copied to its location: "+s.S3Error, "holt snapshot list "+s.S3Folder)
 		}
 		switch age := in.Now.Sub(s.LastBackup); {
 		case s.BackupError != "":
