@@ -170,6 +170,9 @@ func (p *puller) collect(c *corev1.Container, state *pullState) {
 	case p.reuse(c, state, done.err):
 	default:
 		state.retryDelay = p.timing.pullBackoff().Next(state.retryDelay)
+		if errors.Is(done.err, image.ErrNoServer) { // the servers are starting, or are restoring the image from a backup
+			state.retryDelay = min(state.retryDelay, 2*p.timing.Pull)
+		}
 		state.retryAt = time.Now().Add(state.retryDelay)
 		if state.failure == "" {
 			state.showErrorUntil = time.Now().Add(min(p.timing.Pull/2, showPullError))
