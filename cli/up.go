@@ -64,6 +64,8 @@ interrupt the command, the cluster is removed right away.`,
 	flags.BoolVar(&o.LoadBalancers, "load-balancers", false, "give each LoadBalancer Service its own address, from .200 to .254 in the cluster's subnet")
 	flags.BoolVar(&o.Offline, "offline", false, "keep the traffic and DNS queries of hosts and pods from leaving this machine")
 	flags.StringVar(&o.Images, "images", "", "directory with image archives for every agent to import")
+	flags.StringToStringVar(&o.ServerFlags, "server-flag", nil,
+		"`NAME=VALUE` of a flag of holt server, such as backup-to=/var/backups/holt; can be repeated; use absolute paths")
 	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "also write the kubeconfig to this new file, which holt down removes")
 	flags.StringVar(&contextName, "context", "", "name of the current context in the file that --kubeconfig writes")
 	completeFlag(cmd, "context", oneOf())

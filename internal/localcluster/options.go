@@ -53,7 +53,7 @@ type Options struct {
 	VirtualIP bool
 	// AgentFlags holds extra flags for the hosts that run only an agent. The keys are flag names without dashes.
 	AgentFlags map[string]string
-	// ServerFlags holds extra flags for all servers, in the same form.
+	// ServerFlags holds extra flags for all servers, in the same form. Only the first server gets --restore and its options.
 	ServerFlags map[string]string
 	// LoadBalancers reserves a range of the hosts' network for Services of type LoadBalancer.
 	LoadBalancers bool

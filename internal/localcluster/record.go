@@ -136,13 +136,15 @@ func (r *record) arguments(o Options, dir string, h hostRecord) []string {
 	if o.ServerAgents {
 		args = append(args, "--agent", "--agent-config", host.agentConfig)
 	}
+	flags := maps.Clone(o.ServerFlags)
 	if h.Name == r.Hosts[0].Name {
 		args = append(args, "--cluster-cidr", r.IPFamily.flag("10.42.0.0/16", "fd00:42::/48"),
 			"--service-cidr", r.IPFamily.flag("10.43.0.0/16", "fd00:43::/112"))
 	} else {
 		args = append(args, "--join", r.serverURLs()[0], "--token-file", filepath.Join(dir, serverTokenFile))
+		maps.DeleteFunc(flags, func(name, _ string) bool { return strings.HasPrefix(name, "restore") })
 	}
-	return withFlags(args, o.ServerFlags)
+	return withFlags(args, flags)
 }
 
 func withFlags(args []string, flags map[string]string) []string {
