@@ -15,10 +15,10 @@ import (
 
 	"github.com/holt-project/holt/internal/clusterrecord"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/terminal"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/audit"
-	"github.com/holt-project/holt/server/backup/volumes"
 	"github.com/holt-project/holt/server/console/port"
 )
 
@@ -152,7 +152,7 @@ func (n *nodeFlags) runServerWithAgent(ctx context.Context, c server.Config, age
 func addVolumeBackups(cmd *cobra.Command, c *server.Config) {
 	f := cmd.Flags()
 	policy := &c.VolumeBackups
-	defaults := volumes.DefaultPolicy
+	defaults := volumebackup.DefaultPolicy
 	f.StringVar(&c.BackupTo, "backup-to", "",
 		"s3://BUCKET/PREFIX or directory to back up the cluster's state, pushed images and volumes to; must be the same on all servers")
 	durationFlag(f, &policy.MaxPause, "backup-max-pause", defaults.MaxPause, "how long the backup of a volume may freeze its pods")
@@ -160,7 +160,7 @@ func addVolumeBackups(cmd *cobra.Command, c *server.Config) {
 	f.IntVar(&policy.KeepDaily, "backup-keep-daily", defaults.KeepDaily, "number of days for which to keep one backup of each volume")
 	f.IntVar(&policy.KeepWeekly, "backup-keep-weekly", defaults.KeepWeekly, "number of weeks for which to keep one backup of each volume")
 	durationFlag(f, &policy.VerifyInterval, "backup-verify-interval", defaults.VerifyInterval,
-		"how often the leader reads all backups of volumes back; 0 turns this off")
+		"how often the leader reads all backups of volumes and images back; 0 turns this off")
 }
 
 // addImages adds the flags for pushed images.

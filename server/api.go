@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/holtapi/backupapi"
 	"github.com/holt-project/holt/internal/holtapi/keysapi"
 	"github.com/holt-project/holt/internal/holtapi/planapi"
 	"github.com/holt-project/holt/internal/holtapi/statusapi"
@@ -162,7 +163,7 @@ func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Ch
 		Aggregator:       c.apiServers,
 		Extra:            own.extra,
 		Streams:          own.streams,
-		Finite:           []string{planapi.Path, whyapi.Path},
+		Finite:           append([]string{planapi.Path, whyapi.Path}, backupapi.Paths...),
 		Answers:          answers(users.tokens, users.bearers, users.reviews),
 		Measures:         measures(c.usage),
 		Admission:        chain,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
@@ -15,7 +16,6 @@ import (
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/backup/s3"
-	"github.com/holt-project/holt/server/backup/volumes"
 	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/console/port"
 	"github.com/holt-project/holt/server/controllers/portclaim"
@@ -73,7 +73,7 @@ type Config struct {
 	// BackupTo is an s3:// URL or a directory that receives the scheduled backups, the pushed images and the backups of all
 	// volumes. It replaces SnapshotS3 and SnapshotS3Images. VolumeBackups has the further settings for volumes.
 	BackupTo      string
-	VolumeBackups volumes.Policy
+	VolumeBackups volumebackup.Policy
 	// ImageQuota limits the size of pushed images on this server, in bytes. If it is 0, pushes are rejected. ImageReserve is
 	// how many bytes of the disk the images must leave free.
 	ImageQuota, ImageReserve int64

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/s3/s3test"
-	"github.com/holt-project/holt/server/backup/volumes"
 	"github.com/holt-project/holt/server/registry/imagebackup"
 )
 
@@ -111,7 +111,7 @@ func TestImagesComeBackFromTheBackupDirectory(t *testing.T) {
 	for i := range all {
 		c := &all[i]
 		c.BackupTo = dir
-		c.VolumeBackups = volumes.DefaultPolicy
+		c.VolumeBackups = volumebackup.DefaultPolicy
 		c.SnapshotInterval = 2 * time.Second
 		c.SnapshotKeep = 1
 		c.SnapshotS3Keep = 100

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth/tokens"
+	"github.com/holt-project/holt/server/backup/volumes"
 	"github.com/holt-project/holt/server/cluster/bootstrap"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers"
@@ -29,7 +30,7 @@ const autoscalers = "horizontalpodautoscalers.autoscaling"
 // leaderServices returns the function that runs the leader's services for one term. That function returns once its ctx is
 // canceled and all services have stopped.
 func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *clients, site sites.Sites, issuer *tokens.Authority,
-	chain admission.Chain, fields *managedfields.Tracker, meters *metrics.Set) func(context.Context) {
+	chain admission.Chain, fields *managedfields.Tracker, meters *metrics.Set, volumeBackups *volumes.Service) func(context.Context) {
 	newWriter := func(steps admission.Chain) *writer.Writer {
 		admit := writer.AdmitBy(steps, m.store.View)
 		return writer.New(m.kinds, m.store.View, m.log(), fields, admit).WithDynamic(steps.Dynamic).WithLimits(steps.Limits)
@@ -65,6 +66,8 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		wg.Go(func() { boot.AddStorageClasses(ctx) })
 		wg.Go(func() { c.purger.Run(ctx) })
 		wg.Go(func() { m.imageUploader.Run(ctx) })
+		// A webhook may itself be waiting for its volume, so these writes do not pass webhooks.
+		wg.Go(func() { volumeBackups.Lead(ctx, newWriter(chain.Builtin())) })
 		run(storagemigration.Writer{Kinds: m.kinds, Next: newWriter(chain.Builtin())}, storagemigration.New(m.kinds))
 		wg.Go(func() {
 			acme.Run(ctx, acme.Config{Store: m.store, Writer: newWriter(chain), Sources: site.CertificateSources(),

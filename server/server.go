@@ -144,6 +144,10 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	recordChanges, sampleMetrics := newHistory(cfg, m, users.authz, c.agents, own)
 	consolePort := newConsolePort(cfg, m, users, own)
 	keepImages := newRegistry(cfg, m, users.authz, own)
+	volumeBackups, err := newVolumeBackups(cfg, m, c.agents, users.authz, own)
+	if err != nil {
+		return err
+	}
 	handler, err := newAPI(cfg, m, c, users, chain, fields, own, observed)
 	if err != nil {
 		return err
@@ -167,7 +171,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		Port:         int32(cfg.Port),
 		Log:          cfg.Log,
 	}, creds.initial)
-	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics)
+	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics, volumeBackups)
 	joiner := &membership.Joiner{
 		Name:              cfg.Name,
 		Address:           cfg.address(),

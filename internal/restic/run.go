@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/holt-project/holt/internal/restic/program"
@@ -29,7 +30,7 @@ const stopTimeout = 2 * time.Second
 type Runner struct {
 	// ProgramDir is where the restic of a release is unpacked. If it is empty, the user's cache directory is used.
 	ProgramDir string
-	// TempDir gets a subdirectory for each run. A crash leaves that behind, so the owner of TempDir empties it at its start.
+	// TempDir gets a subdirectory for each run.
 	TempDir string
 }
 
@@ -59,6 +60,12 @@ func (r Runner) Check(ctx context.Context) error {
 	_, err := program.Find(ctx, r.ProgramDir)
 	return err
 }
+
+// Clean removes the temporary files that a crash has left. No restic may be running.
+func (r Runner) Clean() error { return os.RemoveAll(r.TempDir) }
+
+// IsID reports whether text is the full ID of a snapshot, or the name of another one of restic's files.
+func IsID(text string) bool { return len(text) == 64 && strings.Trim(text, "0123456789abcdef") == "" }
 
 // Run waits until restic has exited. If restic itself has failed, the error is an *ExitError, and the Summary is still valid.
 func (r Runner) Run(ctx context.Context, c Command) (Summary, error) {

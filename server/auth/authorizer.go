@@ -7,6 +7,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi/backupapi"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/server/objects/protected"
 )
@@ -43,8 +45,10 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		return true, "" // the handler checks the connection's certificate
 	case !a.ResourceRequest && a.Path == feed.Path && a.Verb == "get" && a.User.In(NodesGroup):
 		return true, "" // the feed is empty for a node that serves no sites
+	case !a.ResourceRequest && strings.HasPrefix(a.Path, volumebackup.SessionPrefix) && a.User.In(NodesGroup):
+		return true, "" // the handler admits only the node that is running the job
 	case !a.ResourceRequest && a.User.In(NodesGroup) && derivesRights(a.Verb, a.Path):
-		return false, "nodes cannot use the history, the console, holt why or holt plan; use the kubeconfig of a user"
+		return false, "nodes cannot use the history, the console, the list of backups, holt why or holt plan; use the kubeconfig of a user"
 	case !a.ResourceRequest && authorizesItself(a.Verb, a.Path):
 		return a.User.Name != Anonymous && !a.User.In(UnauthenticatedGroup), ""
 	case !a.ResourceRequest && a.Path == "/holt/v1/overview" && a.Verb == "get": // the report quotes objects of many kinds
@@ -107,7 +111,7 @@ func derivesRights(verb, path string) bool {
 	switch {
 	case path == "/holt/v1/plan":
 		return verb == "post"
-	case strings.HasPrefix(path, "/holt/v1/console/"):
+	case strings.HasPrefix(path, "/holt/v1/console/"), strings.HasPrefix(path, backupapi.Prefix):
 		return true
 	case path == "/holt/v1/diagnosis", strings.HasPrefix(path, "/holt/v1/history/"):
 		return verb == "get"

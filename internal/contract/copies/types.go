@@ -127,6 +127,17 @@ func (s *Spec) Serves(node string) bool {
 	return c != nil && c.State == Current && !c.Failed
 }
 
+// OpeningNode returns the node that can open the volume, or "" if no copy is Current.
+func (s *Spec) OpeningNode() string {
+	if s.Mirror != nil {
+		return s.Mirror.Primary
+	}
+	if c := s.find(func(c Copy) bool { return c.State == Current }); c != nil {
+		return c.Node
+	}
+	return ""
+}
+
 func (s *Spec) find(match func(Copy) bool) *Copy {
 	if i := slices.IndexFunc(s.Copies, match); i >= 0 {
 		return &s.Copies[i]

@@ -78,7 +78,7 @@ type Update struct {
 // Result is the outcome of a job. It is empty for a restore.
 type Result struct {
 	Pause time.Duration `json:"pause,omitempty"`
-	// Saved has an entry for each source, except for the volumes that have never had any data.
+	// Saved has an entry for each source.
 	Saved []Saved `json:"saved,omitempty"`
 }
 

@@ -1,5 +1,7 @@
 package keysapi
 
+import "net/http"
+
 // The routes of the key ring on every server. The API lets only administrators and servers use them.
 const (
 	// PathKeys answers GET with a Report and POST, which rotates, with a Rotation. DELETE of PathKeys/ID drops a key.
@@ -11,6 +13,9 @@ const (
 	// PathBackups answers GET with a list of the server's own BackupStores. Release v0.3.0 answers with 405.
 	PathBackups = PathKeys + "/backups"
 )
+
+// StatusPending is the response to a drop that will succeed once the backups of volumes have been given another key.
+const StatusPending = http.StatusLocked
 
 // Query parameters, which take the value "true". Release v0.3.0 ignores them.
 const (

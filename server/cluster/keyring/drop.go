@@ -2,6 +2,7 @@ package keyring
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,7 +11,8 @@ import (
 )
 
 // Drop takes a key out of the cluster's ring. It only works on the leader. It fails with ErrNeeded if the key is the primary
-// one, if any server needs it or cannot be asked, or if it has never been exported and a backup may need it.
+// one, if any server needs it or cannot be asked, or if it has never been exported and a backup may need it. It also fails
+// while the backups of volumes or images open with no other key.
 func (m *Manager) Drop(ctx context.Context, id string) error {
 	if err := m.lead(ctx); err != nil {
 		return err
@@ -19,8 +21,23 @@ func (m *Manager) Drop(ctx context.Context, id string) error {
 	if err := m.checkDrop(ctx, l.Listing, id); err != nil {
 		return err
 	}
+	if err := m.release(ctx, id); err != nil {
+		return err
+	}
 	remaining := slices.DeleteFunc(slices.Clone(l.Listing), func(key keysapi.Entry) bool { return key.ID == id })
 	return m.propose(ctx, l, remaining)
+}
+
+// release applies to an exported key too, because the cluster itself has to open these backups.
+func (m *Manager) release(ctx context.Context, id string) error {
+	if m.Release == nil {
+		return nil
+	}
+	err := m.Release(ctx, id)
+	if err == nil || errors.Is(err, ErrPending) {
+		return err
+	}
+	return fmt.Errorf("%w: %s: %w", ErrNeeded, id, err)
 }
 
 // checkBeforeForwarding checks a drop on a server that is about to forward it. The leader may run release v0.3.0, which

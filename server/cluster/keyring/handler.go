@@ -94,6 +94,7 @@ func (m *Manager) onLeader(do func(context.Context, *http.Request) (any, error))
 
 var changeErrors = admin.Errors{
 	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "check `holt keys list` before you try again"},
+	{Err: ErrPending, Code: keysapi.StatusPending},
 	{Err: ErrNeeded, Code: http.StatusConflict},
 	{Err: ErrUnknown, Code: http.StatusNotFound},
 	{Err: ErrUnavailable, Code: http.StatusServiceUnavailable},

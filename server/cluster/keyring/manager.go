@@ -27,6 +27,8 @@ var (
 	ErrUnavailable = errors.New("the key ring cannot be changed now")
 	// ErrNeeded means that a key cannot be dropped, because it is in use or may be.
 	ErrNeeded = errors.New("the key is still needed")
+	// ErrPending means that a key can be dropped soon, once the backups have been given another one.
+	ErrPending = errors.New("the key cannot be dropped yet")
 	// ErrUnknown means that the cluster has no such key.
 	ErrUnknown = errors.New("the cluster has no such key")
 )
@@ -66,6 +68,9 @@ type Config struct {
 	Disk    Disk
 	// Backups returns the places where this server retains backups. It must be set before Handler serves a request.
 	Backups func(context.Context) []keysapi.BackupStore
+	// Release returns nil once the backups of volumes and images open without a key. It fails with ErrPending if that is only a
+	// matter of time. It must be set before Handler serves a request, unless there are no such backups.
+	Release func(ctx context.Context, id string) error
 	// Encode makes the stored form of a Secret.
 	Encode func(fsm.Value) ([]byte, error)
 	// Transport reaches the other servers, with this server's certificate.

@@ -12,11 +12,12 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/restic"
 )
 
 var (
-	idPattern       = regexp.MustCompile(`^[0-9a-f]{12}$`)
-	snapshotPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
+	idPattern = regexp.MustCompile(`^[0-9a-f]{12}$`)
 	// repositoryPattern matches the name of a volume, followed by a number if it is not the volume's first repository.
 	repositoryPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]*(_[0-9]+)?$`)
 )
@@ -67,7 +68,7 @@ func IsID(text string) bool { return idPattern.MatchString(text) }
 // validate checks the fields that become parts of paths or arguments of restic.
 func (b Backup) validate() error {
 	isInvalid := func(v Volume) bool {
-		return !repositoryPattern.MatchString(v.Repository) || !snapshotPattern.MatchString(v.Snapshot)
+		return !repositoryPattern.MatchString(v.Repository) || !restic.IsID(v.Snapshot)
 	}
 	if !IsID(b.ID) || len(b.Volumes) == 0 || slices.ContainsFunc(b.Volumes, isInvalid) {
 		return errors.New("it does not describe a backup")
@@ -80,13 +81,14 @@ type Repository struct {
 	Name string `json:"name"`
 	// Keys maps the ID of each key of the key ring whose password opens the repository to the name of restic's key file.
 	Keys map[string]string `json:"keys,omitempty"`
-	// Verified is when all of its data was last read back, whatever the outcome.
-	Verified time.Time `json:"verified,omitzero"`
+	// Verified is when all of its data was last read back, whatever the outcome. That covered the backups up to VerifiedSequence.
+	Verified         time.Time `json:"verified,omitzero"`
+	VerifiedSequence int64     `json:"verifiedSequence,omitempty"`
 	// Damage says what is wrong with the repository. A damaged repository gets no more backups, and is not pruned.
 	Damage string `json:"damage,omitempty"`
-	// HasGarbage says that it may hold data that no snapshot uses. Pruned is when such data was last removed.
-	HasGarbage bool      `json:"hasGarbage,omitempty"`
-	Pruned     time.Time `json:"pruned,omitzero"`
+	// Expired has the snapshots that the next prune deletes, and Pruned is the time of the last one.
+	Expired []string  `json:"expired,omitempty"`
+	Pruned  time.Time `json:"pruned,omitzero"`
 }
 
 // RepositoryName returns the name of a volume's nth repository, counting from 1. A volume gets another repository when the
@@ -105,7 +107,8 @@ func VolumeOf(repository string) string {
 }
 
 func (r Repository) validate() error {
-	if !repositoryPattern.MatchString(r.Name) {
+	isInvalid := func(snapshot string) bool { return !restic.IsID(snapshot) }
+	if !repositoryPattern.MatchString(r.Name) || slices.ContainsFunc(r.Expired, isInvalid) {
 		return errors.New("it does not describe a repository")
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -155,13 +156,13 @@ func read[T record](ctx context.Context, dir location.Location, name string, mat
 }
 
 // Add lists a backup as the newest one, and sets its Sequence.
-func (c *Catalog) Add(ctx context.Context, backup Backup) error {
+func (c *Catalog) Add(ctx context.Context, backup *Backup) error {
 	return c.change(func(backups map[string]Backup, _ map[string]Repository) error {
 		for _, other := range backups {
 			backup.Sequence = max(backup.Sequence, other.Sequence)
 		}
 		backup.Sequence++
-		backups[backup.ID] = backup
+		backups[backup.ID] = *backup
 		return c.write(ctx, backupPrefix+backup.ID+suffix, backup)
 	})
 }
@@ -174,12 +175,27 @@ func (c *Catalog) Remove(ctx context.Context, id string) error {
 	})
 }
 
+// RemoveFrom takes the volumes that a repository holds out of a backup, and removes the backup if it has no others.
+func (c *Catalog) RemoveFrom(ctx context.Context, id, repository string) error {
+	return c.change(func(backups map[string]Backup, _ map[string]Repository) error {
+		backup := backups[id]
+		backup.Volumes = slices.DeleteFunc(slices.Clone(backup.Volumes), func(v Volume) bool { return v.Repository == repository })
+		if len(backup.Volumes) == 0 {
+			delete(backups, id)
+			return c.delete(ctx, backupPrefix+id+suffix)
+		}
+		backups[id] = backup
+		return c.write(ctx, backupPrefix+id+suffix, backup)
+	})
+}
+
 // UpdateRepository creates or changes the record of a repository.
 func (c *Catalog) UpdateRepository(ctx context.Context, name string, edit func(*Repository)) error {
 	return c.change(func(_ map[string]Backup, repositories map[string]Repository) error {
 		repository := repositories[name]
 		repository.Name = name
 		repository.Keys = maps.Collect(maps.All(repository.Keys))
+		repository.Expired = slices.Clone(repository.Expired)
 		edit(&repository)
 		repositories[name] = repository
 		return c.write(ctx, repositoryPrefix+name+suffix, repository)

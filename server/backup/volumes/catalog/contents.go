@@ -15,7 +15,7 @@ type Contents struct {
 	// Unreadable has an error for each file of the catalog that is damaged.
 	Unreadable []error
 
-	byVolume map[string][]Entry
+	byVolume, byRepository map[string][]Entry
 }
 
 // Entry is one backup of one volume.
@@ -28,11 +28,12 @@ type Entry struct {
 
 // NewContents indexes backups and repositories.
 func NewContents(backups map[string]Backup, repositories map[string]Repository) *Contents {
-	c := &Contents{Backups: backups, Repositories: repositories, byVolume: map[string][]Entry{}}
+	c := &Contents{Backups: backups, Repositories: repositories, byVolume: map[string][]Entry{}, byRepository: map[string][]Entry{}}
 	for _, backup := range slices.SortedFunc(maps.Values(backups), NewestFirst) {
 		for _, volume := range backup.Volumes {
-			damaged := repositories[volume.Repository].Damage != ""
-			c.byVolume[volume.Name] = append(c.byVolume[volume.Name], Entry{backup, volume, damaged})
+			entry := Entry{Backup: backup, Volume: volume, Damaged: repositories[volume.Repository].Damage != ""}
+			c.byVolume[volume.Name] = append(c.byVolume[volume.Name], entry)
+			c.byRepository[volume.Repository] = append(c.byRepository[volume.Repository], entry)
 		}
 	}
 	return c
@@ -45,6 +46,16 @@ func NewestFirst(a, b Backup) int {
 
 // Volumes returns the names of the volumes that have backups, sorted.
 func (c *Contents) Volumes() []string { return slices.Sorted(maps.Keys(c.byVolume)) }
+
+// RepositoryNames returns the names of all repositories, sorted. That includes any whose own record is lost.
+func (c *Contents) RepositoryNames() []string {
+	names := slices.Concat(slices.Collect(maps.Keys(c.Repositories)), slices.Collect(maps.Keys(c.byRepository)))
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// In returns the backups that a repository holds, the newest first.
+func (c *Contents) In(repository string) []Entry { return c.byRepository[repository] }
 
 // Of returns the backups of a volume, the newest first.
 func (c *Contents) Of(volume string) []Entry { return c.byVolume[volume] }

@@ -1,7 +1,7 @@
 // Package catalog lists the backups of a cluster's volumes. The list is kept in the backup location, next to the restic
 // repositories, so it survives the cluster and no restore can turn it back:
 //
-//	_volumes/_catalog/backup-ID.json           a Backup, which is written once and never changed
+//	_volumes/_catalog/backup-ID.json           a Backup
 //	_volumes/_catalog/repository-NAME.json     what the leader knows about one Repository
 //	_volumes/NAME/                             a restic repository (package repository)
 //

@@ -108,7 +108,7 @@ func (r Repository) FindKey(ctx context.Context, password string) (string, error
 
 // RemoveKey deletes a key file.
 func (r Repository) RemoveKey(ctx context.Context, key string) error {
-	if !namePattern.MatchString(key) {
+	if !restic.IsID(key) {
 		return fmt.Errorf("%.80q is not the name of a key file", key)
 	}
 	return r.Files.Delete(ctx, file{keysType, key}.path())

@@ -50,8 +50,8 @@ func (r Repository) Snapshots(ctx context.Context) ([]string, error) {
 	return ids, err
 }
 
-// Verify reads all data back, and checks that it is intact and that the given snapshots exist.
-func (r Repository) Verify(ctx context.Context, credentials restic.Credentials, snapshots []string) error {
+// CheckSnapshots fails with ErrDamaged unless all of the given snapshots exist.
+func (r Repository) CheckSnapshots(ctx context.Context, snapshots []string) error {
 	present, err := r.Snapshots(ctx)
 	if err != nil {
 		return err
@@ -61,6 +61,11 @@ func (r Repository) Verify(ctx context.Context, credentials restic.Credentials, 
 			return fmt.Errorf("%w: the snapshot %.8s is missing", ErrDamaged, id)
 		}
 	}
+	return nil
+}
+
+// Verify reads all data back, and checks that it is intact.
+func (r Repository) Verify(ctx context.Context, credentials restic.Credentials) error {
 	// Without a cache, restic writes nothing, so a full disk on this server cannot be mistaken for damage.
 	command := restic.Command{Args: []string{"check", "--read-data", "--no-lock", "--no-cache"}, Credentials: credentials}
 	return asDamage(r.run(ctx, r.NewSession(Read), command))

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/holt-project/holt/internal/restic"
 )
 
 // Access says what a Session allows.
@@ -41,10 +43,7 @@ const (
 // listingType is version 2 of the protocol's listings, which includes the sizes.
 const listingType = "application/vnd.x.restic.rest.v2"
 
-var (
-	requestPattern = regexp.MustCompile(`^/(?:(config)|(data|index|keys|locks|snapshots)/([0-9a-f]{64})?)$`)
-	namePattern    = regexp.MustCompile(`^[0-9a-f]{64}$`)
-)
+var requestPattern = regexp.MustCompile(`^/(?:(config)|(data|index|keys|locks|snapshots)/([0-9a-f]{64})?)$`)
 
 // errForbidden is the error for a request that the session does not allow.
 var errForbidden = errors.New("this request is not allowed")
@@ -174,7 +173,7 @@ func (r Repository) list(ctx context.Context, kind string) ([]listedFile, error)
 	stored, err := r.Files.Sub(kind).List(ctx)
 	files := []listedFile{}
 	for _, f := range stored {
-		if name := path.Base(f.Key); namePattern.MatchString(name) {
+		if name := path.Base(f.Key); restic.IsID(name) {
 			files = append(files, listedFile{name, f.Size})
 		}
 	}

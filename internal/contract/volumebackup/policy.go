@@ -1,11 +1,9 @@
-package volumes
+package volumebackup
 
 import (
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/holt-project/holt/internal/contract/volumebackup"
 )
 
 // Policy has the settings of volume backups, other than their location and interval.
@@ -22,16 +20,17 @@ type Policy struct {
 
 // DefaultPolicy has the defaults of the flags.
 var DefaultPolicy = Policy{
-	MaxPause:       volumebackup.DefaultMaxPause,
-	KeepAll:        2 * day,
+	MaxPause:       DefaultMaxPause,
+	KeepAll:        2 * Day,
 	KeepDaily:      14,
 	KeepWeekly:     12,
-	VerifyInterval: week,
+	VerifyInterval: Week,
 }
 
 const (
-	day  = 24 * time.Hour
-	week = 7 * day
+	// Day and Week are the periods that KeepDaily and KeepWeekly count.
+	Day  = 24 * time.Hour
+	Week = 7 * Day
 	// maxKeep bounds KeepDaily and KeepWeekly, so that their periods fit into a time.Duration.
 	maxKeep = 10_000
 )
@@ -39,8 +38,8 @@ const (
 // Validate reports all errors at once.
 func (p Policy) Validate() error {
 	var errs error
-	if p.MaxPause <= 0 || p.MaxPause > volumebackup.PauseLimit {
-		errs = fmt.Errorf("--backup-max-pause %s: must be positive, and at most %s", p.MaxPause, volumebackup.PauseLimit)
+	if p.MaxPause <= 0 || p.MaxPause > PauseLimit {
+		errs = fmt.Errorf("--backup-max-pause %s: must be positive, and at most %s", p.MaxPause, PauseLimit)
 	}
 	if p.KeepAll < 0 || p.VerifyInterval < 0 {
 		errs = errors.Join(errs, errors.New("--backup-keep-all and --backup-verify-interval must not be negative"))
@@ -49,4 +48,9 @@ func (p Policy) Validate() error {
 		errs = errors.Join(errs, fmt.Errorf("--backup-keep-daily and --backup-keep-weekly must be from 0 to %d", maxKeep))
 	}
 	return errs
+}
+
+// Longest returns how far back the policy reaches if no backup is missed.
+func (p Policy) Longest() time.Duration {
+	return max(p.KeepAll, time.Duration(p.KeepDaily)*Day, time.Duration(p.KeepWeekly)*Week)
 }

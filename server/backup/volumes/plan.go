@@ -1,0 +1,150 @@
+package volumes
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/backup/volumes/catalog"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+// clockStep is how far the clock may be corrected before a backup counts as dated in the future.
+const clockStep = time.Minute
+
+// target is a bound claim of a built-in class.
+type target struct {
+	claim *corev1.PersistentVolumeClaim
+	pv    *corev1.PersistentVolume
+	// node is the node that can open the volume. It is empty if no copy is up to date.
+	node string
+}
+
+func claimsIn(v fsm.View, namespace string) iter.Seq[*corev1.PersistentVolumeClaim] {
+	return func(yield func(*corev1.PersistentVolumeClaim) bool) {
+		for o := range v.List(volumeutil.Claims, namespace) {
+			if !yield(o.Value.(*corev1.PersistentVolumeClaim)) {
+				return
+			}
+		}
+	}
+}
+
+// volumeOf returns the volume of a claim, or nil. The author of a claim can name any volume, so the volume's claimRef decides.
+func volumeOf(v fsm.View, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolume {
+	pv := volumeutil.Volume(v, claim.Spec.VolumeName)
+	if pv == nil || pv.Spec.ClaimRef == nil || pv.Spec.ClaimRef.UID != claim.UID {
+		return nil
+	}
+	return pv
+}
+
+// targetOf is false unless the claim has a volume of a built-in class.
+func targetOf(v fsm.View, claim *corev1.PersistentVolumeClaim) (target, bool) {
+	pv := volumeOf(v, claim)
+	if pv == nil || !volumeutil.IsBuiltIn(pv) || claim.Status.Phase != corev1.ClaimBound {
+		return target{}, false
+	}
+	t := target{claim: claim, pv: pv, node: localvolume.NodeOf(pv)}
+	if record := volumeutil.RecordOf(v, pv); record != nil {
+		t.node = record.Spec.OpeningNode()
+	}
+	return t, true
+}
+
+// includedTarget is false unless the claim is to be backed up. The claim may be nil.
+func includedTarget(v fsm.View, claim *corev1.PersistentVolumeClaim) (target, bool) {
+	if claim == nil {
+		return target{}, false
+	}
+	if state, _ := volumebackup.Exclusion(claim, volumeOf(v, claim)); state != "" {
+		return target{}, false
+	}
+	return targetOf(v, claim)
+}
+
+// forAgent identifies the volume in a job.
+func (t target) forAgent() volumebackup.Volume {
+	kind := transfer.Directory
+	if t.pv.Spec.CSI != nil && t.pv.Spec.CSI.Driver == copies.Driver {
+		kind = transfer.Image
+	}
+	return volumebackup.Volume{Name: t.pv.Name, Kind: kind, Namespace: t.claim.Namespace, Claim: t.claim.Name}
+}
+
+// dueAt returns when the target's next backup is due, if the last attempt has not failed.
+func (t target) dueAt(contents *catalog.Contents, interval time.Duration, now time.Time) time.Time {
+	last, ok := contents.LastGood(t.pv.Name)
+	switch {
+	case !ok && len(contents.Of(t.pv.Name)) == 0:
+		created := t.pv.CreationTimestamp.Time
+		if created.After(now.Add(clockStep)) {
+			return time.Time{}
+		}
+		return created.Add(volumebackup.FirstDelay(interval))
+	case !ok, last.Volume.ClaimUID != t.claim.UID, last.Backup.Taken.After(now.Add(clockStep)):
+		return time.Time{} // all backups are damaged, another claim has adopted the volume, or the clock was set back
+	}
+	return last.Backup.Taken.Add(interval)
+}
+
+// group is a set of targets on one node that are captured at the same instant. It is sorted by claim.
+type group []target
+
+// groupOf returns the target together with all targets that share a pod with it, directly or through each other.
+func groupOf(v fsm.View, contents *catalog.Contents, first target) group {
+	members := group{first}
+	seen := map[string]bool{first.claim.Name: true}
+	for i := 0; i < len(members); i++ {
+		for _, name := range relatedClaims(v, contents, members[i]) {
+			if seen[name] {
+				continue
+			}
+			seen[name] = true
+			other, included := includedTarget(v, volumeutil.Claim(v, first.claim.Namespace, name))
+			if included && other.node == first.node {
+				members = append(members, other)
+			}
+		}
+	}
+	slices.SortFunc(members, func(a, b target) int { return cmp.Compare(a.claim.Name, b.claim.Name) })
+	return members
+}
+
+// relatedClaims returns the claims of the pods that use the target. Without such a pod, it returns the claims of the last
+// backup, because the data of a stopped pod still has to be restored from one instant.
+func relatedClaims(v fsm.View, contents *catalog.Contents, t target) (names []string) {
+	for o := range v.ByIndex("pods", kinds.ByClaim, t.claim.Namespace+"/"+t.claim.Name) {
+		if pod := o.Value.(*corev1.Pod); pod.Spec.NodeName != "" && !podrules.HasEnded(pod) {
+			names = append(names, podrules.VolumeClaims(pod)...)
+		}
+	}
+	if len(names) > 0 {
+		return names
+	}
+	last, _ := contents.LastGood(t.pv.Name)
+	for _, volume := range last.Backup.Volumes {
+		names = append(names, volume.Claim)
+	}
+	return names
+}
+
+func (g group) node() string { return g[0].node }
+
+func (g group) volumes() []string {
+	var names []string
+	for _, t := range g {
+		names = append(names, t.pv.Name)
+	}
+	return names
+}

@@ -1,0 +1,215 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/restic"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/volumes/catalog"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+const (
+	// expiryInterval is how often the leader looks for expired backups, unless the interval of the backups is shorter.
+	expiryInterval = 10 * time.Minute
+	// intervalsPerPrune has a repository pruned once a day by default. A prune reads all of its indexes and directories.
+	intervalsPerPrune = 4
+)
+
+func (t *term) keepPruning(ctx context.Context) {
+	for sleep.For(ctx, min(expiryInterval, t.Interval)) {
+		if t.usable() != nil {
+			continue
+		}
+		if err := t.expireBackups(ctx); err != nil && ctx.Err() == nil {
+			t.Log.Warn("cannot remove the expired backups of volumes; will retry", "error", err)
+		}
+		contents := t.store.Catalog.Contents()
+		for _, name := range contents.RepositoryNames() {
+			record := contents.Repositories[name]
+			if len(record.Expired) > 0 && time.Since(record.Pruned).Abs() > intervalsPerPrune*t.Interval {
+				t.doChore(ctx, chore{pruning, name}, []string{catalog.VolumeOf(name), deletionsIn(name)}, t.prune)
+			}
+		}
+	}
+}
+
+// expireBackups takes the backups that the policy no longer keeps off the list. Their data stays until the next prune.
+func (t *term) expireBackups(ctx context.Context) error {
+	states, err := backup.ListStored(ctx, t.Location)
+	if err != nil {
+		return err
+	}
+	v := t.State.View()
+	r := retention{policy: t.Policy, now: time.Now(), pinned: awaitedBackups(v), inUse: func(volume string) bool { return isInUse(v, volume) }}
+	for _, state := range states {
+		r.states = append(r.states, state.Created)
+	}
+	for _, expired := range r.expired(t.store.Catalog.Contents()) {
+		// The snapshots are noted first, because one that is neither listed nor noted would never be pruned.
+		for _, volume := range expired.Volumes {
+			err := t.store.Catalog.UpdateRepository(ctx, volume.Repository, func(r *catalog.Repository) {
+				if !slices.Contains(r.Expired, volume.Snapshot) {
+					r.Expired = append(r.Expired, volume.Snapshot)
+				}
+			})
+			if err != nil {
+				return err
+			}
+		}
+		if err := t.store.Catalog.Remove(ctx, expired.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitedBackups returns the IDs of the backups that claims are waiting for.
+func awaitedBackups(v fsm.View) map[string]bool {
+	ids := map[string]bool{}
+	for claim := range claimsIn(v, "") {
+		if request, restoring := volumebackup.RestoreOf(claim); restoring {
+			ids[request.Backup] = true
+		}
+	}
+	return ids
+}
+
+func isInUse(v fsm.View, volume string) bool {
+	return volumeutil.BoundClaim(v, volumeutil.Volume(v, volume)) != nil
+}
+
+// prune deletes a repository's expired snapshots and their data. It never deletes a snapshot that the catalog does not know.
+func (t *term) prune(ctx context.Context, name string) error {
+	contents := t.store.Catalog.Contents()
+	record, exists := contents.Repositories[name]
+	entries := contents.In(name)
+	if !exists || record.Damage != "" && len(entries) > 0 {
+		return nil // restic could delete what is still intact in a damaged repository
+	}
+	repo := t.store.Repository(name)
+	for _, snapshot := range record.Expired {
+		isListed := slices.ContainsFunc(entries, func(e catalog.Entry) bool { return e.Volume.Snapshot == snapshot })
+		if isListed {
+			continue // the expiry was interrupted, and the policy may have changed since
+		}
+		if err := repo.Forget(ctx, snapshot); err != nil {
+			return err
+		}
+	}
+	remaining, err := repo.Snapshots(ctx)
+	if err != nil {
+		return err
+	}
+	if len(remaining) == 0 && len(entries) == 0 {
+		return t.removeRepository(ctx, name)
+	}
+	if record.Damage == "" {
+		if err := t.pruneData(ctx, name, entries); err != nil {
+			return err
+		}
+	}
+	return t.store.Catalog.UpdateRepository(ctx, name, func(r *catalog.Repository) {
+		r.Expired = nil
+		r.Pruned = time.Now().UTC()
+	})
+}
+
+func (t *term) pruneData(ctx context.Context, name string, entries []catalog.Entry) error {
+	credentials, err := t.checkRepository(ctx, name, entries)
+	if err == nil {
+		err = t.store.Repository(name).Prune(ctx, credentials)
+	}
+	exit, resticFailed := errors.AsType[*restic.ExitError](err)
+	if isDamage(err) || resticFailed && exit.Code == restic.ExitFailed {
+		t.suspect(name)
+	}
+	return err
+}
+
+// removeRepository deletes a repository along with the backups in it. The caller must have the volume's turn.
+func (t *term) removeRepository(ctx context.Context, name string) error {
+	for _, entry := range t.store.Catalog.Contents().In(name) {
+		if err := t.store.Catalog.RemoveFrom(ctx, entry.Backup.ID, name); err != nil {
+			return err
+		}
+	}
+	// If the deletion is interrupted, no backup may go into what is left.
+	err := t.store.Catalog.UpdateRepository(ctx, name, func(r *catalog.Repository) {
+		r.Damage = "its deletion was interrupted"
+		r.Keys = nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := t.store.Repository(name).Remove(ctx); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	for _, task := range tasks {
+		delete(t.repositoryFailures, chore{task, name})
+	}
+	t.mu.Unlock()
+	return t.store.Catalog.RemoveRepository(ctx, name)
+}
+
+// forget deletes the repositories of a volume that are damaged, or that no claim depends on. It returns the backups that
+// were in them.
+func (t *term) forget(ctx context.Context, volume string) (deleted []catalog.Entry, err error) {
+	isOther := func(name string) bool { return catalog.VolumeOf(name) != volume }
+	names := slices.DeleteFunc(t.store.Catalog.Contents().RepositoryNames(), isOther)
+	if len(names) == 0 {
+		return nil, fmt.Errorf("volume %s has no backups; to see the volumes that do, run: holt volume backups -A", volume)
+	}
+	turns := []string{volume}
+	for _, name := range names {
+		turns = append(turns, deletionsIn(name))
+	}
+	release, err := t.turns.take(ctx, turns...)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+
+	v := t.State.View()
+	contents := t.store.Catalog.Contents()
+	awaited := awaitedBackups(v)
+	removed := 0
+	for _, name := range names {
+		entries := contents.In(name)
+		isAwaited := slices.ContainsFunc(entries, func(e catalog.Entry) bool { return awaited[e.Backup.ID] })
+		protectsClaim := slices.ContainsFunc(entries, func(e catalog.Entry) bool { return !e.Damaged && isIncluded(v, e.Volume.Name) })
+		if isAwaited || protectsClaim {
+			continue
+		}
+		if err := t.removeRepository(ctx, name); err != nil {
+			return nil, err
+		}
+		removed++
+		deleted = append(deleted, entries...)
+	}
+	if removed == 0 {
+		return nil, fmt.Errorf("nothing was deleted, because a PVC depends on the backups of volume %s; delete the PVC first, or annotate it with %s=false",
+			volume, volumebackup.IncludeAnnotation)
+	}
+	t.publish(ctx)
+	return deleted, nil
+}
+
+// isIncluded reports whether a volume belongs to a claim that has not opted out of backups.
+func isIncluded(v fsm.View, volume string) bool {
+	pv := volumeutil.Volume(v, volume)
+	claim := volumeutil.BoundClaim(v, pv)
+	if claim == nil {
+		return false
+	}
+	state, _ := volumebackup.Exclusion(claim, pv)
+	return state != volumebackup.Excluded
+}

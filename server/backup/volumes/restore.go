@@ -1,0 +1,254 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/backoff"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/backup/volumes/catalog"
+	"github.com/holt-project/holt/server/backup/volumes/repository"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+const (
+	// The limits on the restores into new claims that run at once.
+	maxRestores        = 6
+	maxRestoresPerNode = 2
+	// progressInterval is how often the progress of a restore is written to its claim.
+	progressInterval = 2 * time.Second
+	// maxWriteAttempts bounds the attempts to update a claim that keeps changing.
+	maxWriteAttempts = 5
+)
+
+var restoreRetries = backoff.Policy{First: 2 * time.Second, Max: 2 * time.Minute}
+
+// runningRestore is a restore into a new claim. Its fields are guarded by term.mu.
+type runningRestore struct {
+	node    string
+	request volumebackup.Restore
+	cancel  context.CancelFunc
+	// done is the progress in bytes, as of noted.
+	done  int64
+	noted time.Time
+}
+
+// startRestores starts the restores that claims ask for, and cancels those that they no longer do.
+func (t *term) startRestores(ctx context.Context, v fsm.View) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	requests := map[types.UID]volumebackup.Restore{}
+	perNode := map[string]int{}
+	for _, running := range t.restores {
+		perNode[running.node]++
+	}
+	for claim := range claimsIn(v, "") {
+		request, requested := volumebackup.RestoreOf(claim)
+		if !requested || claim.DeletionTimestamp != nil {
+			continue
+		}
+		requests[claim.UID] = request
+		into, bound := targetOf(v, claim)
+		isDue := t.restores[claim.UID] == nil && !time.Now().Before(t.failures[claim.UID].retry)
+		hasRoom := len(t.restores) < maxRestores && perNode[into.node] < maxRestoresPerNode
+		if !bound || !isCreated(v, into) || !isDue || !hasRoom {
+			continue
+		}
+		entry, err := t.requestedEntry(v, claim, request)
+		if err != nil {
+			continue // publish reports it
+		}
+		restoring, cancel := context.WithCancel(ctx)
+		running := &runningRestore{node: into.node, request: request, cancel: cancel}
+		t.restores[claim.UID] = running
+		perNode[into.node]++
+		t.workers.Go(func() { t.fillClaim(restoring, into, entry, running) })
+	}
+	for uid, running := range t.restores {
+		if request, requested := requests[uid]; !requested || request != running.request {
+			running.cancel()
+		}
+	}
+}
+
+// isCreated reports whether the target's node can open the volume. It creates a disk image by itself within moments.
+func isCreated(v fsm.View, into target) bool {
+	record := volumeutil.RecordOf(v, into.pv)
+	if record == nil {
+		return true
+	}
+	own := record.Spec.On(into.node)
+	return own != nil && own.Size > 0
+}
+
+// requestedEntry returns the backup that a claim asks for, provided that it may have it.
+func (t *term) requestedEntry(v fsm.View, claim *corev1.PersistentVolumeClaim, request volumebackup.Restore) (catalog.Entry, error) {
+	entry, found := t.store.Catalog.Contents().Find(request.Backup, request.Volume)
+	uid := namespaceUID(v, claim.Namespace)
+	// One message for both cases, so that a tenant learns nothing about the backups of others.
+	if !found || entry.Backup.NamespaceUID != uid && !isGrant(t.Keys(), request.Grant, entry, uid) {
+		return catalog.Entry{}, fmt.Errorf("%w; then delete this PVC, and restore again", errNoBackup(claim.Namespace, request.Backup))
+	}
+	if entry.Volume.Dump {
+		return catalog.Entry{}, fmt.Errorf("the backup is the output of a command, which Holt cannot load. "+
+			"To start the pod on an empty volume, run: kubectl annotate pvc %s -n %s %s- %s-; then load the output, for example: "+
+			"holt volume dump %s -n %[2]s --backup %[6]s | kubectl exec -i POD -n %[2]s -- psql -U postgres",
+			claim.Name, claim.Namespace, volumebackup.RestoreAnnotation, transfer.IncompleteAnnotation, entry.Volume.Claim, entry.Backup.ID)
+	}
+	if pv := volumeOf(v, claim); pv != nil && !volumeutil.IsBuiltIn(pv) {
+		return catalog.Entry{}, errForeignClass
+	}
+	if isBlock(claim.Spec) != isBlock(entry.Volume.Spec) {
+		return catalog.Entry{}, errors.New("the backup has another volumeMode than the PVC; delete this PVC, and restore again")
+	}
+	return entry, nil
+}
+
+var errForeignClass = errors.New("a backup can be restored only into the storage classes local, sized and replicated; use a PVC of one of them")
+
+func errNoBackup(namespace, id string) error {
+	return fmt.Errorf("the namespace %s has no backup %.20q; see holt volume backups -n %[1]s", namespace, id)
+}
+
+func isBlock(spec corev1.PersistentVolumeClaimSpec) bool {
+	return ptr.Deref(spec.VolumeMode, "") == corev1.PersistentVolumeBlock
+}
+
+// fillClaim makes one attempt at a restore into a new claim, and records the outcome.
+func (t *term) fillClaim(ctx context.Context, into target, entry catalog.Entry, running *runningRestore) {
+	defer running.cancel()
+	uid := into.claim.UID
+	err := t.restore(ctx, into, entry, false, func(p volumebackup.Progress) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if p.Done > 0 && time.Since(running.noted) > progressInterval {
+			running.done = p.Done
+			running.noted = time.Now()
+			last := t.failures[uid]
+			t.failures[uid] = failure{count: last.count} // the cause of the last failure is gone
+		}
+	})
+	if err == nil {
+		// From here on, the loop may see that the request is gone and cancel ctx.
+		err = t.finishRestore(t.ctx, into, entry, running.request)
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.restores, uid)
+	if err == nil || ctx.Err() != nil {
+		delete(t.failures, uid)
+		return
+	}
+	t.Log.Warn("the restore of a volume failed; will retry", "namespace", into.claim.Namespace, "claim", into.claim.Name, "error", err)
+	t.failures[uid] = t.failures[uid].next(err, restoreRetries)
+}
+
+// restoreInPlace replaces the data of a claim for a user, who is allowed to read the entry.
+func (t *term) restoreInPlace(ctx context.Context, namespace, name string, entry catalog.Entry, progress progressFunc) error {
+	v := t.State.View()
+	claim := volumeutil.Claim(v, namespace, name)
+	if claim == nil {
+		return errNoClaim(namespace, name)
+	}
+	into, ok := targetOf(v, claim)
+	switch {
+	case claim.Status.Phase != corev1.ClaimBound:
+		return fmt.Errorf("PVC %s has no volume; delete it, and restore without --in-place", name)
+	case !ok:
+		return errForeignClass
+	case entry.Volume.Dump:
+		return errors.New("the backup is the output of a command; use holt volume dump to get it")
+	case isBlock(claim.Spec) || isBlock(entry.Volume.Spec):
+		return errors.New("a Block volume cannot keep its old data during a restore; restore into a new PVC, without --in-place")
+	}
+	if err := t.restore(ctx, into, entry, true, progress); err != nil {
+		return err
+	}
+	request, _ := volumebackup.RestoreOf(claim)
+	return t.finishRestore(t.ctx, into, entry, request)
+}
+
+// restore has the target's node fill the volume.
+func (t *term) restore(ctx context.Context, into target, entry catalog.Entry, inPlace bool, progress progressFunc) error {
+	name := entry.Volume.Repository
+	progress(volumebackup.Progress{Step: "waiting"})
+	release, err := t.turns.take(ctx, into.pv.Name, catalog.VolumeOf(name))
+	if err != nil {
+		return err
+	}
+	defer release()
+	job, err := t.newJob(ctx, into)
+	if err != nil {
+		return err
+	}
+	defer job.close()
+	credentials, err := t.store.Credentials(ctx, name, t.Keys())
+	if err != nil {
+		return err
+	}
+	session := job.open(name, credentials, repository.Read)
+	request := volumebackup.RestoreJob{Volume: into.forAgent(), Repository: session.forAgent, Snapshot: entry.Volume.Snapshot,
+		Bytes: entry.Volume.Bytes, InPlace: inPlace}
+	_, err = job.run(volumebackup.RestorePath, request, progress)
+	if causeOf(err) == volumebackup.CauseRestic {
+		return fmt.Errorf("%w; if the backup is damaged, restore an earlier one (see holt volume backups %s -n %s)",
+			err, entry.Volume.Claim, into.claim.Namespace)
+	}
+	return err
+}
+
+// finishRestore lets the claim's pods start. request is what the claim asked for when the restore began.
+func (t *term) finishRestore(ctx context.Context, into target, entry catalog.Entry, request volumebackup.Restore) (err error) {
+	message := fmt.Sprintf("Restored backup %s of PVC %s, which was taken at %s", entry.Backup.ID, entry.Volume.Claim,
+		entry.Backup.Taken.Format(time.RFC3339))
+	for range maxWriteAttempts {
+		v := t.State.View()
+		claim := volumeutil.Claim(v, into.claim.Namespace, into.claim.Name)
+		if claim == nil || claim.UID != into.claim.UID {
+			return fmt.Errorf("PVC %s was deleted during the restore", into.claim.Name)
+		}
+		if now, _ := volumebackup.RestoreOf(claim); now != request {
+			return fmt.Errorf("another restore into PVC %s was requested meanwhile", claim.Name)
+		}
+		err = t.releaseClaim(ctx, claim, volumeOf(v, claim), request.Retain, message)
+		if err == nil || !sleep.For(ctx, minTick) {
+			break
+		}
+	}
+	if err == nil {
+		t.Log.Info("restored a volume", "namespace", into.claim.Namespace, "claim", into.claim.Name, "backup", entry.Backup.ID)
+	}
+	return err
+}
+
+// releaseClaim sets the reclaim policy first, because nothing would remember it once the request is gone.
+func (t *term) releaseClaim(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume, retain bool, message string) error {
+	if retain && pv != nil && pv.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimRetain {
+		retained := pv.DeepCopy()
+		retained.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
+		var plan controllers.Plan
+		plan.Update(volumeutil.Volumes, retained)
+		if err := write(ctx, t.writer, plan); err != nil {
+			return err
+		}
+	}
+	next := claim.DeepCopy()
+	for _, key := range []string{volumebackup.RestoreAnnotation, volumebackup.WaitForNodesAnnotation, transfer.IncompleteAnnotation} {
+		delete(next.Annotations, key)
+	}
+	var plan controllers.Plan
+	plan.Update(volumeutil.Claims, next)
+	plan.Report(volumeutil.Claims, claim, corev1.EventTypeNormal, "VolumeRestored", message)
+	return write(ctx, t.writer, plan)
+}

@@ -1,0 +1,234 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/backoff"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/plaintext"
+	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+const (
+	// tick is the longest that a loop waits before it looks for work, and minTick is the shortest.
+	tick    = 2 * time.Second
+	minTick = 200 * time.Millisecond
+	// refreshInterval is how often the catalog is listed, which shows whether the location still works. refreshRetry is the
+	// delay after a failure. Neither is longer than the interval of the backups.
+	refreshInterval = 15 * time.Minute
+	refreshRetry    = 10 * time.Second
+	// saveStateInterval is the least time between two extra backups of the state.
+	saveStateInterval = 10 * time.Minute
+	// maxProblem bounds a message in the API, in bytes.
+	maxProblem = 1000
+
+	// markerFile shows that a directory is the one that the cluster has been using.
+	markerFile = "README"
+	markerText = "Each directory here is a restic repository with the backups of one volume of a Holt cluster.\n" +
+		"The files in _catalog say which claim each volume belongs to. Do not remove this file.\n"
+)
+
+// errNotLoaded is the state of a term until it has read the catalog.
+var errNotLoaded = errors.New("the leader has not read the list of backups yet; try again in a moment")
+
+// term is the work of one leadership.
+type term struct {
+	*Service
+	ctx    context.Context
+	writer controllers.Writer
+	store  Store
+	turns  turns
+	// sessions has a *nodeSession for each repository that a node's job is using, by its ID.
+	sessions sync.Map
+	// stateIsBehind says that the newest backup of the state may lack a claim that has a backup.
+	stateIsBehind atomic.Bool
+	workers       sync.WaitGroup
+	// publishing is held while the status is written, so that an older status cannot follow a newer one.
+	publishing sync.Mutex
+
+	mu sync.Mutex // guards the rest
+	// locationErr is why the last refresh failed. Nothing starts while it is set.
+	locationErr error
+	// loaded says that the catalog has been read at least once.
+	loaded bool
+	// failures has the claims whose last backup or restore has failed, and repositoryFailures has the last failure of each
+	// chore of maintenance.
+	failures           map[types.UID]failure
+	repositoryFailures map[chore]failure
+	// scheduled counts the scheduled backups that are running, by node. restores has the running restores by claim.
+	scheduled map[string]int
+	restores  map[types.UID]*runningRestore
+	// suspects has the repositories with which restic has failed, and which are therefore verified early. verifiedEarly has
+	// the last such time for each, because a failure that keeps recurring must not keep reading the whole repository.
+	suspects      map[string]bool
+	verifiedEarly map[string]time.Time
+}
+
+// failure is the outcome of the last attempt at something that is retried.
+type failure struct {
+	message     string
+	unprotected bool
+	// count is the number of failures in a row, and retry is the time of the next attempt.
+	count int
+	retry time.Time
+}
+
+// next returns the state after another failure.
+func (f failure) next(err error, delays backoff.Policy) failure {
+	return failure{
+		message: plaintext.Clip(err.Error(), maxProblem, "..."),
+		count:   f.count + 1,
+		retry:   time.Now().Add(delays.After(f.count + 1)),
+	}
+}
+
+func newTerm(ctx context.Context, s *Service, writer controllers.Writer) *term {
+	t := &term{
+		Service:            s,
+		ctx:                ctx,
+		writer:             writer,
+		locationErr:        errNotLoaded,
+		failures:           map[types.UID]failure{},
+		repositoryFailures: map[chore]failure{},
+		scheduled:          map[string]int{},
+		restores:           map[types.UID]*runningRestore{},
+		suspects:           map[string]bool{},
+		verifiedEarly:      map[string]time.Time{},
+	}
+	t.store = NewStore(s.Location.Guarded(t.mayChangeLocation), s.Restic)
+	// A failure stays visible after an election, until an attempt has succeeded.
+	for claim := range claimsIn(s.State.View(), "") {
+		if status := volumebackup.StatusOf(claim); status.Problem != "" {
+			t.failures[claim.UID] = failure{message: status.Problem, unprotected: status.Unprotected}
+		}
+	}
+	return t
+}
+
+// run returns when ctx has ended and all work has stopped.
+func (t *term) run(ctx context.Context) {
+	defer t.workers.Wait()
+	t.workers.Go(func() { t.keepRefreshing(ctx) })
+	t.workers.Go(func() { t.keepStateSaved(ctx) })
+	t.workers.Go(func() { t.repeat(ctx, t.updateKeys) })
+	t.workers.Go(func() { t.repeat(ctx, t.verifyRepositories) })
+	t.workers.Go(func() { t.keepPruning(ctx) })
+	for {
+		began := time.Now()
+		view := t.State.View()
+		if t.usable() == nil {
+			t.startRestores(ctx, view)
+			t.startBackups(ctx, view)
+		}
+		t.publish(ctx)
+		// Each pass looks at every claim. Rest in between, so that a stream of changes takes at most a tenth of a core.
+		if !sleep.For(ctx, max(minTick, 9*time.Since(began))) {
+			return
+		}
+		waiting, cancel := context.WithTimeout(ctx, tick)
+		_ = t.State.WaitChange(waiting, view.Revision(), volumeutil.Claims) // reaching the timeout is not a failure
+		cancel()
+	}
+}
+
+// repeat calls step at every tick while the location is usable.
+func (t *term) repeat(ctx context.Context, step func(context.Context)) {
+	for sleep.For(ctx, tick) {
+		if t.usable() == nil {
+			step(ctx)
+		}
+	}
+}
+
+// usable returns nil if the catalog is loaded, and the location has worked at the last refresh.
+func (t *term) usable() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.locationErr
+}
+
+func (t *term) keepRefreshing(ctx context.Context) {
+	for {
+		delay := refreshInterval
+		if err := t.refresh(ctx); err != nil && ctx.Err() == nil {
+			t.Log.Error("cannot back up volumes; retrying", "error", err)
+			delay = refreshRetry
+		}
+		if !sleep.For(ctx, min(delay, t.Interval)) {
+			return
+		}
+	}
+}
+
+// refresh checks the location and loads the catalog.
+func (t *term) refresh(ctx context.Context) error {
+	err := t.Restic.Check(ctx)
+	if err == nil {
+		err = t.ensureMarker(ctx)
+	}
+	if err == nil {
+		err = t.store.Catalog.Load(ctx)
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err != nil {
+		err = fmt.Errorf("the leader %s cannot use the backup location: %w", t.Name, err)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.locationErr = err
+	t.loaded = t.loaded || err == nil
+	return err
+}
+
+// ensureMarker writes the marker, which also proves that a new location accepts files.
+func (t *term) ensureMarker(ctx context.Context) error {
+	_, err := t.store.files.Size(ctx, markerFile)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return t.store.files.Write(ctx, markerFile, []byte(markerText))
+}
+
+// mayChangeLocation guards each write to the location.
+func (t *term) mayChangeLocation(ctx context.Context) error {
+	if err := t.confirmLeadership(ctx, t.ctx); err != nil {
+		return err
+	}
+	settings, _ := settingsIn(t.State.View())
+	if !t.Location.IsDirectory() || !settings.Used || settings.Location != t.Address {
+		return nil
+	}
+	// The mount point of a missing disk looks like an empty directory, and so does a directory that the servers do not share.
+	_, err := t.store.files.Size(ctx, markerFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s lacks the backups that were written there (%s is missing): mount the same disk there on all servers, "+
+			"or if you have emptied the directory on purpose, run: %s", t.Address, t.store.files.Address(markerFile), deleteSettingsCommand)
+	}
+	return err
+}
+
+// keepStateSaved backs up the state soon after the first backup of a claim. A recovery could not bring the claim back otherwise.
+func (t *term) keepStateSaved(ctx context.Context) {
+	for sleep.For(ctx, tick) {
+		if !t.stateIsBehind.Swap(false) {
+			continue
+		}
+		if err := t.SaveState(ctx); err != nil && ctx.Err() == nil {
+			t.Log.Warn("cannot back up the cluster's state after the first backup of a volume; retrying", "error", err)
+			t.stateIsBehind.Store(true)
+		}
+		sleep.For(ctx, min(saveStateInterval, t.Interval))
+	}
+}
