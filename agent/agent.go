@@ -98,7 +98,8 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 		return err
 	}
 	sites := newSites(cfg, self, cluster, desired, traffic, inherited)
-	kubelet, err := listenKubelet(t.ctx, cfg, self, desired, workloads, traffic.proxy, sites)
+	backups := newBackups(t, cfg, self, desired, workloads, drivers.sized)
+	kubelet, err := listenKubelet(t.ctx, cfg, self, desired, workloads, traffic.proxy, sites, backups)
 	if err != nil {
 		return err
 	}
@@ -121,6 +122,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	t.start(sites.Run)
 	readyWithSites(t, cfg, sites)
 	t.start(cluster.reclaimVolumes)
+	t.start(backups.Run)
 	t.start(func(ctx context.Context) { cluster.keepInventory(ctx, drivers.sized) })
 	maintainImages(t, cfg, images, cluster.warn)
 	t.startVital("pod subnet", func(ctx context.Context) error {

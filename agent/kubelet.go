@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/agent/scrapeauth"
 	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/agent/streams"
+	"github.com/holt-project/holt/agent/volume/backup"
 	"github.com/holt-project/holt/internal/connlimit"
 	"github.com/holt-project/holt/internal/join"
 )
@@ -31,7 +32,7 @@ type kubeletPort struct {
 
 // listenKubelet opens the port. Open streams are closed when ctx ends.
 func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desired, w *workloads, proxy *proxy.Proxy,
-	sites *sites.Sites) (kubeletPort, error) {
+	sites *sites.Sites, backups *backup.Service) (kubeletPort, error) {
 	listener, err := net.Listen("tcp", netip.AddrPortFrom(cfg.NodeIP, StreamPort).String())
 	if err != nil {
 		return kubeletPort{}, fmt.Errorf("kubelet port: %w; stop the process that is using the port", err)
@@ -41,6 +42,7 @@ func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desir
 		Metrics: metrics(cfg, self, w, proxy, sites), Probes: probeMetrics(w.pods), Stats: statsHandler(w.health.meter, proxy, sites, cfg.Log),
 		Settings: kubeletSettings(cfg, self.identity.Grant), Sites: sites.AwaitRevision, Volumes: desired.transfers.Serve,
 		VolumeData:     desired.inventory.Serve,
+		Backups:        backups.Serve,
 		AuthorizeToken: identifyScrapers(scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize),
 		PodLogs:        w.logs.Handler(w.pods.LoggedPods),
 	}, w.pods, cfg.Log)

@@ -62,6 +62,7 @@ func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *size
 	s.records.Observe(s.Observe)
 	cluster.transfers.Headroom = headroom
 	cluster.transfers.Images = s.Manager
+	cluster.transfers.BorrowImage = s.Borrow
 	cluster.transfers.Inventory = cluster.inventory
 	cluster.inventory.Images = s.Manager
 	cluster.inventory.RenameImage = s.Rename

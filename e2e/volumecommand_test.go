@@ -165,7 +165,7 @@ func (u volumeUser) interruptedMove(volume string) {
 	defer killCommand()
 	begin(ctx)
 	u.pod("data", "agent-1")
-	u.typeLine("kubectl get events | grep 'has locked PVC data for a move'")
+	u.typeLine("kubectl get events | grep 'PVC data is locked for a move'")
 	killCommand()
 	u.reads("agent-1")
 

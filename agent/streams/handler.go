@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/internal/contract/podlogs"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/sites/feed"
 )
@@ -48,9 +49,9 @@ type Config struct {
 	PodLogs http.Handler
 	// Sites serves feed.AgentPath; it may be nil.
 	Sites http.HandlerFunc
-	// Volumes and VolumeData serve the routes of holt volume; they may be nil. They return an error only before they have
-	// answered.
-	Volumes, VolumeData func(http.ResponseWriter, *http.Request) error
+	// Volumes and VolumeData serve the routes of holt volume, and Backups serves the leader's jobs; they may be nil. They return
+	// an error only before they have answered.
+	Volumes, VolumeData, Backups func(http.ResponseWriter, *http.Request) error
 	// Pods lists the node's pods, and RunningPods the pods with a running container; nil means no pods.
 	Pods, RunningPods func() []*corev1.Pod
 	// Settings is the KubeletConfiguration that /configz shows.
@@ -104,6 +105,10 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 	}
 	if cfg.VolumeData != nil {
 		mux.Handle("POST "+volumedata.RoutePrefix+"{kind}/{name}/{operation}", writingErrors(cfg.VolumeData, log))
+	}
+	if cfg.Backups != nil {
+		mux.Handle("POST "+volumebackup.BackupPath, writingErrors(cfg.Backups, log))
+		mux.Handle("POST "+volumebackup.RestorePath, writingErrors(cfg.Backups, log))
 	}
 	if cfg.Probes != nil {
 		mux.Handle("GET /metrics/probes", cfg.Probes)

@@ -22,13 +22,13 @@ import (
 // matches, and half-written files (NAME.new). A trailing slash marks a directory that is removed only if it is empty.
 var (
 	runContent   = []string{"pods", diskImagePattern, "drbd/calls", "drbd/devices", "images/control.sock", "shutdown/socket", "boot", kernel.ForwardingFile}
-	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "volumes/.transfers", "volumes/.labels", "volumes/.removed-*",
-		diskImagePattern, drbd.HandlerName, "logs/*_*_*", "bin/holt-shim*", resticPattern,
+	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "volumes/.transfers", "volumes/.restores", "volumes/.labels", "volumes/.removed-*",
+		diskImagePattern, drbd.HandlerName, "logs/*_*_*", "bin/holt-shim*", resticPattern, "restic", "shadows",
 		"images/images", "images/layers", "images/tmp", "images/mounts", "images/imports.json", "images/salt.json", "images/lock",
 		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "upgrade-failure",
 		logstore.DirName, nodepaths.RecordFile, "lock"}
 	serverContent = []string{"raft", "snapshots/holt-????????T??????Z.snapshot", "tls/identity.pem", keyringFile, "gossip.key",
-		"images/uploads", "images/*-*-*-*-*", "history", resticPattern,
+		"images/uploads", "images/*-*-*-*-*", "history", resticPattern, "restic",
 		"bootstrap.json", "cluster.json", "server-token", "agent-token", "admin.kubeconfig", "upgrade-failure", "lock"}
 )
 

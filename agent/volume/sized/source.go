@@ -39,7 +39,7 @@ func (v *volume) contentOfSource(ctx context.Context, record *copies.VolumeCopie
 	case c.from.Spec.FSType != record.Spec.FSType:
 		return content{}, cannotCopy(errors.New("it has a different file system or volumeMode"))
 	case volumedata.LabelOfRecord(c.from).Incomplete:
-		return content{}, cannotCopy(errors.New("an import into it has not finished; run holt volume import again"))
+		return content{}, cannotCopy(errors.New("an import or a restore into it has not finished; see holt volume list"))
 	case c.from.Spec.Mirror == nil && diskimage.CanReflink(v.file(scratchFile)):
 		c.scratch = v.file(scratchFile)
 	}

@@ -70,7 +70,7 @@ func TestACopyWaitsForAnUnfinishedImport(t *testing.T) {
 	setLabel(volumedata.Label{Incomplete: true})
 	for name, isSnapshot := range map[string]bool{"snapshot": true, "clone": false} {
 		n.Create(name, copies.Spec{Request: least[""], Source: "v", Snapshot: isSnapshot})
-		n.awaitProblem(name, "an import into it has not finished")
+		n.awaitProblem(name, "an import or a restore into it has not finished")
 	}
 	setLabel(volumedata.Label{})
 	n.awaitCapacity("snapshot", least[""])

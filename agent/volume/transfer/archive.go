@@ -48,11 +48,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if failure := c.release(); failure != nil { // not wrapped, because a Conflict would say that nothing was written
-			err = errors.Join(err, fmt.Errorf("closing the volume: %v", failure))
-		}
-	}()
+	defer func() { err = errors.Join(err, c.releaseAfterWriting()) }()
 	if query.Get("overwrite") != "true" {
 		if empty, err := c.empty(ctx); err != nil {
 			return err
@@ -66,6 +62,24 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 	if c.block {
 		return c.fill(ctx, r.Body)
 	}
+	return s.whileStaging(v, c, func() error {
+		if v.kind == transfer.Directory {
+			return s.fillLocal(ctx, c, r.Body)
+		}
+		return c.fill(ctx, r.Body)
+	})
+}
+
+// releaseAfterWriting does not wrap the error, because a Conflict would say that nothing was written.
+func (c content) releaseAfterWriting() error {
+	if err := c.release(); err != nil {
+		return fmt.Errorf("closing the volume: %v", err)
+	}
+	return nil
+}
+
+// whileStaging calls fill, which may use the content's staging directory. If the agent is killed, settle removes that.
+func (s *Service) whileStaging(v subject, c content, fill func() error) error {
 	if err := checkNoMount(c.path); err != nil {
 		return err
 	}
@@ -73,7 +87,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 		return err
 	}
 	if v.kind == transfer.Directory {
-		return s.fillLocal(ctx, c, r.Body)
+		return fill()
 	}
 	// The empty directory tells a restarted agent to look inside the volume.
 	if err := os.MkdirAll(s.stagingOf(v), 0o700); err != nil {
@@ -87,7 +101,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 			_ = os.Remove(s.stagingOf(v)) // if this fails, settle merely opens the volume once more
 		}
 	}()
-	return c.fill(ctx, r.Body)
+	return fill()
 }
 
 // fill replaces the volume's content with the archive's. A directory need not exist yet, and is unchanged if the extraction
@@ -138,13 +152,18 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 	} else if err != nil {
 		return transfer.Conflictf("%s", explainArchiveError(err))
 	}
+	return c.swapIn(next, renameFlags)
+}
+
+// swapIn durably puts the directory next in the place of the volume's directory.
+func (c content) swapIn(next string, renameFlags uint) error {
 	if err := unix.Renameat2(unix.AT_FDCWD, next, unix.AT_FDCWD, c.path, renameFlags); err != nil {
 		return fmt.Errorf("rename %s to %s: %w", next, c.path, err)
 	}
 	if err := datadir.Sync(filepath.Dir(c.path)); err != nil {
 		return err
 	}
-	return datadir.Sync(c.staging)
+	return datadir.Sync(filepath.Dir(next))
 }
 
 // explainArchiveError adds the next step to the error of a damaged archive.

@@ -1,4 +1,4 @@
-// Package transfer is the agent's part of holt volume move, export and import. See internal/contract/transfer for the
+// Package transfer is the agent's part of holt volume move, export and import, and it opens volumes for backups and restores. See internal/contract/transfer for the
 // routes, and DESIGN.md for the steps.
 //
 // Invariants:
@@ -10,8 +10,8 @@
 //     it in memory if its disk is full.
 //   - A volume's directory is removed only if the API shows the outcome of the very move that its work directory records,
 //     and the node that has the volume still exists. That record is removed before a pod or an import changes the data.
-//   - A move never overwrites a directory.
-//   - A move or an import fails rather than fill the disk up to its eviction threshold.
+//   - A move never overwrites a directory, and a restore replaces data only if it was asked to.
+//   - A move, an import or a restore fails rather than fill the disk up to its eviction threshold.
 //
-// A Service is safe for concurrent use, and starts no goroutines.
+// A Service is safe for concurrent use. No goroutine outlives the call that has started it.
 package transfer

@@ -23,7 +23,7 @@ func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error 
 	if to == "" || to == s.Node {
 		return apierrors.NewBadRequest("a move needs a target node other than the source node")
 	}
-	if err := s.checkUnused(ctx, v.name); err != nil {
+	if err := s.checkUnused(ctx, v.name, nil); err != nil {
 		return err
 	}
 	var info transfer.Info

@@ -29,9 +29,14 @@ type content struct {
 // open opens a held volume, if no pod uses it. After an error nothing is open, and the content must not be used or
 // released.
 func (s *Service) open(ctx context.Context, v subject, write bool) (content, error) {
-	if err := s.checkUnused(ctx, v.name); err != nil {
+	if err := s.checkUnused(ctx, v.name, nil); err != nil {
 		return content{}, err
 	}
+	return s.openUnused(ctx, v, write)
+}
+
+// openUnused is like open, for a caller that has checked that no pod uses the volume.
+func (s *Service) openUnused(ctx context.Context, v subject, write bool) (content, error) {
 	if v.kind == transfer.Directory {
 		pv, err := s.ownLocalVolume(ctx, v.name)
 		if err != nil {
@@ -75,9 +80,8 @@ func (s *Service) stagingOf(v subject) string { return filepath.Join(s.workDir(v
 
 func stagingBeside(dir string) string { return filepath.Join(filepath.Dir(dir), WorkDir) }
 
-// ownLocalVolume returns a PersistentVolume whose directory is on this node. It creates the directory if no pod has used
-// the volume yet.
-func (s *Service) ownLocalVolume(ctx context.Context, name string) (*corev1.PersistentVolume, error) {
+// placedLocalVolume returns a PersistentVolume whose directory belongs on this node, and is staying there.
+func (s *Service) placedLocalVolume(ctx context.Context, name string) (*corev1.PersistentVolume, error) {
 	pv, err := s.volume(ctx, name)
 	switch {
 	case err != nil:
@@ -92,7 +96,15 @@ func (s *Service) ownLocalVolume(ctx context.Context, name string) (*corev1.Pers
 	if err := volumedata.CheckNotMisplaced(pv); err != nil {
 		return nil, transfer.Conflictf("%v", err)
 	}
+	return pv, nil
+}
 
+// ownLocalVolume is like placedLocalVolume, but creates the directory if no pod has used the volume yet.
+func (s *Service) ownLocalVolume(ctx context.Context, name string) (*corev1.PersistentVolume, error) {
+	pv, err := s.placedLocalVolume(ctx, name)
+	if err != nil {
+		return nil, err
+	}
 	update := func(ctx context.Context, next *corev1.PersistentVolume) error {
 		pv = next // return the updated revision
 		return s.API.Update(ctx, volumes, next, "")
@@ -101,11 +113,15 @@ func (s *Service) ownLocalVolume(ctx context.Context, name string) (*corev1.Pers
 	if err := dirs.Make(ctx, pv); err != nil {
 		return nil, err
 	}
+	return pv, s.checkDirExists(pv)
+}
+
+func (s *Service) checkDirExists(pv *corev1.PersistentVolume) error {
 	if !exists(pv.Spec.Local.Path) { // a path that cannot be examined counts as existing, and fails when it is used
-		return nil, transfer.Conflictf("the directory %s is missing on node %s; run holt volume list to see whether another node has the data",
+		return transfer.Conflictf("the directory %s is missing on node %s; run holt volume list to see whether another node has the data",
 			pv.Spec.Local.Path, s.Node)
 	}
-	return pv, nil
+	return nil
 }
 
 func (c content) writeArchive(w io.Writer) error {

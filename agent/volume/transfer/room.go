@@ -39,11 +39,13 @@ func (s *Service) ensureRoom(ctx context.Context, needed int64) error {
 		return err
 	}
 	if room < needed {
-		const mib = 1 << 20
-		return s.noRoomError(fmt.Sprintf("the volume needs %d MiB", (needed+mib-1)/mib), room)
+		return s.noRoomError(fmt.Sprintf("the volume needs %d MiB", mebibytes(needed)), room)
 	}
 	return nil
 }
+
+// mebibytes rounds up.
+func mebibytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
 // noRoomError completes problem with the room that the node has, and with the next steps.
 func (s *Service) noRoomError(problem string, room int64) error {

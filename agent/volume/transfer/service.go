@@ -21,6 +21,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -60,9 +61,11 @@ type Service struct {
 	// Dir has the directories of local volumes.
 	Dir string
 	// PodsDir has the pods' directories, in the kubelet's layout.
-	PodsDir   string
-	Images    Images
-	Inventory Inventory
+	PodsDir string
+	Images  Images
+	// BorrowImage opens a disk image for reading, whether or not pods use it. See sized.Manager.Borrow.
+	BorrowImage func(ctx context.Context, name string) (path string, borrowed context.Context, release func() error, err error)
+	Inventory   Inventory
 	// Headroom returns how many bytes must stay free on a disk of this capacity to avoid evicting pods.
 	Headroom func(capacity int64) int64
 	// HasNode reports whether the cluster has a Node with this name.
@@ -85,8 +88,11 @@ func (s *Service) Hold(name, purpose string) (release func(), err error) {
 
 // Admit returns an error unless a pod may mount the volume now. The caller has just read both objects from the API.
 func (s *Service) Admit(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) error {
+	if volumebackup.IsRestoring(claim) {
+		return fmt.Errorf("PVC %s is being restored from a backup; the pod starts when its data is complete", claim.Name)
+	}
 	if purpose, held := s.held.Load(pv.Name); held {
-		return fmt.Errorf("a holt volume command has locked PVC %s for %s; the pod starts when that command has finished", claim.Name, purpose)
+		return fmt.Errorf("PVC %s is locked for %s; the pod starts when that has finished", claim.Name, purpose)
 	}
 	if claim.Annotations[transfer.IncompleteAnnotation] != "" {
 		return fmt.Errorf("an import into claim %s has not finished; stop this pod first, and then run "+
@@ -125,8 +131,8 @@ func (s *Service) prepareForWrites(v subject) error {
 }
 
 // checkUnused fails if a pod uses the volume. The caller must hold the volume, so that Admit rejects any pod that arrives
-// later.
-func (s *Service) checkUnused(ctx context.Context, name string) error {
+// later. isHeldBack, unless nil, selects the claims whose pods do not count, because they cannot have started.
+func (s *Service) checkUnused(ctx context.Context, name string, isHeldBack func(*corev1.PersistentVolumeClaim) bool) error {
 	var pods corev1.PodList
 	query := "fieldSelector=spec.nodeName%3D" + s.Node
 	if err := s.API.Do(ctx, client.Request{Method: http.MethodGet, Path: "/api/v1/pods", Query: query}, &pods); err != nil {
@@ -143,7 +149,7 @@ func (s *Service) checkUnused(ctx context.Context, name string) error {
 			if err != nil {
 				return err
 			}
-			if isBound {
+			if isBound && (isHeldBack == nil || !isHeldBack(&claim)) {
 				return transfer.Conflictf("pod %s/%s uses the volume; stop it first", pod.Namespace, pod.Name)
 			}
 		}

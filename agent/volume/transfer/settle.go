@@ -58,7 +58,7 @@ func (s *Service) Settle(ctx context.Context, own []*corev1.PersistentVolume, re
 		}
 		release()
 	}
-	return errs
+	return errors.Join(errs, s.settleRestores(ctx))
 }
 
 // settle cleans up after a transfer, and then removes its work directory. The caller must hold the volume. It is safe to

@@ -67,7 +67,7 @@ func TestOnlyTheVolumesOwnClaimBlocksATransfer(t *testing.T) {
 		{"an unreadable volume", "foreign", corev1.ClaimPending, http.StatusBadRequest, "check which PVC has the volume"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			err := serviceWithPod(t, c.claimUID, c.phase, c.volumeStatus).checkUnused(t.Context(), "pv")
+			err := serviceWithPod(t, c.claimUID, c.phase, c.volumeStatus).checkUnused(t.Context(), "pv", nil)
 			if (err == nil) != (c.wantError == "") || err != nil && !strings.Contains(err.Error(), c.wantError) {
 				t.Errorf("got %v, want %q", err, c.wantError)
 			}

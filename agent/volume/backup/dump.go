@@ -1,0 +1,227 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/plaintext"
+)
+
+const (
+	// A command is killed if it prints nothing for dumpSilence, or runs for dumpTimeout. Otherwise one pod could keep the
+	// node from backing up other volumes.
+	dumpSilence = 30 * time.Minute
+	dumpTimeout = 12 * time.Hour
+	// maxStderr is how many bytes from the end of a command's error output go into an error.
+	maxStderr = 300
+)
+
+// dump is a pod's backup command.
+type dump struct {
+	pod       *corev1.Pod
+	container string
+	args      []string
+	// sources are the volumes that the output stands for. It is stored in the repository of the first.
+	sources []volumebackup.Source
+}
+
+// planDumps returns the commands of the sources' pods, and the sources that none of them stands for.
+func (s *Service) planDumps(sources []volumebackup.Source) (dumps []dump, files []volumebackup.Source, err error) {
+	files = slices.Clone(sources)
+	for _, pod := range s.writersOf(sources) {
+		d, claims, err := dumpOf(pod)
+		if err != nil {
+			return nil, nil, failf(volumebackup.CauseUnprotected, "pod %s: %v", pod.Name, err)
+		}
+		isCovered := func(source volumebackup.Source) bool { return slices.Contains(claims, source.Volume.Claim) }
+		for _, source := range files {
+			if isCovered(source) {
+				d.sources = append(d.sources, source)
+			}
+		}
+		if len(d.sources) > 0 {
+			dumps = append(dumps, d)
+			files = slices.DeleteFunc(files, isCovered)
+		}
+	}
+	return dumps, files, nil
+}
+
+// dumpOf reads a pod's annotations. It returns no claims if the pod has no command.
+func dumpOf(pod *corev1.Pod) (d dump, claims []string, err error) {
+	text, hasCommand := pod.Annotations[volumebackup.CommandAnnotation]
+	if !hasCommand {
+		return dump{}, nil, nil
+	}
+	d = dump{pod: pod, container: pod.Annotations[volumebackup.ContainerAnnotation]}
+	d.args, err = parseCommand(text)
+	if err != nil {
+		return dump{}, nil, err
+	}
+	if d.container == "" {
+		d.container = pod.Spec.Containers[0].Name
+	}
+	isNamed := func(c corev1.Container) bool { return c.Name == d.container }
+	if !slices.ContainsFunc(pod.Spec.Containers, isNamed) && !slices.ContainsFunc(pod.Spec.InitContainers, isNamed) {
+		return dump{}, nil, fmt.Errorf("the annotation %s names the container %.70q, which the pod does not have", volumebackup.ContainerAnnotation, d.container)
+	}
+	claims, err = coveredClaims(pod)
+	return d, claims, err
+}
+
+func parseCommand(text string) ([]string, error) {
+	text = strings.TrimSpace(text)
+	isArray := strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]")
+	args := []string{"sh", "-c", text}
+	if isArray {
+		if err := json.Unmarshal([]byte(text), &args); err != nil {
+			return nil, fmt.Errorf("the annotation %s is not a valid JSON array of strings: %w", volumebackup.CommandAnnotation, err)
+		}
+	}
+	if text == "" || len(args) == 0 || args[0] == "" {
+		return nil, fmt.Errorf("the annotation %s is empty; set it to a command such as pg_dumpall, or remove it", volumebackup.CommandAnnotation)
+	}
+	return args, nil
+}
+
+// coveredClaims does not guess if a pod has several claims, because a claim would then count as protected although its files
+// are in no backup.
+func coveredClaims(pod *corev1.Pod) (claims []string, err error) {
+	byVolume := map[string]string{}
+	for i := range pod.Spec.Volumes {
+		v := &pod.Spec.Volumes[i]
+		if claim, ephemeral := volume.ClaimName(pod, v); claim != "" && !ephemeral {
+			byVolume[v.Name] = claim
+			claims = append(claims, claim)
+		}
+	}
+	list, isListed := pod.Annotations[volumebackup.CommandVolumesAnnotation]
+	if !isListed && len(claims) > 1 {
+		return nil, fmt.Errorf("it has a backup command and several PVCs; list the volumes that the command's output stands for in the annotation %s",
+			volumebackup.CommandVolumesAnnotation)
+	}
+	if !isListed {
+		return claims, nil
+	}
+	claims = nil
+	for name := range strings.SplitSeq(list, ",") {
+		claim := byVolume[strings.TrimSpace(name)]
+		if claim == "" {
+			return nil, fmt.Errorf("the annotation %s names %.70q, which is not one of the pod's volumes with a PVC", volumebackup.CommandVolumesAnnotation, name)
+		}
+		claims = append(claims, claim)
+	}
+	return claims, nil
+}
+
+// saveDump runs a command, and passes its output to restic.
+func (s *Service) saveDump(ctx context.Context, d dump, out *reporter) ([]volumebackup.Saved, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	output, input := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		// restic is stopped before its input is closed, or it would take a part of the output for all of it.
+		if err := s.runCommand(ctx, d, input); err != nil {
+			cancel(err)
+		}
+		_ = input.Close() // closing a pipe cannot fail
+	}()
+
+	first := d.sources[0]
+	command := s.backupCommand(first, "--stdin", "--stdin-filename="+volumebackup.DumpName)
+	command.Stdin = output
+	command.Progress = out.step("dumping", 0)
+	summary, err := s.runRestic(ctx, first.Repository, command)
+	if err != nil {
+		cancel(err)
+	}
+	_ = output.Close() // unblocks the command if restic has failed
+	<-done
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+
+	var saved []volumebackup.Saved
+	for _, source := range d.sources {
+		saved = append(saved, volumebackup.Saved{Volume: source.Volume.Name, StoredWith: first.Volume.Name, Snapshot: summary.Snapshot,
+			Files: 1, Bytes: summary.Bytes, Dump: true})
+	}
+	return saved, nil
+}
+
+// runCommand returns nil only if the command has succeeded, and all of its output has been written.
+func (s *Service) runCommand(ctx context.Context, d dump, to io.Writer) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stop := func(reason string) func() {
+		return func() {
+			cancel(failf(volumebackup.CauseCostly, "the backup command of pod %s was killed, because it %s", d.pod.Name, reason))
+		}
+	}
+	timeout := time.AfterFunc(dumpTimeout, stop("ran for "+dumpTimeout.String()))
+	defer timeout.Stop()
+	silence := time.AfterFunc(dumpSilence, stop("printed nothing for "+dumpSilence.String()))
+	defer silence.Stop()
+
+	container, err := s.Pods.Container(ctx, d.pod.Namespace, d.pod.Name, d.container)
+	if err != nil {
+		return fmt.Errorf("the backup command of pod %s cannot run: %v; see holt why %[1]s -n %[3]s", d.pod.Name, err, d.pod.Namespace)
+	}
+	execution, err := container.Exec(ctx, protocol.Exec{Args: d.args})
+	if err != nil {
+		return fmt.Errorf("the backup command of pod %s cannot start: %v; if the image has no sh, write the command as a JSON array", d.pod.Name, err)
+	}
+	defer execution.Close()
+	stdout := &countingWriter{to: to, report: func(int64) { silence.Reset(dumpSilence) }}
+	var stderr tailWriter
+	result, err := execution.Output(stdout, &stderr)
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case errors.Is(err, io.ErrClosedPipe):
+		return errors.New("restic has stopped before the end of the backup command's output")
+	case err != nil:
+		return fmt.Errorf("the backup command of pod %s was interrupted: %w", d.pod.Name, err)
+	case result.ExitCode != 0:
+		// A command that fails at once has cost nothing, and its database may only be starting.
+		cause := volumebackup.CauseCostly
+		if stdout.written == 0 {
+			cause = ""
+		}
+		return failf(cause, "the backup command of pod %s failed with exit code %d%s", d.pod.Name, result.ExitCode, stderr.quote())
+	case stdout.written == 0:
+		return failf(volumebackup.CauseCostly, "the backup command of pod %s printed nothing%s; it must write the backup to its standard output",
+			d.pod.Name, stderr.quote())
+	}
+	return nil
+}
+
+// tailWriter keeps the end of what is written to it.
+type tailWriter struct{ text string }
+
+func (t *tailWriter) Write(p []byte) (int, error) {
+	t.text = plaintext.Tail(t.text+string(p), maxStderr)
+	return len(p), nil
+}
+
+// quote returns the text for use in a sentence, with a leading space.
+func (t *tailWriter) quote() string {
+	text := strings.TrimSpace(t.text)
+	if text == "" {
+		return ""
+	}
+	return fmt.Sprintf(" (%q)", text)
+}
