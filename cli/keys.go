@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 func newKeys() *cobra.Command {
@@ -183,7 +185,9 @@ func newKeysDrop() *cobra.Command {
 
 A backup that was encrypted with the key can then be restored only with an older export of the key ring. The
 command therefore rejects a key that has never been exported if a backup may need it. That includes the
-backups on the servers' disks and in S3, and the files from holt snapshot save. Run holt keys export first.`,
+backups on the servers' disks and in S3, and the files from holt snapshot save. Run holt keys export first.
+
+With --backup-to, the command also waits until the backups of all volumes open with a remaining key.`,
 		Example:           "  # Use an ID that holt keys list shows.\n  holt keys drop 3f9a1c2e5b7d8064",
 		Args:              arguments("ID"),
 		ValidArgsFunction: completeArgument(fromCluster(keyIDs)),
@@ -203,7 +207,7 @@ func dropKey(cmd *cobra.Command, c *client.Client, id string, output outputFlag)
 	if id == "" || strings.ContainsAny(id, "/?#%") {
 		return fmt.Errorf("%q is not a valid key ID; see holt keys list", id)
 	}
-	err := c.Do(cmd.Context(), client.Request{Method: http.MethodDelete, Path: keysapi.PathKeys + "/" + id}, nil)
+	err := dropWhenReleased(cmd, c, id)
 	if err != nil {
 		return err
 	}
@@ -216,6 +220,25 @@ func dropKey(cmd *cobra.Command, c *client.Client, id string, output outputFlag)
 	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: a backup that was encrypted with key %s can be restored only with an older export "+
 		"of the key ring. Keep that export for as long as you keep such backups.\n", id)
 	return err
+}
+
+// dropWhenReleased repeats the request while the leader is giving the backups of volumes another key.
+func dropWhenReleased(cmd *cobra.Command, c *client.Client, id string) error {
+	const retryDelay = 2 * time.Second
+	for shown := ""; ; {
+		err := c.Do(cmd.Context(), client.Request{Method: http.MethodDelete, Path: keysapi.PathKeys + "/" + id}, nil)
+		status, ok := errors.AsType[*apierrors.StatusError](err)
+		if !ok || status.ErrStatus.Code != keysapi.StatusPending {
+			return err
+		}
+		if status.ErrStatus.Message != shown {
+			shown = status.ErrStatus.Message
+			cmd.PrintErrln("Waiting, because " + shown + ".")
+		}
+		if !sleep.For(cmd.Context(), retryDelay) {
+			return err
+		}
+	}
 }
 
 // markSaved records that a backup encrypted with the key id was saved, and warns if that key has never been exported.

@@ -21,14 +21,15 @@ import (
 func newVolume() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "volume",
-		Short: "List, move, export, import and recover persistent volumes",
+		Short: "List, back up, restore, move, export and import persistent volumes",
 		Example: `  holt volume list
   holt volume export data data.tar -n shop`,
 		Args: arguments(),
 		RunE: showHelp,
 	}
 	cmd.AddCommand(newVolumeList(), newVolumeMove(), newVolumeExport(), newVolumeImport(), newVolumePromote(),
-		newVolumeAdopt(), newVolumeDiscard(), newVolumeTrash(), newVolumeInstallSnapshots())
+		newVolumeAdopt(), newVolumeDiscard(), newVolumeTrash(), newVolumeInstallSnapshots(),
+		newVolumeBackup(), newVolumeBackups(), newVolumeRestore(), newVolumeDump(), newVolumeForget())
 	return cmd
 }
 
@@ -36,6 +37,8 @@ func newVolume() *cobra.Command {
 type volumeCall struct {
 	volume.Cluster
 	namespace, name string
+	// endProgress erases the progress bar, so that a result can be printed.
+	endProgress func()
 }
 
 // volumeCommand adds the common flags to cmd, and makes it connect to the cluster and call run. Notes and progress go to
@@ -57,8 +60,9 @@ func volumeCommand(cmd *cobra.Command, run func(ctx context.Context, c volumeCal
 		bar := progress.New(cmd.ErrOrStderr())
 		defer bar.End()
 		c := volumeCall{
-			Cluster:   volume.Cluster{API: api, Note: bar.Note, Progress: bar.Show},
-			namespace: cmp.Or(namespace, contextNamespace, "default"),
+			Cluster:     volume.Cluster{API: api, Note: bar.Note, Progress: bar.Show},
+			namespace:   cmp.Or(namespace, contextNamespace, "default"),
+			endProgress: bar.End,
 		}
 		if len(args) > 0 {
 			if c.name, err = objectName(args[0]); err != nil {

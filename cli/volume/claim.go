@@ -17,6 +17,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 )
@@ -44,7 +45,8 @@ func successor(old *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim 
 func describesBinding(key string) bool {
 	return strings.HasPrefix(key, "pv.kubernetes.io/") || strings.HasPrefix(key, "volume.kubernetes.io/") ||
 		key == "volume.beta.kubernetes.io/storage-provisioner" ||
-		key == transfer.IncompleteAnnotation || key == volumedata.DataOnNodeAnnotation
+		slices.Contains([]string{transfer.IncompleteAnnotation, volumedata.DataOnNodeAnnotation, volumebackup.StatusAnnotation,
+			volumebackup.RestoreAnnotation, volumebackup.WaitForNodesAnnotation}, key)
 }
 
 // podsOf returns the pods that refer to a claim and have a node, including those that have finished.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/volumearchive"
 )
 
@@ -21,6 +22,9 @@ func (c Cluster) Export(ctx context.Context, namespace, name string, out io.Writ
 	claim, err := c.claim(ctx, namespace, name)
 	if err != nil {
 		return err
+	}
+	if volumebackup.IsRestoring(claim) {
+		return fmt.Errorf("PVC %s is still being restored; see holt volume backups -n %s", name, namespace)
 	}
 	if claim.Annotations[transfer.IncompleteAnnotation] != "" {
 		return fmt.Errorf("an import into claim %s has not finished; run holt volume import again", name)

@@ -70,7 +70,8 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 	if err := c.checkProvisioner(ctx, claim); err != nil {
 		return nil, err
 	}
-	if unused := disks.Unused(records); len(unused) > 0 && !o.Overwrite {
+	unused := disks.Unused(records)
+	if len(unused) > 0 && !o.Overwrite {
 		return nil, fmt.Errorf("the files of PVC %s are missing, but there is data for it on %s; to use that data, run: %s\n"+
 			"To import the archive instead, pass --overwrite, which leaves that data where it is",
 			claim.Name, nodesOf(unused), volumedata.AdoptCommand(records, unused))
@@ -99,7 +100,10 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 		return nil, err
 	}
 
-	c.notef("The files of volume %s are missing, so the import needs a new volume.", v.name)
+	c.notef("The files of volume %s are missing, so the PVC needs a new volume.", v.name)
+	if len(unused) > 0 {
+		c.notef("There is other data for the PVC on %s, which may be newer. It stays there; see holt volume list.", nodesOf(unused))
+	}
 	next := successor(claim)
 	next.Annotations[transfer.IncompleteAnnotation] = "true"
 	next.Annotations[selectednode.Annotation] = o.Node // or a waiting pod would have the scheduler choose one
@@ -111,18 +115,24 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 
 // checkProvisioner fails unless Holt would create a volume for a new claim of the same class.
 func (c Cluster) checkProvisioner(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
-	name := cmp.Or(claim.Annotations[corev1.BetaStorageClassAnnotation], ptr.Deref(claim.Spec.StorageClassName, ""))
-	class := cmp.Or(localvolume.ImplicitClass(name), &storagev1.StorageClass{})
-	if name != "" {
-		if err := c.API.Get(ctx, storageClasses, "", name, class); err != nil && !apierrors.IsNotFound(err) {
-			return err
-		}
-	}
-	if class.Provisioner != localvolume.Provisioner && class.Provisioner != copies.Driver {
+	name, isBuiltIn, err := c.classOf(ctx, claim)
+	if err == nil && !isBuiltIn {
 		return fmt.Errorf("the volume of PVC %s is gone, and Holt creates no volumes for its storage class %q; import into a new PVC instead",
 			claim.Name, name)
 	}
-	return nil
+	return err
+}
+
+// classOf returns the name of a claim's storage class, and whether Holt provisions that class.
+func (c Cluster) classOf(ctx context.Context, claim *corev1.PersistentVolumeClaim) (name string, isBuiltIn bool, err error) {
+	name = cmp.Or(claim.Annotations[corev1.BetaStorageClassAnnotation], ptr.Deref(claim.Spec.StorageClassName, ""))
+	class := cmp.Or(localvolume.ImplicitClass(name), &storagev1.StorageClass{})
+	if name != "" {
+		if err := c.API.Get(ctx, storageClasses, "", name, class); err != nil && !apierrors.IsNotFound(err) {
+			return name, false, err
+		}
+	}
+	return name, class.Provisioner == localvolume.Provisioner || class.Provisioner == copies.Driver, nil
 }
 
 // checkNoStatefulSet fails if a pod of a StatefulSet is waiting for the claim. The StatefulSet would create the claim again

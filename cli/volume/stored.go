@@ -84,18 +84,10 @@ func (v stored) isOn(node string) bool { return slices.Contains(v.nodes(), node)
 
 // node returns the node that can open the volume.
 func (v stored) node() string {
-	switch {
-	case v.record == nil:
+	if v.record == nil {
 		return localvolume.NodeOf(v.pv)
-	case v.replicated():
-		return v.record.Spec.Mirror.Primary
 	}
-	for _, c := range v.record.Spec.Copies {
-		if c.State == copies.Current {
-			return c.Node
-		}
-	}
-	return ""
+	return v.record.Spec.OpeningNode()
 }
 
 // String describes the volume by the name that its user knows.

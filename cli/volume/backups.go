@@ -1,0 +1,184 @@
+package volume
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi/backupapi"
+)
+
+// Backups lists the claims and their backups. An empty namespace or claim selects all.
+func (c Cluster) Backups(ctx context.Context, namespace, claim string) ([]backupapi.Claim, error) {
+	query := url.Values{backupapi.ParamNamespace: {namespace}, backupapi.ParamClaim: {claim}}
+	var listed []backupapi.Claim
+	err := c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: backupapi.PathList, Query: query.Encode()}, &listed)
+	if err == nil && claim != "" && len(listed) == 0 {
+		err = fmt.Errorf("the namespace %s has no PVC %s, and no backups of one; to select another namespace, use -n", namespace, claim)
+	}
+	return listed, explainOldServer(err)
+}
+
+func explainOldServer(err error) error {
+	if apierrors.IsNotFound(err) {
+		return errors.New("a server of this cluster is too old to back up volumes; upgrade the cluster")
+	}
+	return err
+}
+
+// run starts an operation on the leader, shows its progress under a label, and returns its result.
+func (c Cluster) run(ctx context.Context, path string, query url.Values, label string) ([]backupapi.Claim, error) {
+	body, err := c.API.Stream(ctx, client.Request{Method: http.MethodPost, Path: path, Query: query.Encode()})
+	if err != nil {
+		return nil, explainOldServer(err)
+	}
+	defer body.Close()
+	updates := json.NewDecoder(body)
+	for {
+		var update backupapi.Update
+		err := updates.Decode(&update)
+		switch {
+		case ctx.Err() != nil:
+			return nil, errors.New("interrupted")
+		case err != nil:
+			return nil, errors.New("the connection to the leader broke, so it is not known whether the operation has finished; run the command again")
+		case update.Error != "":
+			return nil, errors.New(update.Error)
+		case update.Done:
+			return update.Claims, nil
+		case update.Progress.Step != "":
+			c.Progress(update.Progress.Step+" "+label, update.Progress.Done, update.Progress.Total)
+		}
+	}
+}
+
+// Backup backs up a claim and the other claims of its pods, and then the cluster's state.
+func (c Cluster) Backup(ctx context.Context, namespace, claim string) ([]backupapi.Claim, error) {
+	taken, err := c.backUpClaim(ctx, namespace, claim)
+	if err != nil {
+		return nil, err
+	}
+	return taken, c.backUpState(ctx)
+}
+
+func (c Cluster) backUpClaim(ctx context.Context, namespace, claim string) ([]backupapi.Claim, error) {
+	return c.run(ctx, backupapi.PathBackup, url.Values{backupapi.ParamNamespace: {namespace}, backupapi.ParamClaim: {claim}}, claim)
+}
+
+// backUpState does nothing for a user who is not a cluster administrator. The leader then saves the state by itself if it has to.
+func (c Cluster) backUpState(ctx context.Context) error {
+	_, err := c.run(ctx, backupapi.PathState, nil, "")
+	if apierrors.IsForbidden(err) {
+		return nil
+	}
+	if err == nil {
+		c.Note("Backed up the cluster's state and its pushed images.")
+	}
+	return err
+}
+
+// BackupAll is like Backup for each claim of a namespace, or of the cluster, that is not excluded. It continues after a
+// failure, and returns the backups that it has taken along with all errors.
+func (c Cluster) BackupAll(ctx context.Context, namespace string) (taken []backupapi.Claim, errs error) {
+	all, err := c.Backups(ctx, namespace, "")
+	if err != nil {
+		return nil, err
+	}
+	for _, claim := range all {
+		isSame := func(other backupapi.Claim) bool {
+			return other.Namespace == claim.Namespace && other.Name == claim.Name
+		}
+		if claim.Protection == nil || claim.Protection.State == volumebackup.Excluded || slices.ContainsFunc(taken, isSame) {
+			continue
+		}
+		more, err := c.backUpClaim(ctx, claim.Namespace, claim.Name)
+		if ctx.Err() != nil {
+			return taken, errors.Join(errs, err)
+		}
+		if err != nil {
+			errs = errors.Join(errs, fmt.Errorf("%s/%s: %w", claim.Namespace, claim.Name, err))
+		}
+		taken = append(taken, more...)
+	}
+	return taken, errors.Join(errs, c.backUpState(ctx))
+}
+
+// Selection chooses one backup of a claim. The zero value chooses the newest.
+type Selection struct {
+	ID string
+	// At chooses the newest backup that is not later.
+	At time.Time
+}
+
+// choose returns the claim with all its backups, and the selected one. It passes over damaged backups unless ID names one.
+func (c Cluster) choose(ctx context.Context, namespace, name string, s Selection) (backupapi.Claim, backupapi.Backup, error) {
+	listed, err := c.Backups(ctx, namespace, name)
+	if err != nil {
+		return backupapi.Claim{}, backupapi.Backup{}, err
+	}
+	claim := listed[0]
+	list := fmt.Sprintf("holt volume backups %s -n %s", name, namespace)
+	for _, backup := range claim.Backups {
+		isTooLate := !s.At.IsZero() && backup.Taken.After(s.At)
+		switch {
+		case s.ID == backup.ID:
+			return claim, backup, nil
+		case s.ID != "" || isTooLate:
+		case backup.Damaged:
+			c.notef("Skipping the backup from %s, which may be damaged. To try it anyway, pass --backup %s.", formatTime(backup.Taken), backup.ID)
+		default:
+			return claim, backup, nil
+		}
+	}
+	if len(claim.Backups) == 0 {
+		return claim, backupapi.Backup{}, fmt.Errorf("PVC %s has no backups; see %s", name, list)
+	}
+	return claim, backupapi.Backup{}, fmt.Errorf("PVC %s has no such backup, and its oldest is from %s; see %s",
+		name, formatTime(claim.Backups[len(claim.Backups)-1].Taken), list)
+}
+
+func backupQuery(namespace string, backup backupapi.Backup) url.Values {
+	return url.Values{backupapi.ParamNamespace: {namespace}, backupapi.ParamBackup: {backup.ID}, backupapi.ParamVolume: {backup.Volume}}
+}
+
+// Dump writes the saved output of a pod's backup command. After an error, out holds only a part of it.
+func (c Cluster) Dump(ctx context.Context, namespace, name string, s Selection, out io.Writer) error {
+	_, backup, err := c.choose(ctx, namespace, name, s)
+	if err != nil {
+		return err
+	}
+	body, err := c.API.Stream(ctx, client.Request{Method: http.MethodGet, Path: backupapi.PathDump, Query: backupQuery(namespace, backup).Encode()})
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	in, err := transfer.NewReceiver(body)
+	if err != nil {
+		return err
+	}
+	c.notef("Reading backup %s from %s.", backup.ID, formatTime(backup.Taken))
+	if _, err := io.Copy(out, c.measure(in, "downloading", in.Info.Bytes)); err != nil {
+		return fmt.Errorf("the output is incomplete: %w", err)
+	}
+	return nil
+}
+
+// Forget deletes the backups of a volume, and returns how many there were.
+func (c Cluster) Forget(ctx context.Context, volume string) (count int, err error) {
+	deleted, err := c.run(ctx, backupapi.PathForget, url.Values{backupapi.ParamVolume: {volume}}, volume)
+	for _, claim := range deleted {
+		count += len(claim.Backups)
+	}
+	return count, err
+}

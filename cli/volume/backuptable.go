@@ -1,0 +1,113 @@
+package volume
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"text/tabwriter"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi/backupapi"
+)
+
+// stateDeleted is shown for a claim that has backups, but no longer exists.
+const stateDeleted = "Deleted"
+
+// PrintProtection writes one row for each claim.
+func PrintProtection(out io.Writer, claims []backupapi.Claim, now time.Time) error {
+	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(w, "NAMESPACE\tCLAIM\tSTATE\tLAST BACKUP\tSIZE\tVERIFIED\tBACKUPS")
+	for _, claim := range claims {
+		state := stateDeleted
+		var lastGood, verified time.Time
+		size := "-"
+		if len(claim.Backups) > 0 {
+			size = formatBytes(claim.Backups[0].Bytes)
+			lastGood = claim.Backups[0].Taken
+			verified = claim.Backups[0].Verified
+		}
+		if p := claim.Protection; p != nil {
+			state = describeState(*p)
+			if p.State != volumebackup.Restoring {
+				lastGood = p.LastGood
+				verified = p.Verified
+			}
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\n", claim.Namespace, claim.Name, state, formatAge(lastGood, now), size,
+			formatAge(verified, now), len(claim.Backups))
+	}
+	return w.Flush()
+}
+
+func describeState(p volumebackup.Protection) string {
+	if p.State == volumebackup.Restoring && p.TotalBytes > 0 {
+		return fmt.Sprintf("%s (%.0f%%)", p.State, 100*float64(p.RestoredBytes)/float64(p.TotalBytes))
+	}
+	return string(p.State)
+}
+
+// PrintBackups writes one row for each backup of the claims.
+func PrintBackups(out io.Writer, claims []backupapi.Claim, now time.Time) error {
+	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(w, "CLAIM\tBACKUP\tTAKEN\tFILES\tSIZE\tSENT\tPAUSE\tVERIFIED\tVOLUME")
+	for _, claim := range claims {
+		for _, b := range claim.Backups {
+			files := strconv.FormatInt(b.Files, 10)
+			pause := fmt.Sprintf("%.2fs", b.Pause.Seconds())
+			if b.Dump {
+				files = "dump"
+			}
+			if b.Pause.Duration == 0 {
+				pause = "-"
+			}
+			verified := formatAge(b.Verified, now)
+			if b.Damaged {
+				verified = "DAMAGED"
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", claim.Name, b.ID, formatTime(b.Taken), files, formatBytes(b.Bytes),
+				formatBytes(b.SentBytes), pause, verified, b.Volume)
+		}
+	}
+	return w.Flush()
+}
+
+// BackupNotes returns a line for each thing that needs explaining about the claims.
+func BackupNotes(claims []backupapi.Claim) (lines []string) {
+	for _, claim := range claims {
+		p := claim.Protection
+		if p == nil {
+			continue
+		}
+		subject := claim.Namespace + "/" + claim.Name + ": "
+		if p.Reason != "" {
+			lines = append(lines, subject+p.Reason)
+		}
+		if p.Warning != "" {
+			lines = append(lines, subject+p.Warning)
+		}
+	}
+	return lines
+}
+
+// formatTime uses the local zone and a form that --at accepts.
+func formatTime(t time.Time) string { return t.Local().Format(time.DateTime) }
+
+func formatAge(t, now time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return duration.HumanDuration(max(now.Sub(t), 0)) + " ago"
+}
+
+func formatBytes(bytes int64) string {
+	switch {
+	case bytes < 1<<20:
+		return fmt.Sprintf("%dKi", (bytes+1<<10-1)>>10)
+	case bytes < 1<<30:
+		return fmt.Sprintf("%.1fMi", float64(bytes)/(1<<20))
+	}
+	return fmt.Sprintf("%.1fGi", float64(bytes)/(1<<30))
+}

@@ -1,0 +1,231 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/selectednode"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+// problemTimeout is how long a restore may keep failing, or wait for its volume, before the command gives up. The cluster
+// itself keeps trying.
+const problemTimeout = 20 * time.Second
+
+// Restore describes the restore of one claim.
+type Restore struct {
+	Namespace, Claim string
+	Selection
+	// To is the name of the new claim, and Class is its storage class. Both may be empty.
+	To, Class string
+	// Node is where a new volume is created. It may be empty.
+	Node string
+	// Confirm is called before an existing claim is changed. If it is nil, the restore goes into a new claim.
+	Confirm func(question string) error
+}
+
+// Restore restores a claim, and returns the name of the claim that has the data.
+func (c Cluster) Restore(ctx context.Context, o Restore) (string, error) {
+	listed, backup, err := c.choose(ctx, o.Namespace, o.Claim, o.Selection)
+	if err != nil {
+		return "", err
+	}
+	if backup.Dump {
+		return "", fmt.Errorf("the backup from %s is the output of a command, which has to be loaded into the database; to get it, run: "+
+			"holt volume dump %s -n %s --backup %s", formatTime(backup.Taken), o.Claim, o.Namespace, backup.ID)
+	}
+	c.notef("Backup %s was taken at %s, and holds %s in %d files.", backup.ID, formatTime(backup.Taken), formatBytes(backup.Bytes), backup.Files)
+	// A claim that was deleted by mistake is often created again, and then its newest backup is of an empty volume.
+	earlier := slices.IndexFunc(listed.Backups, func(b backupapi.Backup) bool { return b.Volume != backup.Volume && b.Taken.Before(backup.Taken) })
+	if earlier >= 0 && o.Selection == (Selection{}) {
+		c.notef("An earlier PVC had the same name. To restore its last backup from %s instead, pass --backup %s.",
+			formatTime(listed.Backups[earlier].Taken), listed.Backups[earlier].ID)
+	}
+	if o.Confirm != nil {
+		return o.Claim, c.restoreInPlace(ctx, o, backup)
+	}
+	name := cmp.Or(o.To, defaultTarget(listed, backup))
+	return name, c.restoreIntoNewClaim(ctx, o, name, backup)
+}
+
+// defaultTarget is the claim's own name if that is free or is being restored. Otherwise it adds the time of the backup.
+func defaultTarget(listed backupapi.Claim, backup backupapi.Backup) string {
+	if listed.Protection == nil || listed.Protection.State == volumebackup.Restoring {
+		return listed.Name
+	}
+	return listed.Name + "-" + backup.Taken.Local().Format("20060102-150405")
+}
+
+func requestFor(backup backupapi.Backup) volumebackup.Restore {
+	return volumebackup.Restore{Backup: backup.ID, Volume: backup.Volume, Grant: backup.Grant}
+}
+
+func (c Cluster) restoreIntoNewClaim(ctx context.Context, o Restore, name string, backup backupapi.Backup) error {
+	claim := &corev1.PersistentVolumeClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: o.Namespace, Name: name, Annotations: requestFor(backup).Annotations()},
+		Spec:       *backup.Spec.DeepCopy(),
+	}
+	if o.Class != "" {
+		claim.Spec.StorageClassName = &o.Class
+		fitRequest(claim, backup.Bytes)
+	}
+	// A namespace's admin may not read storage classes. The claim then shows what is wrong.
+	if class, isBuiltIn, err := c.classOf(ctx, claim); err == nil && !isBuiltIn {
+		return fmt.Errorf("a backup cannot be restored into the storage class %q; pass --storage-class with local, sized or replicated", class)
+	}
+	node, err := c.nodeForRestore(ctx, o, backup)
+	if err != nil {
+		return err
+	}
+	claim.Annotations[selectednode.Annotation] = node
+	err = c.API.Create(ctx, claims, claim)
+	if apierrors.IsAlreadyExists(err) {
+		claim, err = c.sameRestore(ctx, o.Namespace, name, backup)
+	}
+	if apierrors.IsNotFound(err) {
+		return fmt.Errorf("%w; create it first: kubectl create namespace %s", err, o.Namespace)
+	}
+	if err != nil {
+		return err
+	}
+	c.notef("Restoring into PVC %s. If you interrupt this command, the restore continues.", name)
+	return c.awaitRestore(ctx, claim)
+}
+
+// fitRequest leaves room for a file system's own data, because the size of a local volume says nothing about its content.
+func fitRequest(claim *corev1.PersistentVolumeClaim, bytes int64) {
+	const step = 64 << 20
+	needed := (bytes + bytes/4 + step) / step * step
+	if !isBlockClaim(claim) && claim.Spec.Resources.Requests.Storage().Value() < needed {
+		claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: *resource.NewQuantity(needed, resource.BinarySI)}
+	}
+}
+
+func (c Cluster) nodeForRestore(ctx context.Context, o Restore, backup backupapi.Backup) (string, error) {
+	if o.Node == "" && backup.Node == "" {
+		return "", errors.New("no node is available for the new volume; see kubectl get nodes, or choose one with --node")
+	}
+	if o.Node == "" {
+		return backup.Node, nil
+	}
+	if _, err := c.readyNode(ctx, o.Node); err != nil && !apierrors.IsForbidden(err) {
+		return "", err
+	}
+	return o.Node, nil
+}
+
+// sameRestore returns an existing claim if an earlier run of the same command has created it.
+func (c Cluster) sameRestore(ctx context.Context, namespace, name string, backup backupapi.Backup) (*corev1.PersistentVolumeClaim, error) {
+	claim, err := c.claim(ctx, namespace, name)
+	if err != nil {
+		return nil, err
+	}
+	if request, _ := volumebackup.RestoreOf(claim); request.Backup != backup.ID || request.Volume != backup.Volume {
+		return nil, fmt.Errorf("PVC %s already exists; choose another name with --to, or replace the data of the original PVC with --in-place", name)
+	}
+	return claim, nil
+}
+
+// awaitRestore shows the progress of the restore that a claim has asked for.
+func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
+	lastGood := time.Now()
+	for sleep.For(ctx, pollInterval) {
+		now, err := c.findClaim(ctx, claim.Namespace, claim.Name)
+		if err == nil && (now == nil || now.UID != claim.UID) {
+			return fmt.Errorf("PVC %s was deleted during the restore", claim.Name)
+		}
+		if err == nil {
+			if !volumebackup.IsRestoring(now) {
+				return nil
+			}
+			err = c.showRestore(now)
+		}
+		if err == nil {
+			lastGood = time.Now()
+		} else if time.Since(lastGood) > problemTimeout {
+			return fmt.Errorf("%w\nThe cluster keeps trying, and holt volume backups -n %s shows how far it is. To give up, run: kubectl delete pvc %s -n %[2]s",
+				err, claim.Namespace, claim.Name)
+		}
+	}
+	return fmt.Errorf("interrupted; the restore continues, and holt volume backups -n %s shows how far it is", claim.Namespace)
+}
+
+// showRestore returns an error if the restore is not making progress.
+func (c Cluster) showRestore(claim *corev1.PersistentVolumeClaim) error {
+	status := volumebackup.StatusOf(claim)
+	switch {
+	case status.Problem != "":
+		return errors.New(status.Problem)
+	case claim.Status.Phase != corev1.ClaimBound:
+		return fmt.Errorf("PVC %s has no volume yet; see holt why pvc/%[1]s -n %s", claim.Name, claim.Namespace)
+	case status == volumebackup.Status{}:
+		return errors.New("the leader has not begun the restore; see holt status")
+	}
+	c.Progress("restoring", status.RestoredBytes, status.TotalBytes)
+	return nil
+}
+
+// restoreInPlace gives the claim a new volume if its data is gone, as an import does.
+func (c Cluster) restoreInPlace(ctx context.Context, o Restore, backup backupapi.Backup) error {
+	claim, err := c.claimToFill(ctx, o.Namespace, o.Claim)
+	if apierrors.IsNotFound(err) {
+		return fmt.Errorf("PVC %s does not exist; to create it from the backup, leave out --in-place", o.Claim)
+	}
+	if err != nil {
+		return err
+	}
+	if claim.Annotations[transfer.IncompleteAnnotation] == "" { // otherwise its pods are only waiting
+		if err := c.checkUnused(ctx, o.Namespace, o.Claim); err != nil {
+			return err
+		}
+	}
+	question := fmt.Sprintf("This replaces all data in PVC %s/%s, so everything that was written after %s will be lost.\nType yes to continue: ",
+		o.Namespace, o.Claim, formatTime(backup.Taken))
+	if err := o.Confirm(question); err != nil {
+		return err
+	}
+	refill := Import{Node: o.Node, Overwrite: true}
+	if claim, err = c.replaceIfLost(ctx, claim, &refill); err != nil {
+		return err
+	}
+	if claim.Status.Phase == corev1.ClaimPending {
+		return c.restoreIntoEmptyClaim(ctx, o, claim, backup)
+	}
+	query := backupQuery(o.Namespace, backup)
+	query.Set(backupapi.ParamClaim, o.Claim)
+	_, err = c.run(ctx, backupapi.PathRestore, query, o.Claim)
+	return err
+}
+
+func (c Cluster) restoreIntoEmptyClaim(ctx context.Context, o Restore, claim *corev1.PersistentVolumeClaim, backup backupapi.Backup) error {
+	request := requestFor(backup)
+	previous, _ := volumebackup.RestoreOf(claim)
+	request.Retain = previous.Retain
+	annotations := map[string]any{volumebackup.WaitForNodesAnnotation: nil}
+	for key, value := range request.Annotations() {
+		annotations[key] = value
+	}
+	if claim.Annotations[selectednode.Annotation] == "" {
+		node, err := c.nodeForRestore(ctx, o, backup)
+		if err != nil {
+			return err
+		}
+		annotations[selectednode.Annotation] = node
+	}
+	if err := c.annotate(ctx, claim, annotations); err != nil {
+		return err
+	}
+	return c.awaitRestore(ctx, claim)
+}
