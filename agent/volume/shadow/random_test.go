@@ -139,13 +139,10 @@ func TestRandomChangesBetweenAndDuringPasses(t *testing.T) {
 						cancel()
 					}
 				}
-				var err error
-				if m.IntN(5) > 0 {
-					_, err = f.Update(ctx, f.source)
-				} else if _, err = f.Finish(ctx, f.source); errors.Is(err, ErrChanged) {
-					err = nil
-				}
-				if err != nil && !errors.Is(err, context.Canceled) {
+				final := m.IntN(5) == 0
+				_, err := f.run(ctx, f.source, final)
+				expected := errors.Is(err, context.Canceled) || final && errors.Is(err, ErrChanged)
+				if err != nil && !expected {
 					t.Fatal(err)
 				}
 				cancel()
