@@ -33,8 +33,8 @@ type Config struct {
 	// ClusterRecord is a file outside DataDir that records which cluster the server belongs to. While the file exists, the
 	// server does not create a new cluster. If it is empty, the server keeps no record. It has no flag.
 	ClusterRecord string
-	// IgnoredListeners is only for Restore. It lists addresses of the backup's servers, as IP:PORT, at which some other
-	// program accepts connections.
+	// IgnoredListeners is only for Restore and RestoreLocation. It lists addresses of the backup's servers, as IP:PORT, at
+	// which some other program accepts connections.
 	IgnoredListeners []string
 	// Bind is the address at which clients and other nodes reach the server.
 	Bind netip.Addr

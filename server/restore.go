@@ -55,6 +55,11 @@ type Restored struct {
 //
 // If Restore crashes, the directory has no state, and Restore can be repeated. Run refuses to start from such a directory.
 func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring) (Restored, error) {
+	return restoreFile(ctx, c, file, keys, func(*restore, backup.Header) error { return nil })
+}
+
+// restoreFile is Restore with a step that may reject or change the loaded state before it is written.
+func restoreFile(ctx context.Context, c Config, file io.Reader, keys encryption.Ring, prepare func(*restore, backup.Header) error) (Restored, error) {
 	fillForRestore(&c)
 	if err := checkEmpty(&c); err != nil { // check first: locking would create a file in an unrelated directory
 		return Restored{}, err
@@ -88,6 +93,9 @@ func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring
 	}
 	done := Restored{Backup: f.Header, OldServers: oldServers(r.store.View())}
 	if err := r.checkGone(ctx, done.OldServers); err != nil {
+		return Restored{}, err
+	}
+	if err := prepare(&r, f.Header); err != nil {
 		return Restored{}, err
 	}
 	if err := r.write(keys); err != nil {
@@ -150,7 +158,7 @@ func checkRestoreFinished(c *Config) error {
 	if err != nil {
 		return fmt.Errorf("check for an interrupted restore: %w", err)
 	}
-	return fmt.Errorf("the restore into %s was interrupted: run holt server restore again", c.DataDir)
+	return fmt.Errorf("the restore into %s was interrupted: run holt server restore again, or repeat the command that had --restore", c.DataDir)
 }
 
 // restore is the state of a backup on its way into a data directory.
@@ -160,6 +168,8 @@ type restore struct {
 	store    *fsm.Store
 	cluster  clusterkeys.Cluster
 	identity pki.Identity
+	// origin is set for a restore from a location.
+	origin *restoreOrigin
 }
 
 // load reads and verifies the backup, and issues the server's certificate.
@@ -280,6 +290,11 @@ func (r *restore) write(keys encryption.Ring) error {
 	}
 	if err := consensus.Seed(raftConfig, r.store.View()); err != nil {
 		return err
+	}
+	if r.origin != nil {
+		if err := r.origin.write(unfinished); err != nil {
+			return err
+		}
 	}
 	if err := c.saveCredentials(r.identity, r.cluster.Gossip); err != nil {
 		return err

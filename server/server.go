@@ -49,6 +49,7 @@ type service = func(context.Context)
 
 // Run runs a server until ctx is canceled.
 func Run(ctx context.Context, cfg Config) error {
+	useRestoredRanges(&cfg)
 	if err := cfg.validate(); err != nil {
 		return err
 	}

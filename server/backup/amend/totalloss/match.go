@@ -59,6 +59,11 @@ type Plan struct {
 	Nodes int
 }
 
+// RestoresVolumes reports whether any claim gets a backup.
+func (p Plan) RestoresVolumes() bool {
+	return slices.ContainsFunc(p.Claims, func(claim Claim) bool { return claim.Outcome == Restore })
+}
+
 // Sources are the backups that a restore can choose from.
 type Sources struct {
 	Catalog *catalog.Contents
