@@ -22,11 +22,13 @@ import (
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/upgrade"
+	"github.com/holt-project/holt/server"
 )
 
 func newInstall() *cobra.Command {
 	var tokenFile string
 	var skipCheck bool
+	var restore locationRestoreFlags
 	i := install.Installer{Program: "/proc/self/exe", Settings: map[string]any{}, IsOwnToken: join.IsOwnToken}
 	cmd := &cobra.Command{
 		Use:   "install",
@@ -40,17 +42,26 @@ configuration and its containers.
 The manifests that you pass with --apply are checked before the installation, and applied once when the server
 is ready. That flag is not saved.
 
+After the loss of every machine, --restore brings the cluster and its volumes back from --backup-to. That flag
+is not saved either, and the command is safe to repeat.
+
 You can also pass any other flag of holt server or holt agent. These flags are saved in /etc/holt, so use
 absolute paths in them.`,
 		Example: `  # Start a new cluster.
   sudo holt install
 
   # Join an existing cluster.
-  sudo holt install --join https://10.0.0.10:6443 --token-file agent-token`,
+  sudo holt install --join https://10.0.0.10:6443 --token-file agent-token
+
+  # Restore a cluster that has lost every machine.
+  sudo holt install --backup-to /mnt/backups --restore keyring.json`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if cmd.Flags().Changed("apply-timeout") && (len(i.Apply) == 0 || i.ApplyTimeout < 0) {
 				return errors.New("--apply-timeout needs --apply, and must be a duration such as 10m")
+			}
+			if err := restore.check(cmd); err != nil {
+				return err
 			}
 			if os.Geteuid() != 0 {
 				return errors.New("holt install needs root; run it with sudo")
@@ -64,6 +75,9 @@ absolute paths in them.`,
 			i.LinkKubectl = kubectlIsMissing && kubectl.Embedded()
 			i.Out = cmd.OutOrStdout()
 			i.Check = func(services []install.Service) error { return checkInstall(cmd, services, skipCheck) }
+			if restore.keysFile != "" {
+				i.Restore = func(s install.Service) error { return restoreForService(cmd, &restore, s) }
+			}
 			i.Command = func(ctx context.Context, name string, args ...string) ([]byte, error) {
 				return exec.CommandContext(ctx, name, args...).CombinedOutput()
 			}
@@ -96,8 +110,37 @@ absolute paths in them.`,
 			i.UpgradeKeys = append(i.UpgradeKeys, keys...)
 			return nil
 		})
+	restore.add(cmd) // addSettings skips flags that exist, so these are not saved
 	addSettings(cmd.Flags(), i.Settings)
 	return cmd
+}
+
+// restoreForService restores into the data directory of a server that is about to be installed. It runs in this process, so
+// that its progress and errors appear on the terminal.
+func restoreForService(cmd *cobra.Command, restore *locationRestoreFlags, s install.Service) error {
+	serverCommand := newServerCommand(func(c server.Config) error {
+		c.ClusterRecord = "" // the server writes it, after holt install has created and recorded /etc/holt
+		c.Log = warningLogger(cmd)
+		return restore.run(cmd, c)
+	})
+	if err := setFlags(serverCommand, s.Config); err != nil {
+		return fmt.Errorf("the server's settings: %w", err)
+	}
+	return serverCommand.RunE(serverCommand, nil)
+}
+
+// setFlags sets flags from the keys of a configuration, which checkInstall has accepted.
+func setFlags(cmd *cobra.Command, config map[string]any) error {
+	for key, value := range config {
+		text, err := flagText(value)
+		if err == nil {
+			err = setFlag(cmd.Flag(key), text)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", key, err)
+		}
+	}
+	return nil
 }
 
 // addSettings adds the flags of holt server and holt agent to flags. Their values are stored in settings, in the form that
@@ -130,7 +173,7 @@ func addSettings(flags *pflag.FlagSet, settings map[string]any) {
 		})
 		added := flags.Lookup(f.Name)
 		added.NoOptDefVal = f.NoOptDefVal
-		added.Hidden = f.Name != "join" && f.Name != "virtual-ip"
+		added.Hidden = f.Name != "join" && f.Name != "virtual-ip" && f.Name != "backup-to"
 	}
 	newServer().Flags().VisitAll(add)
 	newAgent().Flags().VisitAll(add)

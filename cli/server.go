@@ -22,8 +22,13 @@ import (
 	"github.com/holt-project/holt/server/console/port"
 )
 
-func newServer() *cobra.Command {
+func newServer() *cobra.Command { return newServerCommand(nil) }
+
+// newServerCommand returns holt server. If instead is not nil, the command passes its configuration to that function, and
+// runs no server.
+func newServerCommand(instead func(server.Config) error) *cobra.Command {
 	var c server.Config
+	var restore locationRestoreFlags
 	var n nodeFlags
 	var agentConfig string
 	var balancers balancerFlags
@@ -37,16 +42,27 @@ Without --join, a server with an empty data directory starts a new cluster. It w
 directory, along with server-token and agent-token, which other servers and agents use to join. A server that has
 belonged to a cluster, according to /etc/holt/server.cluster, refuses to start a new one.
 
-With --agent, the machine also runs pods. Three such machines make a highly available cluster.`,
+With --agent, the machine also runs pods. Three such machines make a highly available cluster.
+
+After the loss of every machine, --restore brings the cluster and its volumes back from --backup-to, and the
+server then runs as usual. The command is safe to repeat, because the flag has no effect after that.`,
 		Example: `  # Start a new cluster.
   sudo holt server --agent
 
   # Add a server to it.
-  sudo holt server --agent --join https://10.0.0.11:6443 --token-file server-token`,
+  sudo holt server --agent --join https://10.0.0.11:6443 --token-file server-token
+
+  # Restore a cluster that has lost every machine.
+  sudo holt server --agent --backup-to /mnt/backups --restore keyring.json`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			onCommandLine := restore.keysFile != ""
 			if err := n.load(cmd); err != nil {
 				return err
+			}
+			if restore.keysFile != "" && !onCommandLine {
+				return errors.New("remove the key restore from the configuration file, where it could later create a second cluster, " +
+					"and pass --restore on the command line")
 			}
 			if err := setServerAddresses(cmd, &n, &c); err != nil {
 				return err
@@ -65,11 +81,17 @@ With --agent, the machine also runs pods. Three such machines make a highly avai
 			if err := balancers.apply(&c); err != nil {
 				return err
 			}
+			if agentConfig != "" && !withAgent {
+				return errors.New("--agent-config needs --agent")
+			}
+			if instead != nil {
+				return instead(c)
+			}
+			if err := restore.run(cmd, c); err != nil {
+				return err
+			}
 			if withAgent {
 				return n.runServerWithAgent(cmd.Context(), c, agentConfig)
-			}
-			if agentConfig != "" {
-				return errors.New("--agent-config needs --agent")
 			}
 			return n.runServer(cmd.Context(), c)
 		},
@@ -110,6 +132,7 @@ With --agent, the machine also runs pods. Three such machines make a highly avai
 	f.StringVar(&c.SnapshotS3, "snapshot-s3", "", "s3://BUCKET/PREFIX to copy scheduled backups to; --backup-to includes this")
 	f.IntVar(&c.SnapshotS3Keep, "snapshot-s3-keep", server.DefaultSnapshotS3Keep, "number of this server's backups to keep in --backup-to or --snapshot-s3")
 	addVolumeBackups(cmd, &c)
+	restore.add(cmd)
 	s3Flags(cmd, &c.S3)
 	addImages(cmd, &c)
 	balancers.add(cmd)

@@ -4,6 +4,7 @@
 #   ./install.sh                                              the first machine, or an upgrade
 #   ./install.sh --join https://HOST:6443 --token-file FILE   a further machine
 #   ./install.sh --apply DIR                                  a server that starts with these manifests
+#   ./install.sh --backup-to LOCATION --restore KEYS-FILE     the first machine, after the loss of all machines
 set -eu
 here=$(dirname -- "$(readlink -f -- "$0")")
 

@@ -5,5 +5,7 @@
 // The network namespace has only a loopback interface, and the servers run no controllers. Their directories are on a tmpfs
 // that only the child sees. The child dies with its parent, so the kernel removes everything, also after SIGKILL.
 //
+// The backups of volumes and images are read outside the namespaces, by server.DataCheck. Report.AddData adds the result.
+//
 // Any number of drills may run at once, also beside a real server.
 package drill

@@ -36,6 +36,15 @@ type Report struct {
 	// LeftOut counts the records of volumes that were being erased, which no restore brings back.
 	LeftOut  int      `json:"leftOut,omitempty"`
 	Problems []string `json:"problems,omitempty"`
+
+	// File is the backup's path or address, and Skipped explains why the newer ones in its location were not used.
+	File    string   `json:"file,omitempty"`
+	Skipped []string `json:"skipped,omitempty"`
+	// Volumes and Images are present if they were checked. Their failures are in Problems too.
+	Volumes []server.CheckedVolume `json:"volumes,omitzero"`
+	Images  *server.CheckedImages  `json:"images,omitempty"`
+
+	dataProblems int
 }
 
 // readBackup decodes every object of the file.
@@ -114,13 +123,21 @@ func (r *Report) Print(out io.Writer) error {
 		fmt.Fprintf(w, "%s\t%d\n", resource, r.Read[resource])
 		read += r.Read[resource]
 	}
-	fmt.Fprintf(w, "\nThe backup taken at %s (revision %d) was restored in %.1f s.\n", r.Backup.Created.Format(time.RFC3339), r.Backup.Revision, r.RestoreSeconds)
+	r.printVolumes(w)
+	fmt.Fprintln(w)
+	for _, reason := range r.Skipped {
+		fmt.Fprintln(w, "Warning: skipped a newer backup:", reason)
+	}
+	fmt.Fprintf(w, "The backup taken at %s (revision %d) was restored in %.1f s.\n", r.Backup.Created.Format(time.RFC3339), r.Backup.Revision, r.RestoreSeconds)
 	fmt.Fprintf(w, "%d of %d objects were read back. %d belong to the old cluster's identity, so a restore skips them.\n", read, r.Backup.Objects, r.Identity)
 	if r.Unserved > 0 {
 		fmt.Fprintf(w, "%d custom objects were decoded but not read back, because their API version is not served.\n", r.Unserved)
 	}
 	if r.LeftOut > 0 {
 		fmt.Fprintf(w, "%d objects belong to volumes that were being erased, so a restore leaves them out.\n", r.LeftOut)
+	}
+	if r.Images != nil {
+		fmt.Fprintf(w, "%d of %d files of pushed images are intact (%s).\n", r.Images.Intact, r.Images.Files, formatBytes(r.Images.Bytes))
 	}
 	for _, problem := range r.Problems {
 		fmt.Fprintln(w, "Problem:", problem)

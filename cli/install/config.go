@@ -101,6 +101,9 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 	}
 	if len(services) == 0 {
 		for _, role := range []string{pki.RoleServer, pki.RoleAgent} {
+			if role == pki.RoleServer && i.Restore != nil {
+				continue // the data may be from an interrupted install, and Restore rejects any other
+			}
 			// trust is empty for an identity that cannot be loaded, so that counts as never having run.
 			if (Service{Role: role}).trust(i.Root).ClusterID() != "" {
 				return nil, nil, fmt.Errorf("holt %s has run on this machine without a systemd unit; to keep its data, stop it "+
@@ -125,6 +128,9 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 		config["token-file"] = tokenFile
 		writes = append(writes, file{path: tokenFile, content: []byte(token.String() + "\n"), mode: 0o600})
 	}
+	if err := i.checkRestore(s.Role, config); err != nil {
+		return nil, nil, err
+	}
 	if err := i.checkJoin(ctx, *s, config, token); err != nil {
 		return nil, nil, err
 	}
@@ -141,6 +147,27 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 
 // resetAdvice ends the messages whose last resort is a reset.
 const resetAdvice = "to start over, run holt reset --dry-run to see which state, keys and volumes a reset would delete"
+
+// checkRestore rejects a restore whose result the service would not run.
+func (i *Installer) checkRestore(role string, config map[string]any) error {
+	switch {
+	case i.Restore == nil:
+		return nil
+	case i.Token != "" || i.Settings["join"] != nil:
+		return errors.New("--restore cannot be used with --join or a token: restore the first machine, and then join the others without --restore")
+	case role != pki.RoleServer:
+		return errors.New("--restore needs a server, but this machine is an agent; " + resetAdvice)
+	case config["join"] != nil:
+		return fmt.Errorf("--restore cannot be used on a server that joins others: remove the key join from %s", configFile(role))
+	}
+	// The restore runs in the user's directory, but the service runs in /.
+	for _, key := range []string{"data-dir", "keyring", "s3-credentials-file", "s3-ca-file"} {
+		if file, ok := config[key].(string); ok && file != "" && !path.IsAbs(file) {
+			return fmt.Errorf("--%s %s: use an absolute path, because the setting is saved for the service", key, file)
+		}
+	}
+	return nil
+}
 
 // checkJoin rejects a new configuration with which the service would not enter the cluster that the user means.
 // A service whose identity cannot be loaded counts as not having joined.

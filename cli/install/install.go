@@ -45,6 +45,8 @@ type Installer struct {
 	ApplyTimeout time.Duration
 	// Check may reject the services before anything is written.
 	Check func([]Service) error
+	// Restore, unless it is nil, fills the server's data directory from a backup. It does nothing if it has done so before.
+	Restore func(Service) error
 	// IsOwnToken asks the servers whether the token is from the identity's cluster, whose CA may have been rotated since.
 	IsOwnToken func(ctx context.Context, servers []string, id pki.Identity, token pki.Token) bool
 	// Command runs systemctl or journalctl, and returns all of its output.
@@ -85,6 +87,12 @@ func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 	}
 	if err := i.Check(services); err != nil {
 		return nil, err
+	}
+	// Restore before the unit is configured, because a server that starts on an empty directory creates a new cluster.
+	if i.Restore != nil {
+		if err := i.Restore(services[0]); err != nil {
+			return nil, err
+		}
 	}
 	changed, err := i.write(program, append(writes, configs...))
 	if err != nil {

@@ -1,0 +1,62 @@
+package drill
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/holt-project/holt/server"
+)
+
+// AddData adds the checks of volumes and images to the report.
+func (r *Report) AddData(data server.CheckedData) {
+	r.Volumes = data.Volumes
+	r.Images = data.Images
+	var problems []string
+	for _, volume := range data.Volumes {
+		if volume.Problem != "" {
+			problems = append(problems, fmt.Sprintf("PVC %s/%s: %s", volume.Namespace, volume.Claim, volume.Problem))
+		}
+	}
+	if data.Images != nil && data.Images.Problem != "" {
+		problems = append(problems, data.Images.Problem)
+	}
+	problems = append(problems, data.Problems...)
+	r.Problems = append(r.Problems, problems...)
+	r.dataProblems = len(problems)
+}
+
+// OnlyDataFailed reports whether the drill has problems, and all of them are with volumes or images.
+func (r *Report) OnlyDataFailed() bool {
+	return r.dataProblems > 0 && r.dataProblems == len(r.Problems)
+}
+
+// printVolumes writes a table, whose columns are separated by tabs.
+func (r *Report) printVolumes(w io.Writer) {
+	if r.Volumes == nil {
+		return
+	}
+	if len(r.Volumes) == 0 {
+		fmt.Fprintln(w, "\nThe backup has no PVCs.")
+		return
+	}
+	fmt.Fprintln(w, "\nNAMESPACE\tPVC\tBACKUP\tFILES\tSIZE\tRESULT")
+	for _, v := range r.Volumes {
+		backup := "none\t-\t-"
+		if !v.Taken.IsZero() {
+			backup = fmt.Sprintf("%s\t%d\t%s", v.Taken.Local().Format(time.RFC3339), v.Files, formatBytes(v.Bytes))
+		}
+		result := "intact"
+		switch {
+		case v.Problem != "":
+			result = "failed"
+		case v.Note != "":
+			result = "skipped: " + v.Note
+		case v.Dump:
+			result = "intact (the output of a backup command)"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", v.Namespace, v.Claim, backup, result)
+	}
+}
+
+func formatBytes(bytes int64) string { return fmt.Sprintf("%.1f MB", float64(bytes)/1e6) }

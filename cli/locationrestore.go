@@ -1,0 +1,182 @@
+//go:build linux
+
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holt-project/holt/cli/progress"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/server"
+)
+
+// backupChoiceFlags select backups in a location, for a restore or a drill.
+type backupChoiceFlags struct{ at, cluster string }
+
+func (b *backupChoiceFlags) add(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&b.at, "restore-at", "", "restore the newest backups that are not later than this `time`, such as \"2026-03-01 15:04\" or 3h (default: now)")
+	f.StringVar(&b.cluster, "restore-cluster", "", "`ID` of the cluster to restore, if the keys open several in the location")
+}
+
+// parse returns the choice without its keys.
+func (b *backupChoiceFlags) parse(bar *progress.Bar) (choice server.BackupChoice, err error) {
+	choice = server.BackupChoice{Cluster: b.cluster, Progress: bar.Show}
+	if b.at == "" {
+		return choice, nil
+	}
+	choice.At, err = parseTime(b.at, time.Now())
+	if err != nil {
+		return choice, fmt.Errorf("invalid --restore-at %q; %w", b.at, err)
+	}
+	return choice, nil
+}
+
+// locationRestoreFlags restore a cluster that has lost every machine, for holt server and holt install.
+type locationRestoreFlags struct {
+	keysFile         string
+	choice           backupChoiceFlags
+	ignoredListeners []string
+	ignoreUnreadable bool
+}
+
+func (r *locationRestoreFlags) add(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&r.keysFile, "restore", "",
+		"after the loss of every machine, restore the cluster from --backup-to with the keys in this `file` from holt keys export")
+	r.choice.add(cmd)
+	f.StringSliceVar(&r.ignoredListeners, "ignore-listener", nil,
+		"with --restore, the `IP:PORT` of an old server at which a program that is not one of the cluster's servers is listening")
+	f.BoolVar(&r.ignoreUnreadable, "ignore-unreadable-volumes", false, "with --restore, continue even if the keys do not open the backups of some volumes")
+}
+
+// check rejects flags that would otherwise create a new, empty cluster although the user has asked for a restore.
+func (r *locationRestoreFlags) check(cmd *cobra.Command) error {
+	if r.keysFile != "" {
+		return nil
+	}
+	if cmd.Flags().Changed("restore") {
+		return errors.New("--restore is empty; pass the file that holt keys export has printed")
+	}
+	for _, name := range []string{"restore-at", "restore-cluster", "ignore-listener", "ignore-unreadable-volumes"} {
+		if cmd.Flags().Changed(name) {
+			return fmt.Errorf("--%s needs --restore KEYS-FILE", name)
+		}
+	}
+	return nil
+}
+
+// run restores the server's data directory and prints a summary, if the flags ask for that.
+func (r *locationRestoreFlags) run(cmd *cobra.Command, c server.Config) error {
+	if err := r.check(cmd); err != nil || r.keysFile == "" {
+		return err
+	}
+	bar := progress.New(cmd.ErrOrStderr())
+	defer bar.End()
+	choice, err := r.choice.parse(bar)
+	if err != nil {
+		return err
+	}
+	c.IgnoredListeners = r.ignoredListeners
+	request := server.LocationRestore{BackupChoice: choice, ReadKeys: r.readKeys, IgnoreUnreadable: r.ignoreUnreadable}
+	restored, err := server.RestoreLocation(cmd.Context(), c, request)
+	if err != nil {
+		return err
+	}
+	bar.End()
+	return printRestoredLocation(cmd.OutOrStdout(), restored)
+}
+
+func (r *locationRestoreFlags) readKeys() (encryption.Ring, error) {
+	var ring encryption.Ring
+	if err := readJSONFile(r.keysFile, &ring); err != nil {
+		return ring, fmt.Errorf("--restore %s: %w; the file must contain the output of holt keys export", r.keysFile, err)
+	}
+	return ring, nil
+}
+
+func printRestoredLocation(out io.Writer, restored server.RestoredLocation) error {
+	created := restored.Created.Local().Format(time.RFC3339)
+	if restored.Repeated {
+		_, err := fmt.Fprintf(out, "The cluster has already been restored from the backup taken at %s, so --restore has no effect.\n", created)
+		return err
+	}
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	for _, warning := range restored.Warnings {
+		fmt.Fprintln(w, "Warning:", warning)
+	}
+	fmt.Fprintf(w, "Restored the cluster's state from the backup taken at %s (%s).\n", created, restored.Address)
+
+	outcomes := map[server.ClaimOutcome]bool{}
+	if len(restored.Claims) > 0 {
+		fmt.Fprintln(w, "\nNAMESPACE\tPVC\tBACKUP")
+	}
+	for _, claim := range restored.Claims {
+		outcomes[claim.Outcome] = true
+		fmt.Fprintf(w, "%s\t%s\t%s\n", claim.Namespace, claim.Name, describeClaimBackup(claim))
+	}
+	if len(restored.Others) > 0 {
+		fmt.Fprintln(w, "\nThese PVCs have backups, but were created after the state was saved, or deleted before. To restore one, run:")
+	}
+	for _, claim := range restored.Others {
+		fmt.Fprintf(w, "  holt volume restore %s -n %s\t# %s\n", claim.Name, claim.Namespace, describeClaimBackup(claim))
+	}
+
+	fmt.Fprintf(w, "\nNext:\n  %s\n", strings.Join(stepsAfterRestore(outcomes, restored.Nodes), "\n  "))
+	fmt.Fprintln(w, "Do not start the old servers with their old data, because they would form a second cluster.")
+	return w.Flush()
+}
+
+func describeClaimBackup(claim server.RestoredClaim) string {
+	switch claim.Outcome {
+	case server.ClaimLost:
+		return "none, so its data is lost"
+	case server.ClaimUnprovisioned:
+		return "none, and it had no volume yet"
+	case server.ClaimExternal:
+		return "none, because Holt does not back up this kind of volume"
+	}
+	text := claim.Taken.Local().Format(time.RFC3339)
+	if claim.Dump {
+		text += " (the output of a backup command, which you have to load yourself)"
+	}
+	if claim.Damaged {
+		text += " (its repository is damaged, so the restore may fail)"
+	}
+	return text
+}
+
+// stepsAfterRestore returns lines of advice, given the outcomes that any claim has.
+func stepsAfterRestore(outcomes map[server.ClaimOutcome]bool, oldNodes int) []string {
+	steps := []string{"Join the other machines, under any names. To get a token, run holt token create --role server, or --role agent."}
+	if outcomes[server.ClaimRestored] && oldNodes > 1 {
+		steps = append(steps, fmt.Sprintf("The volumes are restored once %d nodes are Ready, or once nodes have stopped joining. To begin at once, run:", oldNodes),
+			"  kubectl annotate pvc --all -A "+volumebackup.WaitForNodesAnnotation+"-")
+	}
+	if outcomes[server.ClaimRestored] {
+		steps = append(steps, "Each pod starts when its volumes are restored. To follow the progress, run: holt volume list")
+	}
+	if outcomes[server.ClaimLost] {
+		steps = append(steps, "The pods of a PVC whose data is lost do not start. Stop them, and then either fill the PVC from an archive,",
+			"or delete the PVC and create it again for an empty volume:",
+			"  holt volume import PVC FILE -n NAMESPACE --node NODE",
+			"  kubectl delete pvc PVC -n NAMESPACE")
+	}
+	if outcomes[server.ClaimUnprovisioned] {
+		steps = append(steps, "A PVC that had no volume yet may have got data since, so its pods do not start. To use it empty, run:",
+			"  kubectl annotate pvc PVC -n NAMESPACE "+transfer.IncompleteAnnotation+"-")
+	}
+	if outcomes[server.ClaimExternal] {
+		steps = append(steps, "Check the volumes that Holt does not back up. Their PVCs are unchanged, but data on the old machines is gone.")
+	}
+	return steps
+}

@@ -1,0 +1,55 @@
+//go:build linux
+
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/server"
+)
+
+func TestInstallDoesNotSaveTheFlagsOfARestore(t *testing.T) {
+	cmd := newInstall()
+	var restore locationRestoreFlags
+	testkit.Must(t, cmd.ParseFlags(strings.Fields("--restore keys.json --restore-at 3h")))
+	// A flag that addSettings has copied keeps its value in the settings, and not in itself.
+	for name, want := range map[string]string{"restore": "keys.json", "restore-at": "3h"} {
+		if got := cmd.Flag(name).Value.String(); got != want {
+			t.Errorf("--%s is %q", name, got)
+		}
+	}
+
+	for line, want := range map[string]string{"--restore=": "--restore is empty", "--restore-at 3h": "needs --restore"} {
+		cmd := newInstall()
+		testkit.Must(t, cmd.ParseFlags(strings.Fields(line)))
+		if err := restore.check(cmd); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", line, err, want)
+		}
+	}
+}
+
+func TestTheSummaryOfARestoreHasAStepForEachKindOfClaim(t *testing.T) {
+	taken := time.Date(2026, 3, 1, 15, 4, 5, 0, time.Local)
+	var out strings.Builder
+	testkit.Must(t, printRestoredLocation(&out, server.RestoredLocation{
+		Nodes:    3,
+		Warnings: []string{"skipped a newer backup"},
+		Claims: []server.RestoredClaim{
+			{Namespace: "shop", Name: "db", Outcome: server.ClaimRestored, Taken: taken},
+			{Namespace: "shop", Name: "cache", Outcome: server.ClaimLost},
+			{Namespace: "shop", Name: "new", Outcome: server.ClaimUnprovisioned},
+		},
+		Others: []server.RestoredClaim{{Namespace: "blog", Name: "uploads", Taken: taken}},
+	}))
+	text := strings.Join(strings.Fields(out.String()), " ")
+	for _, want := range []string{"Warning: skipped a newer backup", "shop db " + taken.Format(time.RFC3339), "shop cache none", "once 3 nodes are Ready",
+		"holt volume import PVC", "volumes.holt.dev/incomplete-", "holt volume restore uploads -n blog"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is missing from:\n%s", want, &out)
+		}
+	}
+}
