@@ -93,6 +93,6 @@ COMPARE ?=
 compare: build peers ## the API's answers against those of kube-apiserver; COMPARE="-kinds Pod -seed 2" selects
 	go run ./e2e/compare $(COMPARE)
 
-e2e-volume-backups: build images kubectl restic minio test-packages ## the page on backups of volumes, with restic and MinIO
+e2e-volume-backups: build images kubectl restic minio test-packages ## the page on backing up CSI and NFS volumes, with restic and MinIO
 	$(call install,restic busybox-static)
-	HOLT_MINIO=$(CURDIR)/bin/minio $(E2E) -v -run '^TestVolumeBackupsPage$$' ./e2e
+	HOLT_MINIO=$(CURDIR)/bin/minio $(E2E) -v -run '^TestResticJobsPage$$' ./e2e

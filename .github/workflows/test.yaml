@@ -32,6 +32,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
+      - uses: mamba-org/setup-micromamba@v2 # for MinIO
       - run: sudo --preserve-env=HOME env "PATH=$PATH" .ci/run
       - name: Let the job save Go's caches
         if: always()
@@ -52,8 +53,8 @@ jobs:
       - id: list
         run: |
           names=$(go run ./e2e/gates names)
-          # The virtual machines are made from the host's mirror of Debian, and the backups of volumes need MinIO.
-          names=$(jq -c 'map(select(test("^(vm|vagrant|e2e-volume-backups)") | not))' <<<"$names")
+          # The virtual machines are made from the host's mirror of Debian.
+          names=$(jq -c 'map(select(test("^(vm|vagrant)") | not))' <<<"$names")
           echo "names=$names" >>"$GITHUB_OUTPUT"
 
   nightly:
@@ -74,4 +75,5 @@ jobs:
         with:
           go-version-file: go.mod
           cache: false
+      - uses: mamba-org/setup-micromamba@v2 # for MinIO
       - run: sudo env "PATH=$PATH" make gate GATE="$GATE"

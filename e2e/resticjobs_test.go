@@ -60,14 +60,14 @@ spec:
   volumes: [{name: data, persistentVolumeClaim: {claimName: %[1]s}}]
 `
 
-// TestVolumeBackupsPage takes two backups of a volume in use, and replaces the volume with an empty one. The CronJob rejects
+// TestResticJobsPage takes two backups of a volume in use, and replaces the volume with an empty one. The CronJob rejects
 // that, but backs it up once it has a file, so the restore must not use the latest backup.
-func TestVolumeBackupsPage(t *testing.T) {
+func TestResticJobsPage(t *testing.T) {
 	testkit.Gate(t, "e2e-volume-backups")
 	minio := os.Getenv("HOLT_MINIO")
 	sideBySide(t, long)
 	c := ownClusterOf(t, withRestic(t, minio), harness.Size{Servers: 1, Agents: 2})
-	page := openPage(t, c, "operate/volume-backups.md")
+	page := openPage(t, c, "operate/restic-jobs.md")
 	apply := func(manifest string) {
 		file := filepath.Join(t.TempDir(), "manifest.yaml")
 		local := strings.NewReplacer("restic/restic:0.14.0", resticImage, "https://s3.example.com", "http://s3:9000")
