@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -128,7 +129,14 @@ func printRestoredLocation(out io.Writer, restored server.RestoredLocation) erro
 		fmt.Fprintln(w, "\nThese PVCs have backups, but were created after the state was saved, or deleted before. To restore one, run:")
 	}
 	for _, claim := range restored.Others {
-		fmt.Fprintf(w, "  holt volume restore %s -n %s\t# %s\n", claim.Name, claim.Namespace, describeClaimBackup(claim))
+		command := fmt.Sprintf("holt volume restore %s -n %s", claim.Name, claim.Namespace)
+		isNamesake := func(other server.RestoredClaim) bool {
+			return other.Namespace == claim.Namespace && other.Name == claim.Name
+		}
+		if slices.ContainsFunc(restored.Claims, isNamesake) {
+			command += " --backup " + claim.Backup + " --to NEW-PVC"
+		}
+		fmt.Fprintf(w, "  %s\t# %s\n", command, describeClaimBackup(claim))
 	}
 
 	fmt.Fprintf(w, "\nNext:\n  %s\n", strings.Join(stepsAfterRestore(outcomes, restored.Nodes), "\n  "))

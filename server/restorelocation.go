@@ -56,7 +56,8 @@ type RestoredLocation struct {
 type RestoredClaim struct {
 	Namespace, Name string
 	Outcome         ClaimOutcome
-	// Taken, Dump and Damaged describe the backup, if there is one.
+	// Backup is the ID of the backup, if there is one. The remaining fields describe it.
+	Backup        string
 	Taken         time.Time
 	Dump, Damaged bool
 }
@@ -175,7 +176,8 @@ func (request LocationRestore) checkKeys(ctx context.Context, store volumes.Stor
 
 func (r *RestoredLocation) describe(plan totalloss.Plan) {
 	withBackup := func(namespace, name string, outcome ClaimOutcome, entry catalog.Entry) RestoredClaim {
-		return RestoredClaim{Namespace: namespace, Name: name, Outcome: outcome, Taken: entry.Backup.Taken, Dump: entry.Volume.Dump, Damaged: entry.Damaged}
+		return RestoredClaim{Namespace: namespace, Name: name, Outcome: outcome,
+			Backup: entry.Backup.ID, Taken: entry.Backup.Taken, Dump: entry.Volume.Dump, Damaged: entry.Damaged}
 	}
 	r.Nodes = plan.Nodes
 	for _, claim := range plan.Claims {

@@ -118,7 +118,7 @@ func (b *backedUpCluster) backUp(claim *corev1.PersistentVolumeClaim) string {
 	entry := catalog.Backup{ID: catalog.NewID(), Taken: time.Now(), Namespace: "default", NamespaceUID: namespace.UID, Volumes: []catalog.Volume{
 		{Name: name, Claim: claim.Name, ClaimUID: claim.UID, Spec: claim.Spec, Repository: name, Snapshot: summary.Snapshot}}}
 	testkit.Must(t, store.Catalog.UpdateRepository(ctx, name, func(r *catalog.Repository) { r.Keys[key.ID] = keyFile }))
-	testkit.Must(t, store.Catalog.Add(ctx, entry))
+	testkit.Must(t, store.Catalog.Add(ctx, &entry))
 	return entry.ID
 }
 
@@ -156,7 +156,7 @@ func TestRestoreAfterTheLossOfEveryMachine(t *testing.T) {
 	next.SnapshotInterval = time.Hour
 	next.SnapshotKeep = 1
 	next.SnapshotS3Keep = 1
-	next.VolumeBackups = volumes.DefaultPolicy
+	next.VolumeBackups = volumebackup.DefaultPolicy
 	next.ServiceCIDR = netip.PrefixFrom(next.Bind, 24).Masked() // invalid, but the backup's ranges replace it
 	with := func(keys encryption.Ring) server.LocationRestore {
 		return server.LocationRestore{ReadKeys: func() (encryption.Ring, error) { return keys, nil }}
