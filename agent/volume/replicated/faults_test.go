@@ -508,8 +508,6 @@ func (p *process) Used(string) (used bool) {
 	return used
 }
 
-func (p *process) OnlyBorrowed(string) bool { return false }
-
 func (p *process) Abort(string) error {
 	return p.alive(func() {
 		p.waits = false

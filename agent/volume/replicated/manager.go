@@ -43,8 +43,6 @@ type API interface {
 type Images interface {
 	ImagePath(name string) string
 	Used(name string) bool
-	// OnlyBorrowed reports whether the volume's only users are readers that can be interrupted at any time.
-	OnlyBorrowed(name string) bool
 	// Abort kills the pods that use a volume.
 	Abort(name string) error
 }

@@ -18,8 +18,6 @@ type view struct {
 	linkChanged bool
 	// usedHere is true if a pod or a command on this node is using the volume or waiting for it.
 	usedHere bool
-	// onlyBorrowed is true if the only user is a backup, which gives the volume up as soon as another node becomes the primary.
-	onlyBorrowed bool
 }
 
 // meets reports whether a status proves that a copy has met its peer (rules 6 and 7). If the peer is a primary, a connection
@@ -118,9 +116,7 @@ func (v view) report() copies.Spec {
 	}
 	own.Waiting = own.State == copies.Current && k.Connection != drbd.Down && !k.Linked() && !k.Primary && !v.trusted()
 	if next.Mirror.Primary == v.node {
-		// The leader waits for a primary that is InUse, so a backup sets that only until the device is promoted.
-		givesWay := v.onlyBorrowed && k.Primary
-		next.Mirror.InUse = (v.usedHere || k.Primary) && !givesWay
+		next.Mirror.InUse = v.usedHere || k.Primary
 		next.Mirror.LossAccepted = next.Mirror.LossAccepted && !v.hadAllWrites()
 	}
 	return next

@@ -25,7 +25,7 @@ func (v *volume) look(record *copies.VolumeCopies) (situation, error) {
 	var saved note
 	v.locked(func() { saved = v.note })
 	s := situation{
-		view:     view{node: v.m.cfg.Node, usedHere: v.m.Images.Used(v.name), onlyBorrowed: v.m.Images.OnlyBorrowed(v.name)},
+		view:     view{node: v.m.cfg.Node, usedHere: v.m.Images.Used(v.name)},
 		record:   record,
 		resource: drbd.Resource{Minor: saved.Minor, Image: v.m.Images.ImagePath(v.name)},
 	}

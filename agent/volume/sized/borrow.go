@@ -205,8 +205,8 @@ func (v *volume) isBorrowed() bool {
 	return false
 }
 
-// OnlyBorrowed reports whether a volume has borrowers, but neither a pod nor a holder.
-func (m *Manager) OnlyBorrowed(name string) bool {
+// onlyBorrowed reports whether a volume has borrowers, but neither a pod nor a holder.
+func (m *Manager) onlyBorrowed(name string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	v := m.volumes[name]
@@ -215,7 +215,7 @@ func (m *Manager) OnlyBorrowed(name string) bool {
 
 // takeBack closes the volume if only borrowers keep it open. The caller holds the turn.
 func (v *volume) takeBack(ctx context.Context, cause error) error {
-	if !v.m.OnlyBorrowed(v.name) {
+	if !v.m.onlyBorrowed(v.name) {
 		return nil
 	}
 	v.locked(func() { v.recall(cause) })
