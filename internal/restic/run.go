@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/holt-project/holt/internal/restic/program"
 )
@@ -22,9 +21,6 @@ const (
 	socketName    = "socket"
 	repositoryURL = "rest:http+unix:///proc/self/fd/3/" + socketName + ":/"
 )
-
-// stopTimeout is how long Run waits for its copying of Stdin and Stdout after restic has exited.
-const stopTimeout = 2 * time.Second
 
 // Runner runs restic.
 type Runner struct {
@@ -67,7 +63,8 @@ func (r Runner) Clean() error { return os.RemoveAll(r.TempDir) }
 // IsID reports whether text is the full ID of a snapshot, or the name of another one of restic's files.
 func IsID(text string) bool { return len(text) == 64 && strings.Trim(text, "0123456789abcdef") == "" }
 
-// Run waits until restic has exited. If restic itself has failed, the error is an *ExitError, and the Summary is still valid.
+// Run waits until restic has exited, and Stdout has taken all of its output. If restic itself has failed, the error is an
+// *ExitError, and the Summary is still valid.
 func (r Runner) Run(ctx context.Context, c Command) (Summary, error) {
 	path, err := program.Find(ctx, r.ProgramDir)
 	if err != nil {
@@ -90,7 +87,6 @@ func (r Runner) Run(ctx context.Context, c Command) (Summary, error) {
 	cmd.Env = c.environment(temp.Name())
 	cmd.Dir = c.Dir
 	cmd.ExtraFiles = []*os.File{temp}
-	cmd.WaitDelay = stopTimeout
 	cmd.Stdin = c.Stdin
 	cmd.Stdout = c.Stdout
 	if c.Stdout == nil {
