@@ -72,6 +72,7 @@ func (c *Catalog) Load(ctx context.Context) error {
 	}
 	contents := NewContents(next.backups, next.repositories)
 	contents.Unreadable = next.unreadable
+	slices.SortFunc(contents.Unreadable, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
 	c.loaded = next.files
 	c.contents.Store(contents)
 	return nil
@@ -233,6 +234,9 @@ func (c *Catalog) write(ctx context.Context, name string, value record) error {
 	data, err := json.Marshal(value)
 	if err != nil {
 		return err
+	}
+	if len(data) >= maxFileSize {
+		return fmt.Errorf("cannot write %s: it would have %d bytes, and the limit is %d", c.dir.Address(name), len(data), maxFileSize)
 	}
 	delete(c.loaded, name)
 	return c.dir.Write(ctx, name, append(data, '\n'))
