@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,6 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/restic"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/backup/volumes/repository"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -30,7 +32,7 @@ const maxUpdate = 1 << 20
 type job struct {
 	term     *term
 	ctx      context.Context
-	cancel   context.CancelFunc
+	cancel   context.CancelCauseFunc
 	node     *corev1.Node
 	sessions []*nodeSession
 	// captured is when the agent reported the instant of a backup, or else when the job began.
@@ -52,9 +54,9 @@ func (t *term) newJob(ctx context.Context, on target) (*job, error) {
 	case node == nil:
 		return nil, fmt.Errorf("no node has an up-to-date copy of the volume; see holt why pvc/%s -n %s", on.claim.Name, on.claim.Namespace)
 	case !podrules.NodeReady(node):
-		return nil, fmt.Errorf("the volume's node %s is not Ready; see holt why node/%[1]s", node.Name)
+		return nil, errNotReady(node.Name)
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
 	return &job{term: t, ctx: ctx, cancel: cancel, node: node, captured: time.Now()}, nil
 }
 
@@ -69,7 +71,7 @@ func (j *job) open(name string, credentials restic.Credentials, access repositor
 
 // close ends the node's access, and cancels its requests.
 func (j *job) close() {
-	j.cancel()
+	j.cancel(nil)
 	for _, s := range j.sessions {
 		j.term.sessions.Delete(s.id)
 	}
@@ -77,9 +79,14 @@ func (j *job) close() {
 
 // run sends the job to the agent and waits for its result. If the location has failed, that is reported as the cause.
 func (j *job) run(path string, request any, progress progressFunc) (volumebackup.Result, error) {
+	stop := j.watchNode()
 	result, err := j.follow(path, request, progress)
+	stop()
 	if err == nil {
 		return result, nil
+	}
+	if j.ctx.Err() != nil {
+		return result, context.Cause(j.ctx)
 	}
 	for _, s := range j.sessions {
 		if failure := s.Failure(); failure != nil {
@@ -92,6 +99,28 @@ func (j *job) run(path string, request any, progress progressFunc) (volumebackup
 		}
 	}
 	return result, err
+}
+
+// watchNode cancels the job if its node stops being Ready before stop is called. An agent that hangs keeps its connection
+// open, so its job would otherwise hold the turns of its volumes forever.
+func (j *job) watchNode() (stop func()) {
+	ctx, cancel := context.WithCancel(j.ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for sleep.For(ctx, tick) {
+			if node := volumeutil.Node(j.term.State.View(), j.node.Name); node == nil || !podrules.NodeReady(node) {
+				j.cancel(errNotReady(j.node.Name))
+			}
+		}
+	})
+	return func() {
+		cancel()
+		watcher.Wait()
+	}
+}
+
+func errNotReady(node string) error {
+	return fmt.Errorf("the volume's node %s is not Ready; see holt why node/%[1]s", node)
 }
 
 func (j *job) follow(path string, request any, progress progressFunc) (volumebackup.Result, error) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/backoff"
+	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/backup/volumes/repository"
@@ -21,6 +22,9 @@ import (
 const (
 	maxBackups        = 4
 	maxBackupsPerNode = 2
+	// longBackup is the time after which a backup counts only against its own namespace. A tenant's backup command may run for
+	// hours, and must not keep the claims of others from being backed up.
+	longBackup = 15 * time.Minute
 )
 
 // The delays before a failed backup is tried again. No delay is longer than the interval.
@@ -31,6 +35,12 @@ var (
 	unprotectedRetries = backoff.Policy{First: 30 * time.Second, Max: 2 * time.Minute}
 )
 
+// runningBackup is a scheduled backup.
+type runningBackup struct {
+	node, namespace string
+	began           time.Time
+}
+
 // progressFunc receives the progress of an operation.
 type progressFunc func(volumebackup.Progress)
 
@@ -38,7 +48,8 @@ type progressFunc func(volumebackup.Progress)
 func (t *term) startBackups(ctx context.Context, v fsm.View) {
 	contents := t.store.Catalog.Contents()
 	for _, due := range t.dueTargets(v, contents, time.Now()) {
-		if !t.mayStartOn(due.node) {
+		running := &runningBackup{node: due.node, namespace: due.claim.Namespace, began: time.Now()}
+		if !t.hasRoomFor(running) {
 			continue
 		}
 		members := groupOf(v, contents, due)
@@ -46,9 +57,13 @@ func (t *term) startBackups(ctx context.Context, v fsm.View) {
 		if holder != nil {
 			continue
 		}
-		t.countScheduled(due.node, 1)
+		if !t.isStillDue(due) {
+			release()
+			continue
+		}
+		finished := t.addScheduled(running)
 		t.workers.Go(func() {
-			defer t.countScheduled(due.node, -1)
+			defer finished()
 			defer release()
 			_, _ = t.backUp(ctx, members, func(volumebackup.Progress) {}) // backUp records the outcome
 		})
@@ -65,10 +80,7 @@ func (t *term) dueTargets(v fsm.View, contents *catalog.Contents, now time.Time)
 		if !included {
 			continue
 		}
-		at := candidate.dueAt(contents, t.Interval, now)
-		if last, failed := t.failures[claim.UID]; failed {
-			at = last.retry
-		}
+		at := t.nextAttempt(candidate, contents, now)
 		if !at.After(now) {
 			due = append(due, candidate)
 			dueAt[candidate.pv.Name] = at
@@ -78,41 +90,55 @@ func (t *term) dueTargets(v fsm.View, contents *catalog.Contents, now time.Time)
 	return due
 }
 
-func (t *term) mayStartOn(node string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	total := 0
-	for _, count := range t.scheduled {
-		total += count
+// nextAttempt returns when the target is to be backed up. It must be called with mu held.
+func (t *term) nextAttempt(of target, contents *catalog.Contents, now time.Time) time.Time {
+	if last, failed := t.failures[goalOf(of.claim)]; failed {
+		return last.retry
 	}
-	return total < maxBackups && t.scheduled[node] < maxBackupsPerNode
+	return of.dueAt(contents, t.Interval, now)
 }
 
-func (t *term) countScheduled(node string, change int) {
+// isStillDue is false if another backup of the target has ended between dueTargets and the taking of its turn.
+func (t *term) isStillDue(due target) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.scheduled[node] += change
-	if t.scheduled[node] == 0 {
-		delete(t.scheduled, node)
+	now := time.Now()
+	return !t.nextAttempt(due, t.store.Catalog.Contents(), now).After(now)
+}
+
+func (t *term) hasRoomFor(next *runningBackup) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var total, onNode int
+	for running := range t.scheduled {
+		if running.namespace != next.namespace && next.began.Sub(running.began) > longBackup {
+			continue
+		}
+		total++
+		if running.node == next.node {
+			onNode++
+		}
+	}
+	return total < maxBackups && onNode < maxBackupsPerNode
+}
+
+func (t *term) addScheduled(running *runningBackup) (remove func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.scheduled[running] = true
+	return func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.scheduled, running)
 	}
 }
 
 // backUpNow backs up a claim for a user. The backup begins after the call, even if another one is running.
 func (t *term) backUpNow(ctx context.Context, namespace, name string, progress progressFunc) (catalog.Backup, error) {
-	v := t.State.View()
-	claim := volumeutil.Claim(v, namespace, name)
-	if claim == nil {
-		return catalog.Backup{}, errNoClaim(namespace, name)
+	members, err := t.groupFor(namespace, name)
+	if err != nil {
+		return catalog.Backup{}, err
 	}
-	first, included := includedTarget(v, claim)
-	if !included {
-		verdict := volumebackup.Judge(claim, volumeOf(v, claim), volumebackup.Settings{}, time.Now())
-		if verdict.State == volumebackup.Restoring {
-			return catalog.Backup{}, fmt.Errorf("PVC %s is still being restored; see holt volume backups -n %s", name, namespace)
-		}
-		return catalog.Backup{}, fmt.Errorf("PVC %s cannot be backed up: %s", name, verdict.Reason)
-	}
-	members := groupOf(v, t.store.Catalog.Contents(), first)
 	progress(volumebackup.Progress{Step: "waiting"})
 	// The namespace's turn keeps one tenant from running any number of restics.
 	release, err := t.turns.take(ctx, append(members.volumes(), "namespace/"+namespace)...)
@@ -120,9 +146,34 @@ func (t *term) backUpNow(ctx context.Context, namespace, name string, progress p
 		return catalog.Backup{}, err
 	}
 	defer release()
-	backup, err := t.backUp(ctx, members, progress)
+	// The wait may have taken hours, in which a volume can move to another node, or a pod can get another claim.
+	current, err := t.groupFor(namespace, name)
+	if err != nil {
+		return catalog.Backup{}, err
+	}
+	if !slices.EqualFunc(members, current, target.isSame) {
+		return catalog.Backup{}, fmt.Errorf("PVC %s or the other PVCs of its pods have changed while the backup was waiting; run the command again", name)
+	}
+	backup, err := t.backUp(ctx, current, progress)
 	t.publish(ctx)
 	return backup, err
+}
+
+// groupFor returns the group of a claim, or explains why the claim is not backed up.
+func (t *term) groupFor(namespace, name string) (group, error) {
+	v := t.State.View()
+	claim := volumeutil.Claim(v, namespace, name)
+	if claim == nil {
+		return nil, errNoClaim(namespace, name)
+	}
+	if first, included := includedTarget(v, claim); included {
+		return groupOf(v, t.store.Catalog.Contents(), first), nil
+	}
+	if volumebackup.IsRestoring(claim) {
+		return nil, fmt.Errorf("PVC %s is still being restored; see holt volume backups -n %s", name, namespace)
+	}
+	_, reason := volumebackup.Exclusion(claim, volumeOf(v, claim))
+	return nil, fmt.Errorf("PVC %s cannot be backed up: %s", name, reason)
 }
 
 func errNoClaim(namespace, name string) error {
@@ -156,12 +207,12 @@ func (t *term) backUp(ctx context.Context, members group, progress progressFunc)
 	defer t.mu.Unlock()
 	for _, member := range members {
 		if err == nil {
-			delete(t.failures, member.claim.UID)
+			delete(t.failures, goalOf(member.claim))
 			continue
 		}
-		next := t.failures[member.claim.UID].next(err, delays)
+		next := t.failures[goalOf(member.claim)].next(err, delays)
 		next.unprotected = cause == volumebackup.CauseUnprotected
-		t.failures[member.claim.UID] = next
+		t.failures[goalOf(member.claim)] = next
 	}
 	return backup, err
 }
@@ -216,8 +267,12 @@ func (t *term) describe(members group, sessions map[string]*nodeSession, result 
 	backup := catalog.Backup{ID: catalog.NewID(), Pause: result.Pause, Node: members.node(), Namespace: namespace, NamespaceUID: namespaceUID(v, namespace)}
 	for _, member := range members {
 		// If the namespace was created again meanwhile, its new owner must not get the backup.
-		if now := volumeutil.Claim(v, namespace, member.claim.Name); now == nil || now.UID != member.claim.UID {
+		now := volumeutil.Claim(v, namespace, member.claim.Name)
+		if now == nil || now.UID != member.claim.UID {
 			return catalog.Backup{}, fmt.Errorf("PVC %s was deleted during the backup", member.claim.Name)
+		}
+		if now.Annotations[transfer.IncompleteAnnotation] != "" {
+			return catalog.Backup{}, fmt.Errorf("an import or a restore into PVC %s has begun during the backup", member.claim.Name)
 		}
 		at := slices.IndexFunc(result.Saved, func(s volumebackup.Saved) bool { return s.Volume == member.pv.Name })
 		if at < 0 {
@@ -229,13 +284,11 @@ func (t *term) describe(members group, sessions map[string]*nodeSession, result 
 			return catalog.Backup{}, fmt.Errorf("node %s has reported a backup of PVC %s that it has not uploaded; see the log of its agent",
 				member.node, member.claim.Name)
 		}
-		spec := member.claim.Spec
 		backup.Volumes = append(backup.Volumes, catalog.Volume{
-			Name:     member.pv.Name,
-			Claim:    member.claim.Name,
-			ClaimUID: member.claim.UID,
-			Spec: corev1.PersistentVolumeClaimSpec{AccessModes: spec.AccessModes, Resources: spec.Resources,
-				StorageClassName: new(volumeutil.ClassName(member.claim)), VolumeMode: spec.VolumeMode},
+			Name:       member.pv.Name,
+			Claim:      member.claim.Name,
+			ClaimUID:   member.claim.UID,
+			Spec:       specFor(member.claim),
 			Repository: session.repository,
 			Snapshot:   saved.Snapshot,
 			Dump:       saved.Dump,
@@ -247,12 +300,25 @@ func (t *term) describe(members group, sessions map[string]*nodeSession, result 
 	return backup, nil
 }
 
+// specFor returns what is needed to create a claim again. It leaves out all that a tenant could make arbitrarily large.
+func specFor(claim *corev1.PersistentVolumeClaim) corev1.PersistentVolumeClaimSpec {
+	modes := slices.Compact(slices.Sorted(slices.Values(claim.Spec.AccessModes)))
+	requests := corev1.ResourceList{corev1.ResourceStorage: *claim.Spec.Resources.Requests.Storage()}
+	return corev1.PersistentVolumeClaimSpec{
+		AccessModes:      modes,
+		Resources:        corev1.VolumeResourceRequirements{Requests: requests},
+		StorageClassName: new(volumeutil.ClassName(claim)),
+		VolumeMode:       claim.Spec.VolumeMode,
+	}
+}
+
 // commit stores the snapshots, and then lists the backup. In the other order, a crash would list a backup that does not exist.
 func (t *term) commit(backup *catalog.Backup, sessions map[string]*nodeSession) error {
 	// A user's Ctrl-C must not leave a snapshot that is not listed, because such a snapshot is never pruned.
 	ctx := t.ctx
-	for _, session := range sessions {
-		if err := session.Commit(ctx); err != nil {
+	for _, volume := range backup.Volumes {
+		session := sessions[catalog.VolumeOf(volume.Repository)]
+		if err := session.Commit(ctx, volume.Snapshot); err != nil {
 			return err
 		}
 	}

@@ -38,16 +38,22 @@ func (t *term) doChore(ctx context.Context, c chore, turns []string, do func(ctx
 	if ctx.Err() != nil || errors.Is(err, errYielded) {
 		return
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	if err == nil {
-		delete(t.repositoryFailures, c)
+		t.clearFailure(c)
 		return
 	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.Log.Warn("a repository of volume backups could not be "+string(c.task)+"; will retry", "repository", c.repository, "error", err)
 	delays := choreRetries
 	delays.Max = max(delays.First, min(delays.Max, t.Interval))
 	t.repositoryFailures[c] = last.next(err, delays)
+}
+
+func (t *term) clearFailure(c chore) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.repositoryFailures, c)
 }
 
 func (t *term) lastFailure(c chore) (failure, bool) {

@@ -18,7 +18,7 @@
 //
 //   - Only the leader changes the location, and it confirms that it still leads before each change.
 //   - One operation at a time changes a volume's repositories.
-//   - A node reaches a repository only during a job for it, and only for a volume that the node holds.
+//   - A node reaches a repository only during a job for it, and only to back up or to fill a volume that the node holds.
 //   - A claim that is waiting for its data is never backed up, so an empty volume cannot become its latest backup.
 //   - The newest good backup of a volume never expires.
 //

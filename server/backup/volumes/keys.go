@@ -7,11 +7,16 @@ import (
 	"maps"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/restic"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/backup/volumes/repository"
 )
+
+// maxListings is how many repositories ReleaseKey looks at at once.
+const maxListings = 16
 
 // ErrKeyPending means that a key can be dropped as soon as the leader has given every repository another password.
 var ErrKeyPending = errors.New("the backups of volumes are being given another key")
@@ -80,6 +85,9 @@ func (t *term) ensurePrimaryKey(ctx context.Context, name string) (restic.Creden
 	ring := t.Keys()
 	primary := ring.Keys()[0]
 	repo := t.store.Repository(name)
+	if err := t.forgetLostKeys(ctx, name); err != nil {
+		return restic.Credentials{}, err
+	}
 	known := t.store.Catalog.Contents().Repositories[name].Keys
 	credentials := restic.Credentials{Password: repository.Password(primary, name), Key: known[primary.ID]}
 	if credentials.Key != "" {
@@ -94,8 +102,10 @@ func (t *term) ensurePrimaryKey(ctx context.Context, name string) (restic.Creden
 			return restic.Credentials{}, err
 		}
 	}
-	// A crash may have come between adding the key and recording it. A second copy of the key would never be removed.
-	credentials.Key, err = repo.FindKey(ctx, credentials.Password)
+	if id == primary.ID {
+		return existing, nil
+	}
+	credentials.Key, err = t.findUnrecordedKey(ctx, name, credentials.Password)
 	if errors.Is(err, repository.ErrNoKey) {
 		credentials.Key, err = repo.AddKey(ctx, existing, credentials.Password)
 	}
@@ -103,6 +113,37 @@ func (t *term) ensurePrimaryKey(ctx context.Context, name string) (restic.Creden
 		return restic.Credentials{}, err
 	}
 	return credentials, t.recordKey(ctx, name, primary.ID, credentials.Key)
+}
+
+// findUnrecordedKey finds the key file that a crash has kept from being recorded, because a second copy of it would never be
+// removed. It runs restic only if there is such a file: restic tries every key file, and gives up after 20 of them.
+func (t *term) findUnrecordedKey(ctx context.Context, name, password string) (string, error) {
+	repo := t.store.Repository(name)
+	files, err := repo.Keys(ctx)
+	if err != nil {
+		return "", err
+	}
+	if len(files) <= len(t.store.Catalog.Contents().Repositories[name].Keys) {
+		return "", repository.ErrNoKey
+	}
+	return repo.FindKey(ctx, password)
+}
+
+// forgetLostKeys takes the keys whose files are gone out of a repository's record, so that nothing relies on them.
+func (t *term) forgetLostKeys(ctx context.Context, name string) error {
+	// The record is read first, or a key that is added meanwhile would count as lost.
+	lost := slices.Collect(maps.Values(t.store.Catalog.Contents().Repositories[name].Keys))
+	files, err := t.store.Repository(name).Keys(ctx)
+	if err != nil {
+		return err
+	}
+	lost = slices.DeleteFunc(lost, func(file string) bool { return slices.Contains(files, file) })
+	if len(lost) == 0 {
+		return nil
+	}
+	return t.store.Catalog.UpdateRepository(ctx, name, func(r *catalog.Repository) {
+		maps.DeleteFunc(r.Keys, func(_, file string) bool { return slices.Contains(lost, file) })
+	})
 }
 
 func (t *term) recordKey(ctx context.Context, name, id, file string) error {
@@ -118,6 +159,7 @@ func (t *term) updateKeys(ctx context.Context) {
 		known := contents.Repositories[name].Keys
 		isUpToDate := known[ring.Primary()] != "" && len(droppedKeys(known, ring)) == 0
 		if isUpToDate || isUnused(contents, name) {
+			t.clearFailure(chore{updatingKeys, name}) // a backup may have added the key
 			continue
 		}
 		t.doChore(ctx, chore{updatingKeys, name}, []string{catalog.VolumeOf(name)}, t.updateKeysOf)
@@ -138,6 +180,7 @@ func (t *term) updateKeysOf(ctx context.Context, name string) error {
 		return nil // it was deleted while this waited
 	}
 	if _, err := t.ensurePrimaryKey(ctx, name); err != nil {
+		t.suspectIfResticFailed(name, err)
 		return err
 	}
 	known := t.store.Catalog.Contents().Repositories[name].Keys
@@ -169,7 +212,24 @@ func (s *Service) ReleaseKey(ctx context.Context, id string) error {
 		return err
 	}
 
-	remaining := slices.DeleteFunc(s.Keys().IDs(), func(other string) bool { return other == id })
+	if err := t.checkOtherKeys(id); err != nil {
+		return err
+	}
+	// Dropping the key cannot be undone, so do not take the catalog's word for the files of the other keys.
+	listings, ctx := errgroup.WithContext(ctx)
+	listings.SetLimit(maxListings)
+	for _, name := range t.store.Catalog.Contents().RepositoryNames() {
+		listings.Go(func() error { return t.forgetLostKeys(ctx, name) })
+	}
+	if err := listings.Wait(); err != nil {
+		return fmt.Errorf("check the keys of the backups of volumes: %w", err)
+	}
+	return t.checkOtherKeys(id)
+}
+
+// checkOtherKeys returns nil if the catalog has another key than id for every repository.
+func (t *term) checkOtherKeys(id string) error {
+	remaining := slices.DeleteFunc(t.Keys().IDs(), func(other string) bool { return other == id })
 	contents := t.store.Catalog.Contents()
 	pending := 0
 	for _, name := range contents.RepositoryNames() {

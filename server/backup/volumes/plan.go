@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
@@ -21,6 +22,10 @@ import (
 
 // clockStep is how far the clock may be corrected before a backup counts as dated in the future.
 const clockStep = time.Minute
+
+// damageRetries delays the backup after a second damaged repository in a row. Each new repository takes a full copy of the
+// volume, so storage that damages everything would otherwise fill up within hours.
+var damageRetries = backoff.Policy{First: 30 * time.Minute}
 
 // target is a bound claim of a built-in class.
 type target struct {
@@ -73,6 +78,11 @@ func includedTarget(v fsm.View, claim *corev1.PersistentVolumeClaim) (target, bo
 	return targetOf(v, claim)
 }
 
+// isSame reports whether two targets are the same claim with the same volume.
+func (t target) isSame(other target) bool {
+	return t.claim.UID == other.claim.UID && t.pv.Name == other.pv.Name
+}
+
 // forAgent identifies the volume in a job.
 func (t target) forAgent() volumebackup.Volume {
 	kind := transfer.Directory
@@ -84,18 +94,35 @@ func (t target) forAgent() volumebackup.Volume {
 
 // dueAt returns when the target's next backup is due, if the last attempt has not failed.
 func (t target) dueAt(contents *catalog.Contents, interval time.Duration, now time.Time) time.Time {
-	last, ok := contents.LastGood(t.pv.Name)
-	switch {
-	case !ok && len(contents.Of(t.pv.Name)) == 0:
+	entries := contents.Of(t.pv.Name)
+	if len(entries) == 0 {
 		created := t.pv.CreationTimestamp.Time
 		if created.After(now.Add(clockStep)) {
 			return time.Time{}
 		}
 		return created.Add(volumebackup.FirstDelay(interval))
-	case !ok, last.Volume.ClaimUID != t.claim.UID, last.Backup.Taken.After(now.Add(clockStep)):
-		return time.Time{} // all backups are damaged, another claim has adopted the volume, or the clock was set back
+	}
+	last := entries[0]
+	switch {
+	case last.Volume.ClaimUID != t.claim.UID, last.Backup.Taken.After(now.Add(clockStep)):
+		return time.Time{} // another claim has adopted the volume, or the clock was set back
+	case last.Damaged:
+		delay := damageRetries.After(damagedInARow(entries) - 1)
+		return last.Backup.Taken.Add(min(delay, interval))
 	}
 	return last.Backup.Taken.Add(interval)
+}
+
+// damagedInARow counts the damaged repositories that have been used since the last good backup.
+func damagedInARow(newestFirst []catalog.Entry) int {
+	repositories := map[string]bool{}
+	for _, entry := range newestFirst {
+		if !entry.Damaged {
+			break
+		}
+		repositories[entry.Volume.Repository] = true
+	}
+	return len(repositories)
 }
 
 // group is a set of targets on one node that are captured at the same instant. It is sorted by claim.

@@ -2,14 +2,12 @@ package volumes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/restic"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
@@ -31,12 +29,20 @@ func (t *term) keepPruning(ctx context.Context) {
 		if err := t.expireBackups(ctx); err != nil && ctx.Err() == nil {
 			t.Log.Warn("cannot remove the expired backups of volumes; will retry", "error", err)
 		}
-		contents := t.store.Catalog.Contents()
-		for _, name := range contents.RepositoryNames() {
-			record := contents.Repositories[name]
-			if len(record.Expired) > 0 && time.Since(record.Pruned).Abs() > intervalsPerPrune*t.Interval {
-				t.doChore(ctx, chore{pruning, name}, []string{catalog.VolumeOf(name), deletionsIn(name)}, t.prune)
-			}
+		t.pruneRepositories(ctx)
+	}
+}
+
+func (t *term) pruneRepositories(ctx context.Context) {
+	contents := t.store.Catalog.Contents()
+	for _, name := range contents.RepositoryNames() {
+		record := contents.Repositories[name]
+		volume := catalog.VolumeOf(name)
+		// If a volume was deleted before its first backup had finished, nothing in its repository ever expires.
+		isAbandoned := len(contents.In(name)) == 0 && len(contents.Of(volume)) == 0 && !isInUse(t.State.View(), volume)
+		hasGarbage := len(record.Expired) > 0 || isAbandoned
+		if hasGarbage && time.Since(record.Pruned).Abs() > intervalsPerPrune*t.Interval {
+			t.doChore(ctx, chore{pruning, name}, []string{volume, deletionsIn(name)}, t.prune)
 		}
 	}
 }
@@ -48,7 +54,7 @@ func (t *term) expireBackups(ctx context.Context) error {
 		return err
 	}
 	v := t.State.View()
-	r := retention{policy: t.Policy, now: time.Now(), pinned: awaitedBackups(v), inUse: func(volume string) bool { return isInUse(v, volume) }}
+	r := retention{policy: t.Policy, now: time.Now(), pinned: t.awaitedBackups(v), inUse: func(volume string) bool { return isInUse(v, volume) }}
 	for _, state := range states {
 		r.states = append(r.states, state.Created)
 	}
@@ -71,11 +77,13 @@ func (t *term) expireBackups(ctx context.Context) error {
 	return nil
 }
 
-// awaitedBackups returns the IDs of the backups that claims are waiting for.
-func awaitedBackups(v fsm.View) map[string]bool {
+// awaitedBackups returns the IDs of the backups that claims are waiting for, and may have.
+func (t *term) awaitedBackups(v fsm.View) map[string]bool {
 	ids := map[string]bool{}
 	for claim := range claimsIn(v, "") {
-		if request, restoring := volumebackup.RestoreOf(claim); restoring {
+		request, _ := volumebackup.RestoreOf(claim)
+		entry, found := t.store.Catalog.Contents().Find(request.Backup, request.Volume)
+		if found && t.mayRestore(v, claim, request, entry) {
 			ids[request.Backup] = true
 		}
 	}
@@ -111,7 +119,7 @@ func (t *term) prune(ctx context.Context, name string) error {
 	if len(remaining) == 0 && len(entries) == 0 {
 		return t.removeRepository(ctx, name)
 	}
-	if record.Damage == "" {
+	if record.Damage == "" && len(record.Expired) > 0 {
 		if err := t.pruneData(ctx, name, entries); err != nil {
 			return err
 		}
@@ -127,10 +135,7 @@ func (t *term) pruneData(ctx context.Context, name string, entries []catalog.Ent
 	if err == nil {
 		err = t.store.Repository(name).Prune(ctx, credentials)
 	}
-	exit, resticFailed := errors.AsType[*restic.ExitError](err)
-	if isDamage(err) || resticFailed && exit.Code == restic.ExitFailed {
-		t.suspect(name)
-	}
+	t.suspectIfResticFailed(name, err)
 	return err
 }
 
@@ -152,11 +157,9 @@ func (t *term) removeRepository(ctx context.Context, name string) error {
 	if err := t.store.Repository(name).Remove(ctx); err != nil {
 		return err
 	}
-	t.mu.Lock()
 	for _, task := range tasks {
-		delete(t.repositoryFailures, chore{task, name})
+		t.clearFailure(chore{task, name})
 	}
-	t.mu.Unlock()
 	return t.store.Catalog.RemoveRepository(ctx, name)
 }
 
@@ -180,7 +183,7 @@ func (t *term) forget(ctx context.Context, volume string) (deleted []catalog.Ent
 
 	v := t.State.View()
 	contents := t.store.Catalog.Contents()
-	awaited := awaitedBackups(v)
+	awaited := t.awaitedBackups(v)
 	removed := 0
 	for _, name := range names {
 		entries := contents.In(name)

@@ -10,7 +10,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
@@ -108,8 +107,8 @@ func (t *term) settings(v fsm.View, now time.Time) volumebackup.Settings {
 	}
 	settings.Used = settings.Used || err == nil
 	if unreadable := t.store.Catalog.Contents().Unreadable; err == nil && len(unreadable) > 0 {
-		err = fmt.Errorf("%d files in the list of backups cannot be read, so those backups cannot be restored; repair or delete them. "+
-			"One of them is %w", len(unreadable), unreadable[0])
+		err = fmt.Errorf("the list of backups has damaged files (%d in all), so some backups may be missing from it; repair or delete "+
+			"those files. The first is %w", len(unreadable), unreadable[0])
 	}
 	settings.Problem = ""
 	if err != nil {
@@ -125,10 +124,10 @@ func (t *term) planClaims(plan *controllers.Plan, v fsm.View, now time.Time) {
 		return // without the catalog, every claim would seem to have no backup
 	}
 	contents := t.store.Catalog.Contents()
-	tried := map[types.UID]bool{}
+	tried := map[goal]bool{}
 	for claim := range claimsIn(v, "") {
 		status, isTried := t.statusOf(v, contents, claim)
-		tried[claim.UID] = isTried
+		tried[goalOf(claim)] = isTried
 		before := volumebackup.StatusOf(claim)
 		isEmpty := status == volumebackup.Status{Claim: claim.UID}
 		text := status.Encode()
@@ -154,7 +153,7 @@ func (t *term) planClaims(plan *controllers.Plan, v fsm.View, now time.Time) {
 			plan.Report(volumeutil.Claims, claim, corev1.EventTypeWarning, failureReason(claim), status.Problem)
 		}
 	}
-	maps.DeleteFunc(t.failures, func(uid types.UID, _ failure) bool { return !tried[uid] })
+	maps.DeleteFunc(t.failures, func(g goal, _ failure) bool { return !tried[g] })
 }
 
 func failureReason(claim *corev1.PersistentVolumeClaim) string {
@@ -167,7 +166,7 @@ func failureReason(claim *corev1.PersistentVolumeClaim) string {
 // statusOf also reports whether the leader tries to back up or restore the claim. It must be called with mu held.
 func (t *term) statusOf(v fsm.View, contents *catalog.Contents, claim *corev1.PersistentVolumeClaim) (_ volumebackup.Status, isTried bool) {
 	status := volumebackup.Status{Claim: claim.UID}
-	last := t.failures[claim.UID]
+	last := t.failures[goalOf(claim)]
 	if request, restoring := volumebackup.RestoreOf(claim); restoring {
 		entry, err := t.requestedEntry(v, claim, request)
 		status.Problem = last.message

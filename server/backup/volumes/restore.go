@@ -44,9 +44,11 @@ type runningRestore struct {
 }
 
 // startRestores starts the restores that claims ask for, and cancels those that they no longer do.
-func (t *term) startRestores(ctx context.Context, v fsm.View) {
+func (t *term) startRestores(ctx context.Context) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	// A view from before the lock could show the request of a restore that has just finished, and start it again under its pods.
+	v := t.State.View()
 	requests := map[types.UID]volumebackup.Restore{}
 	perNode := map[string]int{}
 	for _, running := range t.restores {
@@ -59,7 +61,7 @@ func (t *term) startRestores(ctx context.Context, v fsm.View) {
 		}
 		requests[claim.UID] = request
 		into, bound := targetOf(v, claim)
-		isDue := t.restores[claim.UID] == nil && !time.Now().Before(t.failures[claim.UID].retry)
+		isDue := t.restores[claim.UID] == nil && !time.Now().Before(t.failures[goalOf(claim)].retry)
 		hasRoom := len(t.restores) < maxRestores && perNode[into.node] < maxRestoresPerNode
 		if !bound || !isCreated(v, into) || !isDue || !hasRoom {
 			continue
@@ -94,9 +96,8 @@ func isCreated(v fsm.View, into target) bool {
 // requestedEntry returns the backup that a claim asks for, provided that it may have it.
 func (t *term) requestedEntry(v fsm.View, claim *corev1.PersistentVolumeClaim, request volumebackup.Restore) (catalog.Entry, error) {
 	entry, found := t.store.Catalog.Contents().Find(request.Backup, request.Volume)
-	uid := namespaceUID(v, claim.Namespace)
 	// One message for both cases, so that a tenant learns nothing about the backups of others.
-	if !found || entry.Backup.NamespaceUID != uid && !isGrant(t.Keys(), request.Grant, entry, uid) {
+	if !found || !t.mayRestore(v, claim, request, entry) {
 		return catalog.Entry{}, fmt.Errorf("%w; then delete this PVC, and restore again", errNoBackup(claim.Namespace, request.Backup))
 	}
 	if entry.Volume.Dump {
@@ -114,6 +115,12 @@ func (t *term) requestedEntry(v fsm.View, claim *corev1.PersistentVolumeClaim, r
 	return entry, nil
 }
 
+// mayRestore reports whether the entry belongs to the claim's namespace, or the request has a grant for it.
+func (t *term) mayRestore(v fsm.View, claim *corev1.PersistentVolumeClaim, request volumebackup.Restore, entry catalog.Entry) bool {
+	uid := namespaceUID(v, claim.Namespace)
+	return entry.Backup.NamespaceUID == uid || isGrant(t.Keys(), request.Grant, entry, uid)
+}
+
 var errForeignClass = errors.New("a backup can be restored only into the storage classes local, sized and replicated; use a PVC of one of them")
 
 func errNoBackup(namespace, id string) error {
@@ -127,15 +134,15 @@ func isBlock(spec corev1.PersistentVolumeClaimSpec) bool {
 // fillClaim makes one attempt at a restore into a new claim, and records the outcome.
 func (t *term) fillClaim(ctx context.Context, into target, entry catalog.Entry, running *runningRestore) {
 	defer running.cancel()
-	uid := into.claim.UID
+	restoring := goalOf(into.claim)
 	err := t.restore(ctx, into, entry, false, func(p volumebackup.Progress) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if p.Done > 0 && time.Since(running.noted) > progressInterval {
 			running.done = p.Done
 			running.noted = time.Now()
-			last := t.failures[uid]
-			t.failures[uid] = failure{count: last.count} // the cause of the last failure is gone
+			last := t.failures[restoring]
+			t.failures[restoring] = failure{count: last.count} // the cause of the last failure is gone
 		}
 	})
 	if err == nil {
@@ -145,13 +152,13 @@ func (t *term) fillClaim(ctx context.Context, into target, entry catalog.Entry, 
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.restores, uid)
+	delete(t.restores, into.claim.UID)
 	if err == nil || ctx.Err() != nil {
-		delete(t.failures, uid)
+		delete(t.failures, restoring)
 		return
 	}
 	t.Log.Warn("the restore of a volume failed; will retry", "namespace", into.claim.Namespace, "claim", into.claim.Name, "error", err)
-	t.failures[uid] = t.failures[uid].next(err, restoreRetries)
+	t.failures[restoring] = t.failures[restoring].next(err, restoreRetries)
 }
 
 // restoreInPlace replaces the data of a claim for a user, who is allowed to read the entry.

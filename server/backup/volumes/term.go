@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/backoff"
@@ -57,21 +58,34 @@ type term struct {
 	publishing sync.Mutex
 
 	mu sync.Mutex // guards the rest
-	// locationErr is why the last refresh failed. Nothing starts while it is set.
+	// locationErr is why the location cannot be used. Nothing starts until a refresh has cleared it.
 	locationErr error
 	// loaded says that the catalog has been read at least once.
 	loaded bool
-	// failures has the claims whose last backup or restore has failed, and repositoryFailures has the last failure of each
-	// chore of maintenance.
-	failures           map[types.UID]failure
+	// failures has the last failure of each goal that is not reached yet, and repositoryFailures has that of each chore.
+	failures           map[goal]failure
 	repositoryFailures map[chore]failure
-	// scheduled counts the scheduled backups that are running, by node. restores has the running restores by claim.
-	scheduled map[string]int
+	// scheduled has the scheduled backups that are running, and restores has the running restores by claim.
+	scheduled map[*runningBackup]bool
 	restores  map[types.UID]*runningRestore
 	// suspects has the repositories with which restic has failed, and which are therefore verified early. verifiedEarly has
 	// the last such time for each, because a failure that keeps recurring must not keep reading the whole repository.
 	suspects      map[string]bool
 	verifiedEarly map[string]time.Time
+}
+
+// goal is what the leader tries to do with a claim. When that changes, an earlier failure neither shows nor delays anything.
+type goal struct {
+	claim types.UID
+	// restore is the text of the claim's request. It is empty if the goal is a backup.
+	restore string
+}
+
+func goalOf(claim *corev1.PersistentVolumeClaim) goal {
+	if volumebackup.IsRestoring(claim) {
+		return goal{claim: claim.UID, restore: claim.Annotations[volumebackup.RestoreAnnotation]}
+	}
+	return goal{claim: claim.UID}
 }
 
 // failure is the outcome of the last attempt at something that is retried.
@@ -98,9 +112,9 @@ func newTerm(ctx context.Context, s *Service, writer controllers.Writer) *term {
 		ctx:                ctx,
 		writer:             writer,
 		locationErr:        errNotLoaded,
-		failures:           map[types.UID]failure{},
+		failures:           map[goal]failure{},
 		repositoryFailures: map[chore]failure{},
-		scheduled:          map[string]int{},
+		scheduled:          map[*runningBackup]bool{},
 		restores:           map[types.UID]*runningRestore{},
 		suspects:           map[string]bool{},
 		verifiedEarly:      map[string]time.Time{},
@@ -109,7 +123,7 @@ func newTerm(ctx context.Context, s *Service, writer controllers.Writer) *term {
 	// A failure stays visible after an election, until an attempt has succeeded.
 	for claim := range claimsIn(s.State.View(), "") {
 		if status := volumebackup.StatusOf(claim); status.Problem != "" {
-			t.failures[claim.UID] = failure{message: status.Problem, unprotected: status.Unprotected}
+			t.failures[goalOf(claim)] = failure{message: status.Problem, unprotected: status.Unprotected}
 		}
 	}
 	return t
@@ -127,7 +141,7 @@ func (t *term) run(ctx context.Context) {
 		began := time.Now()
 		view := t.State.View()
 		if t.usable() == nil {
-			t.startRestores(ctx, view)
+			t.startRestores(ctx)
 			t.startBackups(ctx, view)
 		}
 		t.publish(ctx)
@@ -157,14 +171,17 @@ func (t *term) usable() error {
 	return t.locationErr
 }
 
+// keepRefreshing wakes up more often than it refreshes, because a request or a write may find the location unusable too.
 func (t *term) keepRefreshing(ctx context.Context) {
+	var refreshed time.Time
 	for {
-		delay := refreshInterval
-		if err := t.refresh(ctx); err != nil && ctx.Err() == nil {
-			t.Log.Error("cannot back up volumes; retrying", "error", err)
-			delay = refreshRetry
+		if t.usable() != nil || time.Since(refreshed) >= min(refreshInterval, t.Interval) {
+			refreshed = time.Now()
+			if err := t.refresh(ctx); err != nil && ctx.Err() == nil {
+				t.Log.Error("cannot back up volumes; retrying", "error", err)
+			}
 		}
-		if !sleep.For(ctx, min(delay, t.Interval)) {
+		if !sleep.For(ctx, min(refreshRetry, t.Interval)) {
 			return
 		}
 	}
@@ -182,6 +199,11 @@ func (t *term) refresh(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	return t.noteLocation(err)
+}
+
+// noteLocation records whether the location is usable, and returns the error that users get.
+func (t *term) noteLocation(err error) error {
 	if err != nil {
 		err = fmt.Errorf("the leader %s cannot use the backup location: %w", t.Name, err)
 	}
@@ -213,8 +235,10 @@ func (t *term) mayChangeLocation(ctx context.Context) error {
 	// The mount point of a missing disk looks like an empty directory, and so does a directory that the servers do not share.
 	_, err := t.store.files.Size(ctx, markerFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s lacks the backups that were written there (%s is missing): mount the same disk there on all servers, "+
+		err = fmt.Errorf("%s lacks the backups that were written there (%s is missing): mount the same disk there on all servers, "+
 			"or if you have emptied the directory on purpose, run: %s", t.Address, t.store.files.Address(markerFile), deleteSettingsCommand)
+		// Without this, the settings would come back as Used right after the user has deleted them.
+		_ = t.noteLocation(err)
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/restic"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
+	"github.com/holt-project/holt/server/backup/volumes/repository"
 )
 
 // suspect has a repository verified early.
@@ -14,6 +15,13 @@ func (t *term) suspect(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.suspects[name] = true
+}
+
+// suspectIfResticFailed calls suspect if damage could explain the error, which may be nil.
+func (t *term) suspectIfResticFailed(name string, err error) {
+	if isDamage(repository.AsDamage(err)) {
+		t.suspect(name)
+	}
 }
 
 // verifyRepositories reads back the repositories that are due. That changes nothing, so backups continue meanwhile.
@@ -39,9 +47,16 @@ func (t *term) isDueForVerification(contents *catalog.Contents, name string) boo
 
 // verify records whether a repository is intact. It fails only if it cannot find out.
 func (t *term) verify(ctx context.Context, name string) error {
+	if err := t.readBack(ctx, name); err != nil {
+		return err // the suspicion stays, or nothing would repeat the chore
+	}
+	t.clearSuspicion(name)
+	return nil
+}
+
+func (t *term) readBack(ctx context.Context, name string) error {
 	contents := t.store.Catalog.Contents()
 	if isUnused(contents, name) {
-		t.clearSuspicion(name)
 		return nil
 	}
 	began := time.Now().UTC()
@@ -50,12 +65,11 @@ func (t *term) verify(ctx context.Context, name string) error {
 	if err == nil {
 		err = t.store.Repository(name).Verify(ctx, credentials)
 	}
-	if err != nil && !isDamage(err) {
-		return err
-	}
-	t.clearSuspicion(name)
-	if err != nil {
+	if isDamage(err) {
 		return t.recordDamage(ctx, name, err)
+	}
+	if err != nil {
+		return err
 	}
 	return t.store.Catalog.UpdateRepository(ctx, name, func(r *catalog.Repository) {
 		r.Verified = began

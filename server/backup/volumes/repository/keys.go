@@ -83,7 +83,7 @@ func (r Repository) FindKey(ctx context.Context, password string) (string, error
 		return "", ErrNoKey
 	}
 	if err != nil {
-		return "", asDamage(err)
+		return "", AsDamage(err)
 	}
 	var listed []struct {
 		Current bool   `json:"current"`

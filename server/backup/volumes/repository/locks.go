@@ -2,7 +2,9 @@ package repository
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 
 	"github.com/holt-project/holt/internal/restic"
@@ -14,6 +16,9 @@ import (
 const markersDir = "holt-locks"
 
 func (s *Session) createLock(ctx context.Context, name string, content []byte) error {
+	if err := s.checkLockIsNotForeign(ctx, name); err != nil {
+		return err
+	}
 	s.mu.Lock()
 	tooMany := len(s.locks) >= maxLocks
 	if !tooMany {
@@ -27,6 +32,27 @@ func (s *Session) createLock(ctx context.Context, name string, content []byte) e
 		return err
 	}
 	return s.repository.Files.Write(ctx, file{locksType, name}.path(), content)
+}
+
+// checkLockIsNotForeign keeps a session from uploading a copy of a person's lock, which it could then delete as its own.
+func (s *Session) checkLockIsNotForeign(ctx context.Context, name string) error {
+	if s.ownsLock(name) {
+		return nil
+	}
+	_, err := s.repository.Files.Size(ctx, file{locksType, name}.path())
+	switch {
+	case err == nil:
+		return fmt.Errorf("%w: the lock exists", errForbidden)
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	}
+	return err
+}
+
+func (s *Session) ownsLock(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.locks[name]
 }
 
 func (r Repository) deleteLock(ctx context.Context, name string) error {

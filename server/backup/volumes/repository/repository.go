@@ -30,8 +30,8 @@ func (r Repository) run(ctx context.Context, session *Session, command restic.Co
 	return err
 }
 
-// asDamage wraps ErrDamaged around the failure of a command that only reads the repository, unless restic was killed.
-func asDamage(err error) error {
+// AsDamage wraps ErrDamaged around the failure of a command that only reads the repository, unless restic was killed.
+func AsDamage(err error) error {
 	exit, ok := errors.AsType[*restic.ExitError](err)
 	damageCodes := []int{restic.ExitFailed, restic.ExitNoRepository, restic.ExitWrongPassword}
 	if ok && slices.Contains(damageCodes, exit.Code) {
@@ -68,7 +68,7 @@ func (r Repository) CheckSnapshots(ctx context.Context, snapshots []string) erro
 func (r Repository) Verify(ctx context.Context, credentials restic.Credentials) error {
 	// Without a cache, restic writes nothing, so a full disk on this server cannot be mistaken for damage.
 	command := restic.Command{Args: []string{"check", "--read-data", "--no-lock", "--no-cache"}, Credentials: credentials}
-	return asDamage(r.run(ctx, r.NewSession(Read), command))
+	return AsDamage(r.run(ctx, r.NewSession(Read), command))
 }
 
 // Dump writes a file of a snapshot to out, or a directory as a tar archive. restic verifies each part before it writes it.

@@ -228,11 +228,8 @@ func (k *errorKeeper) Read(p []byte) (int, error) {
 }
 
 func (s *Session) delete(ctx context.Context, f file) error {
-	s.mu.Lock()
-	isOwnLock := f.kind == locksType && s.locks[f.name]
-	s.mu.Unlock()
 	switch {
-	case isOwnLock:
+	case f.kind == locksType && s.ownsLock(f.name):
 		return s.repository.deleteLock(ctx, f.name)
 	case s.access == Manage:
 		return s.repository.Files.Delete(ctx, f.path())

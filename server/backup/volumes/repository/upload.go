@@ -132,13 +132,13 @@ func (s *Session) HasSnapshot(id string) bool {
 	return id != "" && id == s.snapshot.name
 }
 
-// Commit stores the snapshot that restic has uploaded, if there is one.
-func (s *Session) Commit(ctx context.Context) error {
+// Commit stores the snapshot that restic has uploaded. It fails unless that has the given ID.
+func (s *Session) Commit(ctx context.Context, id string) error {
 	s.mu.Lock()
 	snapshot := s.snapshot
 	s.mu.Unlock()
-	if snapshot.name == "" {
-		return nil
+	if id == "" || id != snapshot.name {
+		return fmt.Errorf("the snapshot %.8s is not the last one that restic has uploaded", id)
 	}
 	return s.repository.Files.Write(ctx, file{snapshotType, snapshot.name}.path(), snapshot.content)
 }
