@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 )
 
-// A backup belongs to the namespace that it was taken in, which is identified by its UID. Whoever gets a namespace with the
+// A backup belongs to the namespace that it was taken in, which is identified by its UID. A tenant who gets a namespace with the
 // same name later must not get the earlier owner's data. Anyone who can create a claim can write a request into it, so the
 // exception that a cluster administrator makes is a grant, which only a server can compute.
 

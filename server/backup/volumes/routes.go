@@ -25,7 +25,7 @@ type right struct{ verb, resource string }
 var (
 	listClaims   = right{"list", volumeutil.Claims}
 	updateClaims = right{"update", volumeutil.Claims}
-	// Whoever can create a pod can read and change the data of any claim in the namespace.
+	// A user who can create a pod can read and change the data of any claim in the namespace.
 	createPods = right{"create", "pods"}
 )
 
