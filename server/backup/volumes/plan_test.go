@@ -1,0 +1,90 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/testkit"
+)
+
+func TestWhenABackupIsDue(t *testing.T) {
+	now := monday.Add(10 * time.Hour)
+	pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "a", CreationTimestamp: metav1.NewTime(now)}}
+	volume := target{claim: &corev1.PersistentVolumeClaim{}, pv: pv}
+	for backups, want := range map[string]time.Duration{
+		"":                    10 * time.Minute,
+		"a@1h a@9h":           5 * time.Hour,
+		"a@1h":                0,
+		"a@11h":               0, // the clock was set back
+		"a@9h a_9@10h":        0,
+		"a_8@9h a_9@10h":      30 * time.Minute,
+		"a@1h a_8@9h a_9@10h": 30 * time.Minute,
+		"a_8@9h a@10h":        6 * time.Hour,
+	} {
+		due := volume.dueAt(parseHistory(backups).contents(), 6*time.Hour, now)
+		if got := max(0, due.Sub(now)); got != want {
+			t.Errorf("after %q, the next backup is due in %s, want %s", backups, got, want)
+		}
+	}
+	volume.claim.UID = "another claim"
+	if due := volume.dueAt(parseHistory("a@9h").contents(), 6*time.Hour, now); due.After(now) {
+		t.Errorf("an adopted volume is due at %s", due)
+	}
+}
+
+func TestLongBackupsHoldUpOnlyTheirOwnNamespace(t *testing.T) {
+	leader := &term{scheduled: map[*runningBackup]bool{}}
+	expectRoom := func(want bool, node, namespace string, after time.Duration) {
+		t.Helper()
+		if got := leader.hasRoomFor(&runningBackup{node, namespace, monday.Add(after)}); got != want {
+			t.Errorf("room for %s on %s after %s: got %t", namespace, node, after, got)
+		}
+	}
+	for range maxBackupsPerNode {
+		leader.addScheduled(&runningBackup{"n1", "slow", monday})
+	}
+	expectRoom(false, "n1", "other", time.Minute)
+	expectRoom(true, "n2", "slow", time.Minute)
+	for range maxBackups - maxBackupsPerNode {
+		leader.addScheduled(&runningBackup{"n2", "slow", monday})
+	}
+	expectRoom(false, "n3", "other", time.Minute)
+	expectRoom(false, "n3", "slow", time.Hour)
+	expectRoom(true, "n1", "other", time.Hour)
+}
+
+func TestAChoreYieldsItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var all turns
+		choreErr := make(chan error, 1)
+		go func() {
+			choreErr <- all.whenIdle(t.Context(), []string{"a", "b"}, func(ctx context.Context) error {
+				<-ctx.Done()
+				return errors.New("restic was killed")
+			})
+		}()
+		synctest.Wait()
+		release, err := all.take(t.Context(), "b", "c")
+		testkit.Must(t, err)
+		if err := <-choreErr; !errors.Is(err, errYielded) {
+			t.Errorf("the running chore returns %v", err)
+		}
+		if err := all.whenIdle(t.Context(), []string{"a", "c"}, nil); !errors.Is(err, errYielded) {
+			t.Errorf("the next chore returns %v", err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if _, err := all.take(ctx, "a", "c"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a second operation gets %v", err)
+		}
+		release()
+		_, err = all.take(t.Context(), "a", "b", "c")
+		testkit.Must(t, err)
+	})
+}

@@ -1,0 +1,193 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/server/backup/volumes/catalog"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/transport/admin"
+)
+
+func TestAClaimIsNotBackedUpUntilItIsRestored(t *testing.T) {
+	w := newWorld(t)
+	w.addClaim("a", "n1", nil)
+	first := w.mustBackUp("a")
+	second := w.mustBackUp("a")
+	w.addClaim("copy", "n1", requestFor(first).Annotations())
+	w.addPod("db", "a", "copy")
+	w.duringJob = func(_ context.Context, repository volumebackup.Repository) error {
+		if code, _ := w.call("system:node:n1", "POST", repository.URL+"/data/"+hash("x"), "x"); code != http.StatusForbidden {
+			t.Errorf("an upload during a restore gets the status %d", code)
+		}
+		return errors.New("the disk is full")
+	}
+	w.pass()
+	w.expectState("copy", volumebackup.Restoring, "the disk is full")
+	w.duringJob = nil
+	w.mustBackUp("a")
+	_, err := w.tryBackup("copy")
+	expectError(t, err, "is still being restored")
+	if got := w.groups(); got != "a a a" {
+		t.Errorf("got the backups %q", got)
+	}
+
+	// Another request neither shows the failure of the first, nor waits for its retry.
+	w.annotate("copy", requestFor(second).Annotations())
+	w.publish(t.Context())
+	if status := w.status("copy"); status.Problem != "" || status.TotalBytes != 100 {
+		t.Errorf("got the status %+v", status)
+	}
+	w.pass()
+	w.pass()
+	if annotations := w.claim("copy").Annotations; annotations[transfer.IncompleteAnnotation] != "" || w.restores.Load() != 2 {
+		t.Errorf("after %d restores, the claim has %v", w.restores.Load(), annotations)
+	}
+	w.expectState("copy", volumebackup.Protected, "")
+}
+
+func TestDeletingTheClaimCancelsItsRestore(t *testing.T) {
+	w := newWorld(t)
+	w.addClaim("a", "n1", nil)
+	w.addClaim("copy", "n2", requestFor(w.mustBackUp("a")).Annotations())
+	w.duringJob = func(ctx context.Context, _ volumebackup.Repository) error {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	w.startRestores(t.Context())
+	testkit.Await(t, "the restore has begun", func() bool { return w.restores.Load() == 1 })
+	w.deleteClaim("copy")
+	w.pass()
+	if len(w.term.restores) > 0 || len(w.failures) > 0 {
+		t.Errorf("the leader still has %v and %v", w.term.restores, w.failures)
+	}
+}
+
+func (w *world) createNamespaceAgain() {
+	before := namespaceUID(w.State.View(), "default")
+	namespace := ct.Get[*corev1.Namespace](w.cluster, "default")
+	namespace.Spec.Finalizers = nil
+	w.cluster.Put(namespace)
+	w.cluster.Remove(ct.Get[*corev1.Namespace](w.cluster, "default"))
+	w.cluster.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "default"}})
+	if namespaceUID(w.State.View(), "default") == before {
+		w.t.Fatal("the namespace has kept its UID")
+	}
+}
+
+// backupsOfAnEarlierOwner returns two backups of the claim a, from before its namespace was created again.
+func (w *world) backupsOfAnEarlierOwner() (older, newer catalog.Backup) {
+	w.addClaim("a", "n1", nil)
+	older = w.mustBackUp("a")
+	newer = w.mustBackUp("a")
+	w.deleteClaim("a")
+	w.createNamespaceAgain()
+	return older, newer
+}
+
+func TestTheNextOwnerOfANamespaceNeedsAGrant(t *testing.T) {
+	w := newWorld(t)
+	older, newer := w.backupsOfAnEarlierOwner()
+	if listed := w.listAs(tenant, "a"); len(listed) > 0 {
+		t.Errorf("the tenant sees %+v", listed)
+	}
+	w.addClaim("own", "n1", nil)
+	for _, path := range []string{backupapi.PathRestore, backupapi.PathDump} {
+		_, err := w.ask(tenant, path, "claim=own&volume=a&backup="+older.ID)
+		expectError(t, err, "has no backup")
+	}
+
+	listed := w.listAs(clusterAdmin, "a")
+	request := requestFor(older)
+	w.addClaim("copy", "n1", nil)
+	for _, grant := range []string{"", "made up", listed[0].Grant} {
+		request.Grant = grant
+		w.annotate("copy", request.Annotations())
+		w.pass()
+		w.expectState("copy", volumebackup.Restoring, "has no backup")
+		if awaited := w.awaitedBackups(w.State.View()); len(awaited) > 0 || w.restores.Load() > 0 {
+			t.Errorf("with the grant %q, the claim gets or pins %v", grant, awaited)
+		}
+	}
+	request = requestFor(newer)
+	request.Grant = listed[0].Grant
+	w.annotate("copy", request.Annotations())
+	w.pass()
+	if volumebackup.IsRestoring(w.claim("copy")) {
+		t.Errorf("with the grant, the claim has %+v", w.status("copy"))
+	}
+
+	w.deleteClaim("copy")
+	w.createNamespaceAgain()
+	w.addClaim("third", "n1", request.Annotations())
+	w.pass()
+	w.expectState("third", volumebackup.Restoring, "has no backup")
+}
+
+func TestARestoreInPlaceNeedsTheRightToCreatePods(t *testing.T) {
+	w := newWorld(t)
+	w.addClaim("a", "n1", nil)
+	query := "claim=a&volume=a&backup=" + w.mustBackUp("a").ID
+	_, err := w.ask(viewer, backupapi.PathRestore, query)
+	expectError(t, err, "requires permission")
+	_, err = w.ask(tenant, backupapi.PathRestore, query)
+	testkit.Must(t, err)
+	if count := w.restores.Load(); count != 1 || len(w.listAs(viewer, "a")) != 1 {
+		t.Errorf("the agent has got %d restores", count)
+	}
+}
+
+func TestAFollowerForwardsAndKeepsATenantATenant(t *testing.T) {
+	w := newWorld(t)
+	w.backupsOfAnEarlierOwner()
+	leader, err := url.Parse(w.api.URL)
+	testkit.Must(t, err)
+	config := w.Config
+	config.Forwarder = admin.Forwarder{Transport: w.api.Client().Transport, Leader: func() (string, string, bool) { return "s1", leader.Host, false }}
+	follower := serveAPI(t, New(config))
+	list := follower.URL + backupapi.PathList + "?namespace=default"
+	for user, want := range map[string]int{clusterAdmin: 2, tenant: 0} {
+		if code, body := w.call(user, "GET", list, ""); code != http.StatusOK || strings.Count(body, `"grant"`) != want {
+			t.Errorf("%s gets %d %s", user, code, body)
+		}
+	}
+	if code, _ := w.call(tenant, "POST", follower.URL+backupapi.PathForget+"?namespace=default&volume=a", ""); code != http.StatusForbidden {
+		t.Errorf("a tenant who deletes backups gets the status %d", code)
+	}
+	if code, _ := w.call(tenant, "GET", list+"&"+paramForwarded, ""); code != http.StatusServiceUnavailable {
+		t.Errorf("a request that would be forwarded twice gets the status %d", code)
+	}
+}
+
+func TestALeaderWithoutTheSettingSaysSo(t *testing.T) {
+	w := newWorld(t)
+	w.Service.term.Store(nil)
+	address := w.Address
+	w.Address = ""
+	_, err := w.ask(tenant, backupapi.PathList, "")
+	expectError(t, err, "to turn that on, set --backup-to")
+	testkit.Must(t, w.ReleaseKey(t.Context(), "old"))
+
+	w.Address = address
+	w.publish(t.Context())
+	w.Address = ""
+	w.Lead(t.Context(), w.cluster.Writer)
+	const want = "the leader s1 does not have --backup-to"
+	_, err = w.ask(tenant, backupapi.PathList, "")
+	expectError(t, err, want)
+	expectError(t, w.ReleaseKey(t.Context(), "old"), want)
+	if settings, _ := settingsIn(w.State.View()); !strings.Contains(settings.Problem, want) {
+		t.Errorf("got the settings %+v", settings)
+	}
+}
