@@ -141,7 +141,8 @@ func agentPortConfig(t *testing.T) streams.Config {
 	noPods := func() []*corev1.Pod { return nil }
 	cfg := streams.Config{
 		LogDir: t.TempDir(), Allow: streams.FromServer, Metrics: answer, Stats: answer, Probes: answer, PodLogs: answer,
-		Sites: answer, Volumes: succeed, VolumeData: succeed, Pods: noPods, RunningPods: noPods, Settings: map[string]any{},
+		Sites: answer, Volumes: succeed, VolumeData: succeed, Backups: succeed, Pods: noPods, RunningPods: noPods,
+		Settings:       map[string]any{},
 		AuthorizeToken: func(context.Context, string, string) error { return apierrors.NewUnauthorized("no token is valid") },
 	}
 	for field, value := range reflect.ValueOf(cfg).Fields() {

@@ -57,6 +57,16 @@ var serverRoutes = []routeRow{
 	{"/holt/v1/renew", node, "POST /holt/v1/renew"},
 	{"/holt/v1/nodekeys", node, ""},
 	{"/holt/v1/sites", node, ""},
+	{"/holt/v1/restic/", node, "GET /holt/v1/restic/x/config"},
+	{"/holt/v1/restic/", node, "POST /holt/v1/restic/x/data/x"}, // the handler admits only the node that is running the job
+
+	{"/holt/v1/volume-backups/list", viewers, "GET /holt/v1/volume-backups/list?namespace=default"},
+	{"/holt/v1/volume-backups/list", clusterAdmin, ""},
+	{"/holt/v1/volume-backups/backup", editors, "POST /holt/v1/volume-backups/backup?namespace=default"},
+	{"/holt/v1/volume-backups/restore", editors, "POST /holt/v1/volume-backups/restore?namespace=default"},
+	{"/holt/v1/volume-backups/dump", editors, "GET /holt/v1/volume-backups/dump?namespace=default"},
+	{"/holt/v1/volume-backups/state", clusterAdmin, "POST /holt/v1/volume-backups/state?namespace=default"},
+	{"/holt/v1/volume-backups/forget", clusterAdmin, "POST /holt/v1/volume-backups/forget?namespace=default"},
 
 	{"/holt/v1/overview", clusterAdmin, ""},
 	{"GET /holt/v1/overview", clusterAdmin, ""},
@@ -149,6 +159,8 @@ var agentRoutes = []routeRow{
 	{"/podlogs/", clusterAdmin, "POST /podlogs/find"},
 	{"/podlogs/", clusterAdmin, "POST /podlogs/read"},
 	{"POST /volume-data/{kind}/{name}/{operation}", clusterAdmin, ""},
+	{"POST /volume-backups/backup", clusterAdmin, ""},
+	{"POST /volume-backups/restore", clusterAdmin, ""},
 	{transferRoute, clusterAdmin, "GET /volumes/folder/x/export"},
 	{transferRoute, clusterAdmin, "HEAD /volumes/folder/x/export"},
 	{transferRoute, clusterAdmin, "PUT /volumes/folder/x/import"},

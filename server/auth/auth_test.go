@@ -166,6 +166,11 @@ func TestAuthorize(t *testing.T) {
 		{somebody, path("get", "/holt/v1/keys/ring"), false}, // whatever a rule says
 		{agent, path("get", "/holt/v1/status"), false},
 		{server, path("get", "/holt/v1/keys/ring"), true},
+		{agent, path("post", "/holt/v1/restic/x/data/x"), true},
+		{pretender, path("get", "/holt/v1/restic/x/config"), false},
+		{somebody, path("post", "/holt/v1/volume-backups/backup"), true}, // the handler checks the rights
+		{agent, path("get", "/holt/v1/volume-backups/list"), false},
+		{nobody, path("get", "/holt/v1/volume-backups/list"), false},
 		{agent, path("get", "/apis"), true},
 		{somebody, on("list", "pods", "default", "", ""), false},
 		{pretender, on("list", "nodes", "", "", ""), false},

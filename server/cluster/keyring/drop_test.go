@@ -1,6 +1,7 @@
 package keyring_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -63,6 +64,23 @@ func TestBackupsKeepAKeyUntilItIsExported(t *testing.T) {
 func TestAKeyThatNoBackupNeedsIsDroppedWithoutAnExport(t *testing.T) {
 	w, _ := afterRotation(t)
 	testkit.Must(t, w.manager.Drop(t.Context(), oldKey))
+}
+
+func TestEvenAnExportedKeyWaitsForTheBackupsOfVolumes(t *testing.T) {
+	w, _ := afterRotation(t)
+	w.list(keysapi.Listing{{ID: w.keys.Ring().Primary()}, {ID: oldKey, Exported: true}})
+	for _, step := range []struct {
+		release error
+		code    int
+	}{{keyring.ErrPending, keysapi.StatusPending}, {errors.New("the bucket is down"), http.StatusConflict}, {nil, http.StatusOK}} {
+		w.manager.Release = func(context.Context, string) error { return step.release }
+		rec := httptest.NewRecorder()
+		w.manager.Handler().ServeHTTP(rec, httptest.NewRequest(http.MethodDelete, keysapi.PathKeys+"/"+oldKey, nil))
+		isListed := slices.Contains(w.listed(), oldKey)
+		if rec.Code != step.code || isListed != (step.release != nil) {
+			t.Errorf("after %v: got %d %s, and listed are %v", step.release, rec.Code, rec.Body, w.listed())
+		}
+	}
 }
 
 func TestAFollowerChecksTheBackupsForAReleasedLeader(t *testing.T) {
