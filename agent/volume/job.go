@@ -25,6 +25,15 @@ var mountBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 20 * time.
 // errPending is the state of a job before its first attempt has ended.
 var errPending = errors.New("the volume is being mounted")
 
+// LockedError means that a backup, a restore or a transfer keeps a pod from mounting a volume for now.
+type LockedError struct {
+	Message string
+	// Unlocked is closed when that may be over. The mount is then retried at once, and its backoff starts again.
+	Unlocked <-chan struct{}
+}
+
+func (e LockedError) Error() string { return e.Message }
+
 // job mounts one volume that depends on a server, a driver or a device. It runs beside the pod's worker, which stays
 // responsive.
 type job struct {
@@ -86,7 +95,8 @@ func (j *job) cancelled() bool {
 // attempt in j.result, where inJob reads it. Only csi.ErrAttachLimit is final, because the pod is then rejected.
 func (j *job) run(ctx context.Context, r request, mount mountFunc) {
 	defer close(j.done)
-	for delay := mountBackoff.First; j.result.Load().err != nil; delay = mountBackoff.Next(delay) {
+	retry := mountRetry{delay: mountBackoff.First}
+	for j.result.Load().err != nil {
 		began := time.Now()
 		place, err := mountAndLink(ctx, r, mount)
 		if ctx.Err() != nil {
@@ -98,7 +108,7 @@ func (j *job) run(ctx context.Context, r request, mount mountFunc) {
 		if errors.Is(err, csi.ErrAttachLimit) {
 			return
 		}
-		if err != nil && !awaitRetry(ctx, delay, err) {
+		if err != nil && !retry.await(ctx, err) {
 			return
 		}
 	}
@@ -107,9 +117,31 @@ func (j *job) run(ctx context.Context, r request, mount mountFunc) {
 	}
 }
 
-// awaitRetry waits after a failed mount. A change of a disk image shortens the delay. It returns false when ctx is canceled.
-func awaitRetry(ctx context.Context, delay time.Duration, failure error) bool {
-	return sleep.For(ctx, mountBackoff.First) && sleep.OrWake(ctx, delay-mountBackoff.First, sized.RetrySignal(failure))
+// mountRetry is the backoff of one job.
+type mountRetry struct {
+	delay time.Duration
+	// unlocked is from the previous failure, if that was a LockedError.
+	unlocked <-chan struct{}
+}
+
+// await waits after a failed mount. A change of a disk image or the end of a lock shortens the delay. It returns false when
+// ctx is canceled.
+func (r *mountRetry) await(ctx context.Context, failure error) bool {
+	// One early attempt would not be enough, because the leader releases a restored claim shortly after the lock has ended.
+	select {
+	case <-r.unlocked:
+		r.delay = mountBackoff.First
+	default:
+	}
+	wake := sized.RetrySignal(failure)
+	locked, isLocked := errors.AsType[LockedError](failure)
+	r.unlocked = locked.Unlocked
+	if isLocked {
+		wake = locked.Unlocked
+	}
+	rest := r.delay - mountBackoff.First
+	r.delay = mountBackoff.Next(r.delay)
+	return sleep.For(ctx, mountBackoff.First) && sleep.OrWake(ctx, rest, wake)
 }
 
 // mountAndLink mounts the volume and then creates its entries. Because the entries come last, an entry that leads to a

@@ -168,6 +168,10 @@ func (r restore) checkEmpty(ctx context.Context) error {
 		return err
 	}
 	claim := r.job.Volume
+	if r.content.block { // the data may be from an attempt on another node, and a Block volume cannot be restored in place
+		return fmt.Errorf("the volume already contains data, so nothing was restored; if you do not need that data, "+
+			"run kubectl delete pvc %s -n %s, and restore again", claim.Claim, claim.Namespace)
+	}
 	return fmt.Errorf("the volume already contains other data, so nothing was restored. To use that data, run: kubectl annotate pvc %s -n %s %s- %s-; "+
 		"to replace it, run: holt volume restore %[1]s -n %[2]s --in-place",
 		claim.Claim, claim.Namespace, volumebackup.RestoreAnnotation, transfer.IncompleteAnnotation)
@@ -195,6 +199,19 @@ func (r restore) isMarked(marker, dir string) bool {
 	stored, readErr := os.ReadFile(marker)
 	text, err := r.markOf(dir)
 	return readErr == nil && err == nil && string(stored) == text
+}
+
+// forgetRestore durably removes the marker beside the local volumes, if there is one. Otherwise a request that comes back before
+// settleRestores has run would overwrite what a pod has written to a Block volume.
+func (s *Service) forgetRestore(v subject) error {
+	err := os.Remove(filepath.Join(s.restoreDir(v), restoredFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return datadir.Sync(s.restoreDir(v))
 }
 
 func (s *Service) restoreDir(v subject) string {
@@ -233,7 +250,8 @@ func (r restore) extract(ctx context.Context, staging string) (string, error) {
 	if err := unix.Syncfs(int(dir.Fd())); err != nil {
 		return "", fmt.Errorf("sync %s: %w", next, err)
 	}
-	return next, nil
+	// The sync can take long, and somebody who has interrupted the restore meanwhile expects to keep the old data.
+	return next, context.Cause(ctx)
 }
 
 // extractOntoDisk gives up before the data takes the headroom of the node's disk.
@@ -260,14 +278,20 @@ func (r restore) extractOntoDisk(ctx context.Context, target string, needed int6
 		}
 	})
 	err := r.from.Extract(ctx, target)
-	if err == nil || !errors.Is(context.Cause(ctx), errNoRoom) {
+	if err == nil {
+		return nil
+	}
+	// restic allocates each file at once, so it can fill the disk and fail before the guard has noticed.
+	room, _, roomErr := datadir.Room(r.Dir, r.Headroom)
+	isFull := roomErr == nil && room < 0
+	if !isFull && !errors.Is(context.Cause(ctx), errNoRoom) {
 		return err
 	}
 	// What has been extracted would keep the disk at its threshold.
 	if err := dirtree.RemoveAll(target); err != nil {
 		return err
 	}
-	room, _, err := datadir.Room(r.Dir, r.Headroom)
+	room, _, err = datadir.Room(r.Dir, r.Headroom)
 	if err != nil {
 		return err
 	}
@@ -312,13 +336,16 @@ func (s *Service) settleRestores(ctx context.Context) error {
 }
 
 func (s *Service) settleRestore(ctx context.Context, v subject) error {
-	if _, held := s.held.Load(v.name); held {
-		return nil
-	}
 	isHere, incomplete, err := s.restoreState(ctx, v)
 	if err != nil || isHere && incomplete {
 		return err
 	}
+	// Without the hold, a restore that begins now could lose files between its verification and its swap.
+	release, err := s.Hold(v.name, "a cleanup")
+	if err != nil {
+		return nil // the next pass tries again
+	}
+	defer release()
 	if isHere && v.kind == transfer.Image {
 		if err := s.removeRestoreDirInImage(ctx, v.name); err != nil {
 			return err

@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
@@ -75,6 +76,10 @@ type Service struct {
 	held sync.Map // the purpose of each hold, by the volume's name
 	// unsaved stands in for the work directories that did not fit on the disk. It has the localvolume.Move of each subject.
 	unsaved sync.Map
+
+	mu sync.Mutex
+	// released is closed when any hold ends. It is nil until somebody asks for it.
+	released chan struct{} // guarded by mu
 }
 
 // Hold keeps pods and transfers away from a volume until release is called. It fails if the volume is held already.
@@ -83,16 +88,39 @@ func (s *Service) Hold(name, purpose string) (release func(), err error) {
 	if other, busy := s.held.LoadOrStore(name, purpose); busy {
 		return nil, transfer.Conflictf("volume %s is locked for %s on node %s; try again when that operation has finished (if it was interrupted, wait about a minute)", name, other, s.Node)
 	}
-	return func() { s.held.Delete(name) }, nil
+	return func() { s.endHold(name) }, nil
+}
+
+func (s *Service) endHold(name string) {
+	s.held.Delete(name)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.released != nil {
+		close(s.released)
+		s.released = nil
+	}
+}
+
+// nextRelease returns a channel that is closed when the next hold ends.
+func (s *Service) nextRelease() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.released == nil {
+		s.released = make(chan struct{})
+	}
+	return s.released
 }
 
 // Admit returns an error unless a pod may mount the volume now. The caller has just read both objects from the API.
 func (s *Service) Admit(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) error {
+	unlocked := s.nextRelease() // before looking for a hold, or its end could be missed
 	if volumebackup.IsRestoring(claim) {
-		return fmt.Errorf("PVC %s is being restored from a backup; the pod starts when its data is complete", claim.Name)
+		message := fmt.Sprintf("PVC %s is being restored from a backup; the pod starts when its data is complete", claim.Name)
+		return volume.LockedError{Message: message, Unlocked: unlocked}
 	}
 	if purpose, held := s.held.Load(pv.Name); held {
-		return fmt.Errorf("PVC %s is locked for %s; the pod starts when that has finished", claim.Name, purpose)
+		message := fmt.Sprintf("PVC %s is locked for %s; the pod starts when that has finished", claim.Name, purpose)
+		return volume.LockedError{Message: message, Unlocked: unlocked}
 	}
 	if claim.Annotations[transfer.IncompleteAnnotation] != "" {
 		return fmt.Errorf("an import into claim %s has not finished; stop this pod first, and then run "+
@@ -115,11 +143,18 @@ func (s *Service) Admit(ctx context.Context, claim *corev1.PersistentVolumeClaim
 	}
 	switch {
 	case localvolume.NodeOf(pv) != "":
-		return s.prepareForWrites(subject{transfer.Directory, pv.Name})
+		return s.prepareForPod(subject{transfer.Directory, pv.Name})
 	case isImage:
-		return s.prepareForWrites(subject{transfer.Image, pv.Name})
+		return s.prepareForPod(subject{transfer.Image, pv.Name})
 	}
 	return nil
+}
+
+func (s *Service) prepareForPod(v subject) error {
+	if err := s.forgetRestore(v); err != nil {
+		return err
+	}
+	return s.prepareForWrites(v)
 }
 
 // prepareForWrites withdraws every earlier permission to erase the volume's data, because the data is about to change.
