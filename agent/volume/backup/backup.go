@@ -48,7 +48,19 @@ func (s *Service) backUp(ctx context.Context, job volumebackup.BackupJob, out *r
 	}
 	defer release()
 
-	var result volumebackup.Result
+	result, err := s.save(ctx, dumps, files, job.MaxPause, out)
+	if errors.Is(err, errNoRoom) || datadir.IsFull(err) {
+		for _, source := range files {
+			s.shadows.discard(source.Volume.Name)
+		}
+		err = s.shadows.noRoomError()
+	}
+	return result, err
+}
+
+// save does the work of a job whose directories are reserved.
+func (s *Service) save(ctx context.Context, dumps []dump, files []volumebackup.Source, defaultLimit time.Duration,
+	out *reporter) (result volumebackup.Result, err error) {
 	for _, d := range dumps {
 		saved, err := s.saveDump(ctx, d, out)
 		if err != nil {
@@ -56,15 +68,21 @@ func (s *Service) backUp(ctx context.Context, job volumebackup.BackupJob, out *r
 		}
 		result.Saved = append(result.Saved, saved...)
 	}
+	if len(files) == 0 {
+		return result, nil // the leader dates the backup from the start of the job, as a database does its dump
+	}
 	var captures []*capture
 	for _, source := range files {
 		captures = append(captures, &capture{source: source, copy: s.shadows.copyOf(source.Volume.Name)})
 	}
-	result.Pause, err = s.captureAll(ctx, captures, job.MaxPause, out)
+	result.Pause, err = s.captureAll(ctx, captures, defaultLimit, out)
 	if err != nil {
-		return volumebackup.Result{}, s.explainCapture(err, captures)
+		return volumebackup.Result{}, s.explainCapture(err)
 	}
 	out.markCaptured()
+	for _, c := range captures {
+		s.shadows.noteResult(c.source.Volume.Name, c.result)
+	}
 	for _, c := range captures {
 		saved, err := s.upload(ctx, c, out)
 		if err != nil {
@@ -119,9 +137,6 @@ func pauseLimitOf(pod *corev1.Pod, defaultLimit time.Duration) (time.Duration, e
 
 // captureAll makes each shadow copy equal to its volume as of one instant, and returns how long the pods were paused.
 func (s *Service) captureAll(ctx context.Context, captures []*capture, defaultLimit time.Duration, out *reporter) (pause time.Duration, err error) {
-	if len(captures) == 0 {
-		return 0, nil
-	}
 	// Each volume's context is derived from the previous one, so the last is canceled if any volume is taken back.
 	for _, c := range captures {
 		var release func() error
@@ -205,19 +220,14 @@ func (s *Service) finishAll(ctx context.Context, captures []*capture, defaultLim
 	return pause, err
 }
 
-// explainCapture adds the next step to an error of captureAll, and frees the disk if that was the problem.
-func (s *Service) explainCapture(err error, captures []*capture) error {
+// explainCapture adds the next step to an error of captureAll.
+func (s *Service) explainCapture(err error) error {
 	switch {
-	case errors.Is(err, errNoRoom), datadir.IsFull(err):
-		for _, c := range captures {
-			s.shadows.discard(c.source.Volume.Name)
-		}
-		return s.shadows.noRoomError()
 	case errors.Is(err, shadow.ErrChanged):
 		return failf(volumebackup.CauseCostly, "%v, although the pods were paused; check whether something else on node %s writes to the volume, "+
 			"for example through a hostPath", err, s.Node)
 	case errors.Is(err, sized.ErrNoData), errors.Is(err, transfer.ErrNoData):
-		return failf(volumebackup.CauseUnprotected, "%v", err)
+		return failf(volumebackup.CauseUnprotected, "%v; mount it in a container, or annotate it with %s=false", err, volumebackup.IncludeAnnotation)
 	}
 	return err
 }
@@ -225,13 +235,9 @@ func (s *Service) explainCapture(err error, captures []*capture) error {
 // upload backs up a finished shadow copy.
 func (s *Service) upload(ctx context.Context, c *capture, out *reporter) (volumebackup.Saved, error) {
 	name := c.source.Volume.Name
-	s.shadows.noteSize(name, c.result)
 	command := s.backupCommand(c.source, shadow.DataName)
 	command.Dir = c.copy.Dir
 	command.Progress = out.step("uploading", c.result.Bytes)
 	summary, err := s.runRestic(ctx, c.source.Repository, command)
-	if errors.Is(err, errNoRoom) {
-		err = s.shadows.noRoomError()
-	}
 	return volumebackup.Saved{Volume: name, StoredWith: name, Snapshot: summary.Snapshot, Files: c.result.Files, Bytes: c.result.Bytes}, err
 }

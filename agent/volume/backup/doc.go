@@ -6,7 +6,7 @@
 //
 //	Dir/NAME/data    the shadow copy of a volume (package shadow), which stays as a cache while the disk has room
 //	Dir/NAME/cache   restic's cache for that volume
-//	Dir/NAME/size    the bytes that the shadow copy takes
+//	Dir/NAME/size    the bytes that the shadow copy takes; it is missing while a job changes the copy
 //
 // Invariants:
 //

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -83,11 +84,11 @@ func dumpOf(pod *corev1.Pod) (d dump, claims []string, err error) {
 func parseCommand(text string) ([]string, error) {
 	text = strings.TrimSpace(text)
 	isArray := strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]")
-	args := []string{"sh", "-c", text}
-	if isArray {
-		if err := json.Unmarshal([]byte(text), &args); err != nil {
-			return nil, fmt.Errorf("the annotation %s is not a valid JSON array of strings: %w", volumebackup.CommandAnnotation, err)
-		}
+	var args []string
+	if !isArray {
+		args = []string{"sh", "-c", text}
+	} else if err := json.Unmarshal([]byte(text), &args); err != nil {
+		return nil, fmt.Errorf("the annotation %s is not a valid JSON array of strings: %w", volumebackup.CommandAnnotation, err)
 	}
 	if text == "" || len(args) == 0 || args[0] == "" {
 		return nil, fmt.Errorf("the annotation %s is empty; set it to a command such as pg_dumpall, or remove it", volumebackup.CommandAnnotation)
@@ -127,13 +128,26 @@ func coveredClaims(pod *corev1.Pod) (claims []string, err error) {
 
 // saveDump runs a command, and passes its output to restic.
 func (s *Service) saveDump(ctx context.Context, d dump, out *reporter) ([]volumebackup.Saved, error) {
+	// A volume that was backed up as files until now no longer needs its shadow copy.
+	for _, source := range d.sources {
+		if !s.shadows.hasCopy(source.Volume.Name) {
+			continue
+		}
+		if err := s.shadows.copyOf(source.Volume.Name).Remove(); err != nil {
+			return nil, err
+		}
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	output, input := io.Pipe()
+	// restic reads the pipe directly. With an io.Pipe, a restic that has failed would not be noticed until the command prints more.
+	output, input, err := os.Pipe()
+	if err != nil {
+		return nil, fmt.Errorf("create a pipe for the backup command: %w", err)
+	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		// restic is stopped before its input is closed, or it would take a part of the output for all of it.
+		// restic may still save a part of the output before it is killed, but the leader drops the snapshots of a failed job.
 		if err := s.runCommand(ctx, d, input); err != nil {
 			cancel(err)
 		}
@@ -191,7 +205,7 @@ func (s *Service) runCommand(ctx context.Context, d dump, to io.Writer) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case errors.Is(err, io.ErrClosedPipe):
+	case stdout.err != nil:
 		return errors.New("restic has stopped before the end of the backup command's output")
 	case err != nil:
 		return fmt.Errorf("the backup command of pod %s was interrupted: %w", d.pod.Name, err)

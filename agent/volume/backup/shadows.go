@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	agentvolume "github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/shadow"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/linux/datadir"
@@ -44,7 +45,7 @@ type shadows struct {
 }
 
 type user struct {
-	// cancel stops a job. It is nil for a removal.
+	// cancel stops a job. It is nil for a removal or a measurement.
 	cancel context.CancelCauseFunc
 	done   chan struct{}
 }
@@ -64,7 +65,7 @@ func (s *shadows) use(ctx context.Context, sources []volumebackup.Source) (_ con
 		names = append(names, source.Volume.Name)
 	}
 	own := &user{cancel: cancel, done: make(chan struct{})}
-	// The other user is a removal, or a canceled job that has not returned yet.
+	// The other user is a removal, a measurement, or a canceled job that has not returned yet.
 	for other := s.reserve(own, names); other != nil; other = s.reserve(own, names) {
 		select {
 		case <-other.done:
@@ -77,7 +78,7 @@ func (s *shadows) use(ctx context.Context, sources []volumebackup.Source) (_ con
 		s.unreserve(own, names)
 	}
 	for _, name := range names {
-		if err := os.MkdirAll(s.dirOf(name), 0o700); err != nil {
+		if err := s.prepare(name); err != nil {
 			release()
 			return nil, nil, fmt.Errorf("node %s cannot prepare the backup: %w", s.Node, err)
 		}
@@ -87,6 +88,17 @@ func (s *shadows) use(ctx context.Context, sources []volumebackup.Source) (_ con
 	default:
 	}
 	return ctx, release, nil
+}
+
+// prepare creates a volume's directory. It removes the size, which would be outdated if the job failed or the agent were killed.
+func (s *shadows) prepare(volume string) error {
+	if err := os.MkdirAll(s.dirOf(volume), 0o700); err != nil {
+		return err
+	}
+	if err := os.Remove(filepath.Join(s.dirOf(volume), sizeFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 // reserve takes all the names, or returns the user that has one of them.
@@ -118,6 +130,11 @@ func (s *shadows) copyOf(volume string) *shadow.Copy {
 	return &shadow.Copy{Dir: s.dirOf(volume), Room: s.makeRoom}
 }
 
+func (s *shadows) hasCopy(volume string) bool {
+	_, err := os.Lstat(s.copyOf(volume).Path())
+	return err == nil
+}
+
 // room returns the bytes that the disk has left before the eviction headroom, and the margin for the pods.
 func (s *shadows) room() (room, margin int64, err error) {
 	room, percent, err := datadir.Room(s.Dir, s.Headroom)
@@ -144,20 +161,39 @@ func (s *shadows) noRoomError() error {
 		s.Node, max(room-margin, 0)>>20, filepath.Dir(s.Dir), volumebackup.CommandAnnotation)
 }
 
-// noteSize records what a shadow copy costs. A reflink shares nearly all of its blocks with the volume.
-func (s *shadows) noteSize(volume string, result shadow.Result) {
+// noteResult records what a finished shadow copy costs. A reflink shares nearly all of its blocks with the volume.
+func (s *shadows) noteResult(volume string, result shadow.Result) {
 	size := result.Bytes
 	if result.Cloned {
 		size = 0
 	}
-	// Without the file, the copy is merely removed sooner.
-	_ = datadir.Put(filepath.Join(s.dirOf(volume), sizeFile), strconv.AppendInt(nil, size, 10))
+	s.noteSize(volume, size)
+}
+
+func (s *shadows) noteSize(volume string, size int64) {
+	_ = datadir.Put(filepath.Join(s.dirOf(volume), sizeFile), strconv.AppendInt(nil, size, 10)) // if this fails, measure tries again
+}
+
+// measure records the sizes of the idle copies that no job has finished, which would otherwise count as empty.
+func (s *shadows) measure(ctx context.Context) {
+	for _, one := range s.list() {
+		if one.hasSize {
+			continue
+		}
+		s.ifIdle(one.volume, func() {
+			size := agentvolume.DiskUsage(ctx, s.copyOf(one.volume).Path())
+			if ctx.Err() == nil {
+				s.noteSize(one.volume, size)
+			}
+		})
+	}
 }
 
 // stored describes one directory.
 type stored struct {
 	volume   string
 	size     int64
+	hasSize  bool
 	lastUsed time.Time
 }
 
@@ -170,7 +206,10 @@ func (s *shadows) list() (all []stored) {
 	for _, entry := range entries {
 		one := stored{volume: entry.Name()}
 		text, _ := os.ReadFile(filepath.Join(s.dirOf(one.volume), sizeFile))
-		one.size, _ = strconv.ParseInt(string(text), 10, 64)
+		if size, err := strconv.ParseInt(string(text), 10, 64); err == nil {
+			one.size = size
+			one.hasSize = true
+		}
 		// Replacing the size file has updated the directory's time.
 		if info, err := entry.Info(); err == nil {
 			one.lastUsed = info.ModTime()
@@ -182,14 +221,19 @@ func (s *shadows) list() (all []stored) {
 }
 
 // removeIfIdle reports whether it has removed the directory.
-func (s *shadows) removeIfIdle(one stored) bool {
+func (s *shadows) removeIfIdle(one stored) (removed bool) {
+	s.ifIdle(one.volume, func() { removed = s.discard(one.volume) })
+	return removed
+}
+
+// ifIdle calls f with a directory reserved, unless that is in use.
+func (s *shadows) ifIdle(volume string, f func()) {
 	own := &user{done: make(chan struct{})}
-	names := []string{one.volume}
-	if s.reserve(own, names) != nil {
-		return false
+	names := []string{volume}
+	if s.reserve(own, names) == nil {
+		defer s.unreserve(own, names)
+		f()
 	}
-	defer s.unreserve(own, names)
-	return s.discard(one.volume)
 }
 
 // discard removes a directory that the caller has reserved, and reports whether that has worked.
@@ -207,6 +251,7 @@ func (s *shadows) discard(volume string) bool {
 // run does nothing while the node has no shadow copies.
 func (s *shadows) run(ctx context.Context) {
 	for {
+		s.measure(ctx)
 		all := s.list()
 		if len(all) > 0 {
 			s.trim(all)
@@ -245,7 +290,7 @@ func (s *shadows) trim(all []stored) {
 	defer s.mu.Unlock()
 	for name, u := range s.users {
 		// A job that only saves a dump has no copy, so stopping it would free nothing.
-		if _, err := os.Lstat(s.copyOf(name).Path()); err == nil && u.cancel != nil {
+		if s.hasCopy(name) && u.cancel != nil {
 			u.cancel(errNoRoom)
 		}
 	}
