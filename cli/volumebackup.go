@@ -213,11 +213,6 @@ deleted.`,
 		if err := confirm(cmd, yes, question); err != nil {
 			return err
 		}
-		count, err := c.Forget(ctx, c.name)
-		if err != nil {
-			return err
-		}
-		c.Note(fmt.Sprintf("Deleted %d backups of volume %s.", count, c.name))
-		return nil
+		return c.Forget(ctx, c.name)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -129,23 +130,34 @@ func (c Cluster) choose(ctx context.Context, namespace, name string, s Selection
 	}
 	claim := listed[0]
 	list := fmt.Sprintf("holt volume backups %s -n %s", name, namespace)
+	hasSkipped := false
 	for _, backup := range claim.Backups {
-		isTooLate := !s.At.IsZero() && backup.Taken.After(s.At)
+		// The list shows whole seconds, and a time that is copied from it must select that backup.
+		isTooLate := !s.At.IsZero() && backup.Taken.Truncate(time.Second).After(s.At)
 		switch {
 		case s.ID == backup.ID:
 			return claim, backup, nil
 		case s.ID != "" || isTooLate:
 		case backup.Damaged:
+			hasSkipped = true
 			c.notef("Skipping the backup from %s, which may be damaged. To try it anyway, pass --backup %s.", formatTime(backup.Taken), backup.ID)
 		default:
 			return claim, backup, nil
 		}
 	}
-	if len(claim.Backups) == 0 {
-		return claim, backupapi.Backup{}, fmt.Errorf("PVC %s has no backups; see %s", name, list)
+	var problem string
+	switch {
+	case len(claim.Backups) == 0:
+		problem = "has no backups"
+	case s.ID != "":
+		problem = fmt.Sprintf("has no backup %q", s.ID)
+	case hasSkipped:
+		problem = "has no matching backup that is intact"
+	default:
+		oldest := claim.Backups[len(claim.Backups)-1]
+		problem = fmt.Sprintf("has no backup from %s or before, because its oldest is from %s", formatTime(s.At), formatTime(oldest.Taken))
 	}
-	return claim, backupapi.Backup{}, fmt.Errorf("PVC %s has no such backup, and its oldest is from %s; see %s",
-		name, formatTime(claim.Backups[len(claim.Backups)-1].Taken), list)
+	return claim, backupapi.Backup{}, fmt.Errorf("PVC %s %s; see %s", name, problem, list)
 }
 
 func backupQuery(namespace string, backup backupapi.Backup) url.Values {
@@ -169,16 +181,22 @@ func (c Cluster) Dump(ctx context.Context, namespace, name string, s Selection, 
 	}
 	c.notef("Reading backup %s from %s.", backup.ID, formatTime(backup.Taken))
 	if _, err := io.Copy(out, c.measure(in, "downloading", in.Info.Bytes)); err != nil {
-		return fmt.Errorf("the output is incomplete: %w", err)
+		// A Receiver assumes that it reads from a node, but this stream comes from the leader.
+		return fmt.Errorf("the output is incomplete: %s", strings.TrimPrefix(err.Error(), "the node reports: "))
 	}
 	return nil
 }
 
-// Forget deletes the backups of a volume, and returns how many there were.
-func (c Cluster) Forget(ctx context.Context, volume string) (count int, err error) {
+// Forget deletes the backups of a volume, and says how many there were.
+func (c Cluster) Forget(ctx context.Context, volume string) error {
 	deleted, err := c.run(ctx, backupapi.PathForget, url.Values{backupapi.ParamVolume: {volume}}, volume)
-	for _, claim := range deleted {
-		count += len(claim.Backups)
+	if err != nil {
+		return err
 	}
-	return count, err
+	var count int64
+	for _, claim := range deleted {
+		count += int64(len(claim.Backups))
+	}
+	c.notef("Deleted %s of volume %s.", formatCount(count, "backup"), volume)
+	return nil
 }

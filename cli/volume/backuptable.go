@@ -102,6 +102,14 @@ func formatAge(t, now time.Time) string {
 	return duration.HumanDuration(max(now.Sub(t), 0)) + " ago"
 }
 
+// formatCount adds a noun with a regular plural to a number.
+func formatCount(count int64, noun string) string {
+	if count == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", count, noun)
+}
+
 func formatBytes(bytes int64) string {
 	switch {
 	case bytes < 1<<20:

@@ -46,7 +46,8 @@ func (c Cluster) Restore(ctx context.Context, o Restore) (string, error) {
 		return "", fmt.Errorf("the backup from %s is the output of a command, which has to be loaded into the database; to get it, run: "+
 			"holt volume dump %s -n %s --backup %s", formatTime(backup.Taken), o.Claim, o.Namespace, backup.ID)
 	}
-	c.notef("Backup %s was taken at %s, and holds %s in %d files.", backup.ID, formatTime(backup.Taken), formatBytes(backup.Bytes), backup.Files)
+	c.notef("Backup %s was taken at %s, and holds %s in %s.", backup.ID, formatTime(backup.Taken), formatBytes(backup.Bytes),
+		formatCount(backup.Files, "file"))
 	// A claim that was deleted by mistake is often created again, and then its newest backup is of an empty volume.
 	earlier := slices.IndexFunc(listed.Backups, func(b backupapi.Backup) bool { return b.Volume != backup.Volume && b.Taken.Before(backup.Taken) })
 	if earlier >= 0 && o.Selection == (Selection{}) {
@@ -143,12 +144,12 @@ func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolum
 	lastGood := time.Now()
 	for sleep.For(ctx, pollInterval) {
 		now, err := c.findClaim(ctx, claim.Namespace, claim.Name)
-		if err == nil && (now == nil || now.UID != claim.UID) {
+		if err == nil && (now == nil || now.UID != claim.UID || now.DeletionTimestamp != nil) {
 			return fmt.Errorf("PVC %s was deleted during the restore", claim.Name)
 		}
 		if err == nil {
 			if !volumebackup.IsRestoring(now) {
-				return nil
+				return checkReleased(now)
 			}
 			err = c.showRestore(now)
 		}
@@ -160,6 +161,15 @@ func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolum
 		}
 	}
 	return fmt.Errorf("interrupted; the restore continues, and holt volume backups -n %s shows how far it is", claim.Namespace)
+}
+
+// checkReleased fails if a claim has lost only one of the two annotations of a restore, which the leader removes together.
+func checkReleased(claim *corev1.PersistentVolumeClaim) error {
+	if claim.Annotations[volumebackup.RestoreAnnotation] == "" && claim.Annotations[transfer.IncompleteAnnotation] == "" {
+		return nil
+	}
+	return fmt.Errorf("the restore was canceled, because somebody has changed the annotations of PVC %s; see holt why pvc/%[1]s -n %s",
+		claim.Name, claim.Namespace)
 }
 
 // showRestore returns an error if the restore is not making progress.
@@ -197,10 +207,12 @@ func (c Cluster) restoreInPlace(ctx context.Context, o Restore, backup backupapi
 		return err
 	}
 	refill := Import{Node: o.Node, Overwrite: true}
+	oldUID := claim.UID
 	if claim, err = c.replaceIfLost(ctx, claim, &refill); err != nil {
 		return err
 	}
-	if claim.Status.Phase == corev1.ClaimPending {
+	// A claim that has just been replaced may be bound already, although its node has not created the volume yet.
+	if claim.UID != oldUID || claim.Status.Phase == corev1.ClaimPending {
 		return c.restoreIntoEmptyClaim(ctx, o, claim, backup)
 	}
 	query := backupQuery(o.Namespace, backup)
