@@ -49,7 +49,8 @@ func (s *Service) backUp(ctx context.Context, job volumebackup.BackupJob, out *r
 	defer release()
 
 	result, err := s.save(ctx, dumps, files, job.MaxPause, out)
-	if errors.Is(err, errNoRoom) || datadir.IsFull(err) {
+	wasStopped := err != nil && errors.Is(context.Cause(ctx), errNoRoom)
+	if wasStopped || errors.Is(err, errNoRoom) || datadir.IsFull(err) {
 		for _, source := range files {
 			s.shadows.discard(source.Volume.Name)
 		}
