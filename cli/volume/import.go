@@ -18,6 +18,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/volumearchive"
 )
 
@@ -59,7 +60,9 @@ func (c Cluster) Import(ctx context.Context, o Import) error {
 	}
 	if err == nil && marked {
 		err = await(ctx, stepTimeout, func(ctx context.Context) error {
-			return c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: nil})
+			// The import has taken the place of any restore, which would otherwise come back when the claim is next marked.
+			return c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: nil, volumebackup.RestoreAnnotation: nil,
+				volumebackup.WaitForNodesAnnotation: nil})
 		})
 	}
 	if err != nil && marked {
