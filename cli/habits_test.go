@@ -130,13 +130,13 @@ var withoutJSON = []string{
 	// These keep running.
 	"server", "agent", "console",
 	// The output of these is a file or a script.
-	"debug", "kubeconfig", "keys export", "volume export", "help",
+	"debug", "kubeconfig", "keys export", "volume export", "volume dump", "help",
 	"completion bash", "completion zsh", "completion fish", "completion powershell",
 	// These print their progress or instructions, and the exit code is the result.
 	"install", "reset", "upgrade", "rotate", "deploy", "up", "down", "agent shutdown", "server recover", "server restore",
 	"gateway install", "image pull", "image import", "image rm",
 	"volume install-snapshots", "volume move", "volume import", "volume promote", "volume adopt", "volume discard",
-	"volume trash on", "volume trash off", "volume trash empty",
+	"volume trash on", "volume trash off", "volume trash empty", "volume restore", "volume forget",
 	"host kill", "host stop", "host start", "host pause", "host resume", "host cut", "host heal",
 }
 

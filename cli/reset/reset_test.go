@@ -188,6 +188,15 @@ func TestMistakenFoldersAreRefused(t *testing.T) {
 	}
 }
 
+func TestTheFilesOfBackupsAndRestoresAreRemoved(t *testing.T) {
+	dir := t.TempDir()
+	shell(t, dir, "mkdir -p shadows/pvc-1/data restic/restic-1 volumes/.restores/folder.pvc-2/extracted; touch shadows/pvc-1/data/file notes")
+	testkit.Must(t, directory{dir: dir, content: agentContent}.remove(t.Context()))
+	if got := shell(t, dir, "find ."); got != ".\n./notes\n" {
+		t.Errorf("only the administrator's own file should be left, but found:\n%s", got)
+	}
+}
+
 func TestUnpackedResticIsRemoved(t *testing.T) {
 	for _, content := range [][]string{serverContent, agentContent} {
 		dir := t.TempDir()

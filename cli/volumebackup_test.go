@@ -1,0 +1,228 @@
+package cli
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"path"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/selectednode"
+	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/testkit"
+)
+
+// fakeLeader serves the routes of backups, and the claims of the namespace shop, to a user who may read nothing else.
+type fakeLeader struct {
+	mu     sync.Mutex
+	listed []backupapi.Claim
+	// updates has the last update of each operation, by the end of its path and its claim, as in "backup data".
+	updates map[string]backupapi.Update
+	// finish changes a new claim as the leader does by the time that the command looks at it.
+	finish func(*corev1.PersistentVolumeClaim)
+	// claims has the claims as they are now, and created has the last one as the command has sent it.
+	claims  map[string]*corev1.PersistentVolumeClaim
+	created corev1.PersistentVolumeClaim
+	// operations lists the requests that have started one.
+	operations []string
+}
+
+func morning(hour int) time.Time { return time.Date(2026, 3, 1, hour, 0, 0, 5e8, time.Local) }
+
+func listedClaim(name string, state volumebackup.State, backups ...backupapi.Backup) backupapi.Claim {
+	return backupapi.Claim{Namespace: "shop", Name: name, Protection: &volumebackup.Protection{State: state}, Backups: backups}
+}
+
+func backupAt(hour int) backupapi.Backup {
+	return backupapi.Backup{ID: fmt.Sprint("b", hour), Volume: "pvc-1", Taken: morning(hour), Files: 1, Bytes: 100 << 20, Node: "a",
+		Spec: corev1.PersistentVolumeClaimSpec{StorageClassName: new("local"),
+			Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Mi")}}}}
+}
+
+func useLeader(t *testing.T, listed ...backupapi.Claim) *fakeLeader {
+	l := &fakeLeader{listed: listed, claims: map[string]*corev1.PersistentVolumeClaim{}, updates: map[string]backupapi.Update{}}
+	l.finish = func(claim *corev1.PersistentVolumeClaim) { claim.Annotations = nil }
+	useHandler(t, l.serve)
+	return l
+}
+
+func (l *fakeLeader) serve(w http.ResponseWriter, r *http.Request) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	answer := func(value any) { _ = json.NewEncoder(w).Encode(value) }
+	query := r.URL.Query()
+	claimName := query.Get(backupapi.ParamClaim)
+	base := path.Base(r.URL.Path)
+	switch {
+	case r.URL.Path == backupapi.PathList:
+		selected := []backupapi.Claim{}
+		for _, claim := range l.listed {
+			if claimName == "" || claim.Name == claimName {
+				selected = append(selected, claim)
+			}
+		}
+		answer(selected)
+	case r.URL.Path == backupapi.PathDump:
+		out, _ := transfer.NewSender(w, transfer.Info{})
+		fmt.Fprint(out, "dump of "+query.Get(backupapi.ParamBackup))
+		var cause error
+		if text := l.updates["dump"].Error; text != "" {
+			cause = errors.New(text)
+		}
+		_ = out.End(cause)
+	case strings.HasPrefix(r.URL.Path, backupapi.Prefix):
+		operation := strings.TrimSpace(base + " " + claimName)
+		l.operations = append(l.operations, operation)
+		answer(l.updates[operation])
+	case base == "persistentvolumeclaims":
+		l.created = corev1.PersistentVolumeClaim{}
+		_ = json.NewDecoder(r.Body).Decode(&l.created)
+		if l.claims[l.created.Name] != nil {
+			answerError(w, apierrors.NewAlreadyExists(corev1.Resource(base), l.created.Name))
+			return
+		}
+		l.claims[l.created.Name] = l.created.DeepCopy()
+		l.finish(l.claims[l.created.Name])
+		answer(l.created)
+	case strings.Contains(r.URL.Path, "/persistentvolumeclaims/") && l.claims[base] != nil:
+		answer(l.claims[base])
+	case strings.Contains(r.URL.Path, "/persistentvolumeclaims/"):
+		answerError(w, apierrors.NewNotFound(corev1.Resource("persistentvolumeclaims"), base))
+	case base == "pods":
+		answer(corev1.PodList{})
+	default:
+		answerError(w, apierrors.NewForbidden(corev1.Resource(base), "", errors.New("denied")))
+	}
+}
+
+// wantVolumeOutput runs holt volume, and looks for each part in its standard output, its error output and its error.
+func wantVolumeOutput(t *testing.T, line string, succeeds bool, parts ...string) {
+	t.Helper()
+	var stdout, stderr strings.Builder
+	err := execute(t.Context(), strings.Fields("volume "+line), &stdout, &stderr)
+	got := strings.Join(strings.Fields(fmt.Sprintln(&stdout, &stderr, err)), " ")
+	for _, part := range parts {
+		if succeeds != (err == nil) || !strings.Contains(got, part) {
+			t.Errorf("holt volume %s: want %q and success (%t), got: %s", line, part, succeeds, got)
+		}
+	}
+}
+
+func TestABackupIsSelected(t *testing.T) {
+	damaged := backupAt(8)
+	damaged.Damaged = true
+	l := useLeader(t, listedClaim("data", volumebackup.Protected, backupAt(9), damaged, backupAt(7)),
+		listedClaim("broken", volumebackup.Failing, damaged), listedClaim("new", volumebackup.Waiting))
+	at := func(hour int) string { return " --at " + morning(hour).Format(time.RFC3339) }
+	wantVolumeOutput(t, "dump data", true, "dump of b9")
+	wantVolumeOutput(t, "dump data"+at(9), true, "dump of b9")
+	wantVolumeOutput(t, "dump data"+at(8), true, "dump of b7", "Skipping the backup from 2026-03-01 08:00:00", "--backup b8")
+	wantVolumeOutput(t, "dump data --backup b8", true, "dump of b8")
+	wantVolumeOutput(t, "dump data"+at(6), false, "its oldest is from 2026-03-01 07:00:00", "holt volume backups data -n shop")
+	wantVolumeOutput(t, "dump data --backup b1", false, `has no backup "b1"`)
+	wantVolumeOutput(t, "dump broken", false, "no matching backup that is intact")
+	wantVolumeOutput(t, "dump new", false, "PVC new has no backups")
+	wantVolumeOutput(t, "dump other", false, "the namespace shop has no PVC other")
+	l.updates["dump"] = backupapi.Update{Error: "the bucket is unreachable"}
+	wantVolumeOutput(t, "dump data", false, "the output is incomplete: the bucket is unreachable")
+}
+
+func TestARestoreCreatesAClaim(t *testing.T) {
+	earlier := backupAt(7)
+	earlier.Volume = "pvc-0"
+	deleted := backupapi.Claim{Namespace: "shop", Name: "gone", Backups: []backupapi.Backup{backupAt(9)}}
+	dump := backupAt(9)
+	dump.Dump = true
+	l := useLeader(t, listedClaim("data", volumebackup.Protected, backupAt(9), earlier), deleted, listedClaim("db", volumebackup.Protected, dump))
+
+	wantVolumeOutput(t, "restore data", true, "100.0Mi in 1 file.", "An earlier PVC had the same name", "--backup b7",
+		"Restored and verified PVC data-20260301-090000.")
+	request, _ := volumebackup.RestoreOf(&l.created)
+	if request != (volumebackup.Restore{Backup: "b9", Volume: "pvc-1"}) || l.created.Annotations[selectednode.Annotation] != "a" {
+		t.Errorf("the new claim has the annotations %v", l.created.Annotations)
+	}
+	wantVolumeOutput(t, "restore data", false, "already exists; choose another name with --to")
+	wantVolumeOutput(t, "restore gone --storage-class sized", true, "Restored and verified PVC gone.")
+	if spec := l.created.Spec; *spec.StorageClassName != "sized" || spec.Resources.Requests.Storage().String() != "128Mi" {
+		t.Errorf("the new claim has %+v", spec)
+	}
+	wantVolumeOutput(t, "restore db", false, "holt volume dump db -n shop --backup b9")
+
+	l.finish = func(claim *corev1.PersistentVolumeClaim) { claim.DeletionTimestamp = new(metav1.Now()) }
+	wantVolumeOutput(t, "restore data --to deleted", false, "PVC deleted was deleted during the restore")
+	l.finish = func(claim *corev1.PersistentVolumeClaim) { delete(claim.Annotations, transfer.IncompleteAnnotation) }
+	wantVolumeOutput(t, "restore data --to canceled", false, "the restore was canceled")
+}
+
+func TestARestoreInPlaceAsksFirst(t *testing.T) {
+	l := useLeader(t, listedClaim("data", volumebackup.Protected, backupAt(9)))
+	wantVolumeOutput(t, "restore data --in-place --yes", false, "leave out --in-place")
+	l.claims["data"] = &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "data"},
+		Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "pvc-1"}, Status: corev1.PersistentVolumeClaimStatus{Phase: corev1.ClaimBound}}
+	wantVolumeOutput(t, "restore data --in-place", false, "--yes")
+	wantVolumeOutput(t, "forget pvc-1", false, "--yes")
+	if len(l.operations) > 0 {
+		t.Fatalf("%q have run without consent", l.operations)
+	}
+	wantVolumeOutput(t, "restore data --in-place --yes", false, "it is not known whether the operation has finished")
+	l.updates["restore data"] = backupapi.Update{Done: true}
+	wantVolumeOutput(t, "restore data --in-place --yes", true, "Restored and verified PVC data.")
+	l.updates["forget"] = backupapi.Update{Done: true, Claims: l.listed}
+	wantVolumeOutput(t, "forget pvc-1 --yes", true, "Deleted 1 backup of volume pvc-1.")
+}
+
+func TestABackupOfAllClaimsContinuesAfterAFailure(t *testing.T) {
+	data := listedClaim("data", volumebackup.Protected, backupAt(9))
+	log := listedClaim("log", volumebackup.Protected, backupAt(9))
+	bad := listedClaim("bad", volumebackup.Failing)
+	bad.Protection.Reason = "the node is full"
+	l := useLeader(t, bad, listedClaim("cache", volumebackup.Excluded), data, backupapi.Claim{Namespace: "shop", Name: "gone"}, log)
+	l.updates["backup bad"] = backupapi.Update{Error: bad.Protection.Reason}
+	l.updates["backup data"] = backupapi.Update{Done: true, Claims: []backupapi.Claim{data, log}}
+	l.updates["state"] = backupapi.Update{Done: true}
+
+	wantVolumeOutput(t, "backup --all", false, "log b9 2026-03-01 09:00:00 1 100.0Mi", "shop/bad: the node is full", "Backed up the cluster's state")
+	if got := strings.Join(l.operations, ", "); got != "backup bad, backup data, state" {
+		t.Errorf("the operations were: %s", got)
+	}
+	wantVolumeOutput(t, "backup data -o json", true, `"id"`, `"b9"`)
+	wantVolumeOutput(t, "backups", true, "shop bad Failing - - - 0", "shop gone Deleted", "shop/bad: the node is full")
+}
+
+func TestBackupsNeedANewServer(t *testing.T) {
+	useHandler(t, http.NotFound)
+	for _, line := range []string{"backups", "backup data", "restore data", "dump data", "forget pvc-1 --yes"} {
+		wantVolumeOutput(t, line, false, "too old to back up volumes")
+	}
+}
+
+func TestKeysDropWaitsForTheBackupsOfVolumes(t *testing.T) {
+	testkit.Slow(t)
+	var requests atomic.Int32
+	useHandler(t, func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) > 1 {
+			w.WriteHeader(http.StatusNoContent)
+			return
+		}
+		status := metav1.Status{Status: metav1.StatusFailure, Code: keysapi.StatusPending, Message: "2 repositories need the key"}
+		answerError(w, &apierrors.StatusError{ErrStatus: status})
+	})
+	var stdout, stderr strings.Builder
+	testkit.Must(t, execute(t.Context(), []string{"keys", "drop", "abc"}, &stdout, &stderr))
+	if stdout.String() != "key abc is dropped\n" || !strings.Contains(stderr.String(), "Waiting, because 2 repositories need the key.") {
+		t.Errorf("stdout: %q\nstderr: %q", &stdout, &stderr)
+	}
+}
