@@ -16,6 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/agent/streams"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -60,6 +61,29 @@ func TestEachRightOpensItsOwnPaths(t *testing.T) {
 	}
 	if refusal := ask("", "metrics", "/pods").Body.String(); !strings.Contains(refusal, "needs nodes/pods") {
 		t.Errorf("the refusal does not name the narrowest right: %s", refusal)
+	}
+}
+
+func TestOnlyAServerStartsBackupsAndRestores(t *testing.T) {
+	for _, path := range []string{volumebackup.BackupPath, volumebackup.RestorePath} {
+		for isServer, want := range map[bool]int{true: http.StatusOK, false: http.StatusForbidden} {
+			started := false
+			handler := streams.Handler(streams.Config{
+				Allow:          func(*http.Request) bool { return isServer },
+				AuthorizeToken: func(context.Context, string, string) error { return nil },
+				Backups: func(http.ResponseWriter, *http.Request) error {
+					started = true
+					return nil
+				},
+			}, &container{}, slog.New(slog.DiscardHandler))
+			request := httptest.NewRequest(http.MethodPost, path, nil)
+			request.Header.Set("Authorization", "Bearer all")
+			answer := httptest.NewRecorder()
+			handler.ServeHTTP(answer, request)
+			if answer.Code != want || started != isServer {
+				t.Errorf("%s from a server (%t): got %d, and the job has started: %t", path, isServer, answer.Code, started)
+			}
+		}
 	}
 }
 
