@@ -146,7 +146,8 @@ func (s *Service) captureAll(ctx context.Context, captures []*capture, defaultLi
 			return 0, fmt.Errorf("PVC %s: %w", c.source.Volume.Claim, err)
 		}
 		defer func() {
-			if releaseErr := release(); err == nil {
+			releaseErr := release()
+			if err == nil {
 				err = releaseErr
 			}
 		}()

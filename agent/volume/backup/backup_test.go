@@ -65,7 +65,14 @@ func describeTree(t *testing.T, root string) string {
 
 // aclForUser returns an ACL that lets one more user read a file.
 func aclForUser(uid uint32) []byte {
-	const version, owner, user, group, mask, other = 2, 0x01, 0x02, 0x04, 0x10, 0x20
+	const (
+		version = 2
+		owner   = 0x01
+		user    = 0x02
+		group   = 0x04
+		mask    = 0x10
+		other   = 0x20
+	)
 	acl := binary.LittleEndian.AppendUint32(nil, version)
 	for _, tag := range []uint16{owner, user, group, mask, other} {
 		acl = binary.LittleEndian.AppendUint16(acl, tag)
@@ -105,7 +112,9 @@ func TestARestoreOnAnotherNodeKeepsEverything(t *testing.T) {
 	to := newFixture(t, newDisk(t, diskimage.XFS, 320*mib))
 	to.access = from.access
 	to.mustRestore(saved, "new")
-	if got, want := describeTree(t, to.path("new")), describeTree(t, from.path("data")); got != want {
+	got := describeTree(t, to.path("new"))
+	want := describeTree(t, from.path("data"))
+	if got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 	if used := volume.DiskUsage(t.Context(), to.path("new/sparse")); used > mib {
