@@ -133,8 +133,8 @@ func printRestoredLocation(out io.Writer, restored server.RestoredLocation) erro
 		isNamesake := func(other server.RestoredClaim) bool {
 			return other.Namespace == claim.Namespace && other.Name == claim.Name
 		}
-		if slices.ContainsFunc(restored.Claims, isNamesake) {
-			command += " --backup " + claim.Backup + " --to NEW-PVC"
+		if at := slices.IndexFunc(restored.Claims, isNamesake); at >= 0 {
+			command += " --backup " + claim.Backup + targetBeside(restored.Claims[at])
 		}
 		fmt.Fprintf(w, "  %s\t# %s\n", command, describeClaimBackup(claim))
 	}
@@ -142,6 +142,14 @@ func printRestoredLocation(out io.Writer, restored server.RestoredLocation) erro
 	fmt.Fprintf(w, "\nNext:\n  %s\n", strings.Join(stepsAfterRestore(outcomes, restored.Nodes), "\n  "))
 	fmt.Fprintln(w, "Do not start the old servers with their old data, because they would form a second cluster.")
 	return w.Flush()
+}
+
+// targetBeside returns the flag for a restore whose claim has the same name as one of the restored state.
+func targetBeside(namesake server.RestoredClaim) string {
+	if namesake.Outcome == server.ClaimLost || namesake.Outcome == server.ClaimUnprovisioned {
+		return " --in-place"
+	}
+	return " --to NEW-PVC"
 }
 
 func describeClaimBackup(claim server.RestoredClaim) string {
@@ -171,7 +179,7 @@ func stepsAfterRestore(outcomes map[server.ClaimOutcome]bool, oldNodes int) []st
 			"  kubectl annotate pvc --all -A "+volumebackup.WaitForNodesAnnotation+"-")
 	}
 	if outcomes[server.ClaimRestored] {
-		steps = append(steps, "Each pod starts when its volumes are restored. To follow the progress, run: holt volume list")
+		steps = append(steps, "Each pod starts when its volumes are restored. To follow the progress, run: holt volume backups -A")
 	}
 	if outcomes[server.ClaimLost] {
 		steps = append(steps, "The pods of a PVC whose data is lost do not start. Stop them, and then either fill the PVC from an archive,",

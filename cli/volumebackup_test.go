@@ -137,7 +137,7 @@ func TestABackupIsSelected(t *testing.T) {
 	wantVolumeOutput(t, "dump new", false, "PVC new has no backups")
 	wantVolumeOutput(t, "dump other", false, "the namespace shop has no PVC other")
 	l.updates["dump"] = backupapi.Update{Error: "the bucket is unreachable"}
-	wantVolumeOutput(t, "dump data", false, "the output is incomplete: the bucket is unreachable")
+	wantVolumeOutput(t, "dump data", false, "the output is incomplete: the leader reports: the bucket is unreachable")
 }
 
 func TestARestoreCreatesAClaim(t *testing.T) {

@@ -189,8 +189,8 @@ func judgeWithoutBackup(claim totalloss.Claim) CheckedVolume {
 	case claim.Outcome == totalloss.External:
 		checked.Note = "Holt does not back up this kind of volume"
 	default:
-		checked.Problem = fmt.Sprintf("it has no backup; see holt volume list for the reason, or if it needs none, run: "+
-			"kubectl annotate pvc %s -n %s %s=false", claim.Name, claim.Namespace, volumebackup.IncludeAnnotation)
+		checked.Problem = fmt.Sprintf("it has no backup; take one with holt volume backup %s -n %s, or if it needs none, run: "+
+			"kubectl annotate pvc %[1]s -n %[2]s %[3]s=false", claim.Name, claim.Namespace, volumebackup.IncludeAnnotation)
 	}
 	return checked
 }

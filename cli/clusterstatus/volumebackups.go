@@ -54,7 +54,7 @@ func writeVolumeBackups(b *strings.Builder, r *statusapi.Report, all bool) {
 		}
 		rows = append(rows, fmt.Sprintf("%s/%s\t%s\t%s\t%s", c.Namespace, c.Name, state, age(c.LastGood, r.Time), age(c.Verified, r.Time)))
 	}
-	writeTable(b, "PVC\tSTATE\tLAST GOOD BACKUP\tVERIFIED", rows)
+	writeTable(b, "PVC\tSTATE\tLAST GOOD BACKUP\tLAST CHECK", rows)
 	if more := listable - len(rows); more > 0 {
 		fmt.Fprintf(b, "%sand %d more; see holt volume backups -A\n", tableIndent, more)
 	}

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -166,9 +165,15 @@ func backupQuery(namespace string, backup backupapi.Backup) url.Values {
 
 // Dump writes the saved output of a pod's backup command. After an error, out holds only a part of it.
 func (c Cluster) Dump(ctx context.Context, namespace, name string, s Selection, out io.Writer) error {
-	_, backup, err := c.choose(ctx, namespace, name, s)
+	listed, backup, err := c.choose(ctx, namespace, name, s)
 	if err != nil {
 		return err
+	}
+	newest := slices.IndexFunc(listed.Backups, func(b backupapi.Backup) bool { return b.Dump })
+	if !backup.Dump && newest >= 0 {
+		dump := listed.Backups[newest]
+		return fmt.Errorf("the backup from %s holds the volume's files, so use holt volume restore; to get the newest dump, from %s, pass --backup %s",
+			formatTime(backup.Taken), formatTime(dump.Taken), dump.ID)
 	}
 	body, err := c.API.Stream(ctx, client.Request{Method: http.MethodGet, Path: backupapi.PathDump, Query: backupQuery(namespace, backup).Encode()})
 	if err != nil {
@@ -179,10 +184,10 @@ func (c Cluster) Dump(ctx context.Context, namespace, name string, s Selection, 
 	if err != nil {
 		return err
 	}
+	in.Sender = "the leader"
 	c.notef("Reading backup %s from %s.", backup.ID, formatTime(backup.Taken))
 	if _, err := io.Copy(out, c.measure(in, "downloading", in.Info.Bytes)); err != nil {
-		// A Receiver assumes that it reads from a node, but this stream comes from the leader.
-		return fmt.Errorf("the output is incomplete: %s", strings.TrimPrefix(err.Error(), "the node reports: "))
+		return fmt.Errorf("the output is incomplete: %w", err)
 	}
 	return nil
 }

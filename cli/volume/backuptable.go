@@ -19,7 +19,7 @@ const stateDeleted = "Deleted"
 // PrintProtection writes one row for each claim.
 func PrintProtection(out io.Writer, claims []backupapi.Claim, now time.Time) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(w, "NAMESPACE\tCLAIM\tSTATE\tLAST BACKUP\tSIZE\tVERIFIED\tBACKUPS")
+	fmt.Fprintln(w, "NAMESPACE\tCLAIM\tSTATE\tLAST BACKUP\tSIZE\tLAST CHECK\tBACKUPS")
 	for _, claim := range claims {
 		state := stateDeleted
 		var lastGood, verified time.Time

@@ -115,24 +115,28 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 
 // checkProvisioner fails unless Holt would create a volume for a new claim of the same class.
 func (c Cluster) checkProvisioner(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
-	name, isBuiltIn, err := c.classOf(ctx, claim)
-	if err == nil && !isBuiltIn {
+	name, provisioner, err := c.classOf(ctx, claim)
+	if err == nil && !isBuiltIn(provisioner) {
 		return fmt.Errorf("the volume of PVC %s is gone, and Holt creates no volumes for its storage class %q; import into a new PVC instead",
 			claim.Name, name)
 	}
 	return err
 }
 
-// classOf returns the name of a claim's storage class, and whether Holt provisions that class.
-func (c Cluster) classOf(ctx context.Context, claim *corev1.PersistentVolumeClaim) (name string, isBuiltIn bool, err error) {
+// classOf returns the name of a claim's storage class, and its provisioner. That is empty if the class does not exist.
+func (c Cluster) classOf(ctx context.Context, claim *corev1.PersistentVolumeClaim) (name, provisioner string, err error) {
 	name = cmp.Or(claim.Annotations[corev1.BetaStorageClassAnnotation], ptr.Deref(claim.Spec.StorageClassName, ""))
 	class := cmp.Or(localvolume.ImplicitClass(name), &storagev1.StorageClass{})
 	if name != "" {
 		if err := c.API.Get(ctx, storageClasses, "", name, class); err != nil && !apierrors.IsNotFound(err) {
-			return name, false, err
+			return name, "", err
 		}
 	}
-	return name, class.Provisioner == localvolume.Provisioner || class.Provisioner == copies.Driver, nil
+	return name, class.Provisioner, nil
+}
+
+func isBuiltIn(provisioner string) bool {
+	return provisioner == localvolume.Provisioner || provisioner == copies.Driver
 }
 
 // checkNoStatefulSet fails if a pod of a StatefulSet is waiting for the claim. The StatefulSet would create the claim again

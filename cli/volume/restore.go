@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
@@ -43,8 +44,7 @@ func (c Cluster) Restore(ctx context.Context, o Restore) (string, error) {
 		return "", err
 	}
 	if backup.Dump {
-		return "", fmt.Errorf("the backup from %s is the output of a command, which has to be loaded into the database; to get it, run: "+
-			"holt volume dump %s -n %s --backup %s", formatTime(backup.Taken), o.Claim, o.Namespace, backup.ID)
+		return "", dumpError(listed, backup)
 	}
 	c.notef("Backup %s was taken at %s, and holds %s in %s.", backup.ID, formatTime(backup.Taken), formatBytes(backup.Bytes),
 		formatCount(backup.Files, "file"))
@@ -59,6 +59,19 @@ func (c Cluster) Restore(ctx context.Context, o Restore) (string, error) {
 	}
 	name := cmp.Or(o.To, defaultTarget(listed, backup))
 	return name, c.restoreIntoNewClaim(ctx, o, name, backup)
+}
+
+// dumpError explains how to load a dump.
+func dumpError(listed backupapi.Claim, backup backupapi.Backup) error {
+	steps := "Start the database on an empty volume, and load the output. For PostgreSQL, run:\n"
+	if listed.Protection != nil && listed.Protection.State == volumebackup.Restoring {
+		steps = fmt.Sprintf("Let the waiting pod start on an empty volume:\n  kubectl annotate pvc %s -n %s %s- %s-\n"+
+			"When the database is ready, load the output. For PostgreSQL, run:\n",
+			listed.Name, listed.Namespace, volumebackup.RestoreAnnotation, transfer.IncompleteAnnotation)
+	}
+	return fmt.Errorf("the backup from %s is the output of a command, which Holt cannot load.\n%s"+
+		"  holt volume dump %s -n %s --backup %s | kubectl exec -i POD -n %[4]s -- psql -U postgres",
+		formatTime(backup.Taken), steps, listed.Name, listed.Namespace, backup.ID)
 }
 
 // defaultTarget is the claim's own name if that is free or is being restored. Otherwise it adds the time of the backup.
@@ -83,8 +96,13 @@ func (c Cluster) restoreIntoNewClaim(ctx context.Context, o Restore, name string
 		fitRequest(claim, backup.Bytes)
 	}
 	// A namespace's admin may not read storage classes. The claim then shows what is wrong.
-	if class, isBuiltIn, err := c.classOf(ctx, claim); err == nil && !isBuiltIn {
+	class, provisioner, err := c.classOf(ctx, claim)
+	switch {
+	case err != nil:
+	case !isBuiltIn(provisioner):
 		return fmt.Errorf("a backup cannot be restored into the storage class %q; pass --storage-class with local, sized or replicated", class)
+	case provisioner == localvolume.Provisioner && isBlockClaim(claim):
+		return fmt.Errorf("the backup is of a Block volume, which the storage class %q cannot hold; pass --storage-class with sized or replicated", class)
 	}
 	node, err := c.nodeForRestore(ctx, o, backup)
 	if err != nil {

@@ -80,7 +80,7 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 	record := volume.Record
 	if record == nil {
 		v.withoutRecord(pv.Name, "the volume is "+string(copies.Unavailable)+": it has no VolumeCopies",
-			nextFindData+"; if no node has it, fill the PVC from an archive with holt volume import")
+			nextFindData+"; if no node has it, fill the PVC with holt volume restore --in-place or holt volume import")
 		return nil
 	}
 	if record.DeletionTimestamp != nil {

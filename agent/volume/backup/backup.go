@@ -35,7 +35,7 @@ type capture struct {
 
 // backUp saves the output of the pods' commands first. Files that a database refers to are then at least as new as its dump.
 func (s *Service) backUp(ctx context.Context, job volumebackup.BackupJob, out *reporter) (volumebackup.Result, error) {
-	dumps, files, err := s.planDumps(job.Sources)
+	dumps, files, err := s.planDumps(ctx, job.Sources)
 	if err != nil {
 		return volumebackup.Result{}, err
 	}
@@ -214,10 +214,9 @@ func (s *Service) finishAll(ctx context.Context, captures []*capture, defaultLim
 		return all.Wait()
 	})
 	if errors.Is(err, pods.ErrPauseTooLong) {
-		return 0, failf(volumebackup.CauseCostly, "the data that pod %s keeps changing could not be copied during a pause of %s, so the pod has "+
-			"continued without a backup. Annotate the pod with %s to save a dump instead, allow a longer pause with %s, "+
-			"or put the node's data directory on XFS or Btrfs and use the class local, which needs no copying",
-			writers[0].Name, limit, volumebackup.CommandAnnotation, volumebackup.MaxPauseAnnotation)
+		return 0, failf(volumebackup.CauseCostly, "pod %s has too many files, or changes too much data, to be captured in a pause of %s, so it has "+
+			"continued without a backup; allow it a longer pause with the annotation %s, or save a dump with %s",
+			writers[0].Name, limit, volumebackup.MaxPauseAnnotation, volumebackup.CommandAnnotation)
 	}
 	return pause, err
 }

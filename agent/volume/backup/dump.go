@@ -12,6 +12,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/volume"
@@ -38,12 +39,16 @@ type dump struct {
 }
 
 // planDumps returns the commands of the sources' pods, and the sources that none of them stands for.
-func (s *Service) planDumps(sources []volumebackup.Source) (dumps []dump, files []volumebackup.Source, err error) {
+// A pod that is being deleted cannot run its command anymore, so its volumes are backed up as files.
+func (s *Service) planDumps(ctx context.Context, sources []volumebackup.Source) (dumps []dump, files []volumebackup.Source, err error) {
 	files = slices.Clone(sources)
 	for _, pod := range s.writersOf(sources) {
 		d, claims, err := dumpOf(pod)
 		if err != nil {
 			return nil, nil, failf(volumebackup.CauseUnprotected, "pod %s: %v", pod.Name, err)
+		}
+		if len(claims) == 0 || s.isLeaving(ctx, d) {
+			continue
 		}
 		isCovered := func(source volumebackup.Source) bool { return slices.Contains(claims, source.Volume.Claim) }
 		for _, source := range files {
@@ -57,6 +62,12 @@ func (s *Service) planDumps(sources []volumebackup.Source) (dumps []dump, files 
 		}
 	}
 	return dumps, files, nil
+}
+
+// isLeaving also recognizes a pod that was deleted without a grace period, which the agent never sees as terminating.
+func (s *Service) isLeaving(ctx context.Context, d dump) bool {
+	_, err := s.Pods.Container(ctx, d.pod.Namespace, d.pod.Name, d.container)
+	return d.pod.DeletionTimestamp != nil || apierrors.IsNotFound(err)
 }
 
 // dumpOf reads a pod's annotations. It returns no claims if the pod has no command.
@@ -192,7 +203,7 @@ func (s *Service) runCommand(ctx context.Context, d dump, to io.Writer) error {
 
 	container, err := s.Pods.Container(ctx, d.pod.Namespace, d.pod.Name, d.container)
 	if err != nil {
-		return fmt.Errorf("the backup command of pod %s cannot run: %v; see holt why %[1]s -n %[3]s", d.pod.Name, err, d.pod.Namespace)
+		return fmt.Errorf("the backup command of pod %s cannot run: %v; see holt why pod/%[1]s -n %[3]s", d.pod.Name, err, d.pod.Namespace)
 	}
 	execution, err := container.Exec(ctx, protocol.Exec{Args: d.args})
 	if err != nil {

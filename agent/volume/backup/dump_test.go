@@ -184,6 +184,19 @@ func TestTheAnnotationsOfACommand(t *testing.T) {
 	}
 }
 
+func TestTheVolumeOfAPodThatIsBeingDeletedIsSavedAsFiles(t *testing.T) {
+	pod := newPod("db", map[string]string{volumebackup.CommandAnnotation: "pg_dumpall"}, "a")
+	s := &Service{Config: Config{Pods: &fakePods{all: []*corev1.Pod{pod}}}}
+	sources := []volumebackup.Source{{Volume: volumebackup.Volume{Claim: "a"}}}
+	if dumps, files, err := s.planDumps(t.Context(), sources); len(dumps) != 1 || len(files) != 0 || err != nil {
+		t.Errorf("a running pod: %d dumps and %d volumes as files: %v", len(dumps), len(files), err)
+	}
+	pod.DeletionTimestamp = &pod.CreationTimestamp
+	if dumps, files, err := s.planDumps(t.Context(), sources); len(dumps) != 0 || len(files) != 1 || err != nil {
+		t.Errorf("a terminating pod: %d dumps and %d volumes as files: %v", len(dumps), len(files), err)
+	}
+}
+
 // FuzzAnnotations checks that each volume of a job is saved exactly once, whatever its pod's annotations say.
 func FuzzAnnotations(f *testing.F) {
 	f.Add("pg_dumpall", "main", "vol-a", "20s")
@@ -198,7 +211,7 @@ func FuzzAnnotations(f *testing.F) {
 		}
 		s := &Service{Config: Config{Pods: &fakePods{all: all}}}
 		sources := []volumebackup.Source{{Volume: volumebackup.Volume{Claim: "a"}}, {Volume: volumebackup.Volume{Claim: "b"}}}
-		dumps, saved, err := s.planDumps(sources)
+		dumps, saved, err := s.planDumps(t.Context(), sources)
 		if err != nil {
 			return
 		}

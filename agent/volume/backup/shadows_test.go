@@ -29,7 +29,7 @@ func (f *fixture) leaveCopy(name string, size int) {
 	f.write(name+"/file", randomBytes(size))
 	f.pods.all = []*corev1.Pod{newPod("db", nil, name)}
 	f.pods.pauseErr = pods.ErrPauseTooLong
-	wantFailure(f.t, f.tryBackUp(name), volumebackup.CauseCostly, "could not be copied during a pause")
+	wantFailure(f.t, f.tryBackUp(name), volumebackup.CauseCostly, "to be captured in a pause")
 }
 
 func (f *fixture) shadowNames() (names []string) {

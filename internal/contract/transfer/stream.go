@@ -60,14 +60,16 @@ func (s Sender) frame(kind byte, body []byte) error {
 // Receiver reads the archive of a stream.
 type Receiver struct {
 	Info Info
-	in   io.Reader
-	left int64 // of the current data frame
-	err  error
+	// Sender names the other side in an error that it sends. The default is "the node".
+	Sender string
+	in     io.Reader
+	left   int64 // of the current data frame
+	err    error
 }
 
 // NewReceiver reads the Info.
 func NewReceiver(in io.Reader) (*Receiver, error) {
-	r := &Receiver{in: in}
+	r := &Receiver{Sender: "the node", in: in}
 	kind, text, err := r.frame()
 	if err != nil {
 		return nil, err
@@ -89,7 +91,7 @@ func (r *Receiver) Read(p []byte) (int, error) {
 		case kind == endFrame && len(text) == 0:
 			r.err = io.EOF
 		default:
-			r.err = fmt.Errorf("the node reports: %s", text)
+			r.err = fmt.Errorf("%s reports: %s", r.Sender, text)
 		}
 	}
 	if r.err != nil {

@@ -143,7 +143,7 @@ func (d Disks) lastResort(v Volume, former []Found) (step, command string) {
 			command += " --node NODE" // the new volume cannot take the place of the old one
 		}
 	}
-	return "fill the PVC from an archive", command
+	return "restore its backup with holt volume restore --in-place, or fill the PVC from an archive", command
 }
 
 // HealthOfClaim returns the health of a claim whose volume has this health. No pod can use a claim with an unfinished import,

@@ -149,7 +149,7 @@ func TestTheAdviceForADeadNodeLeadsToAnImport(t *testing.T) {
 	disks.ready["a"] = false
 	disks.ready["b"] = false
 	for nodes, volume := range map[string]Volume{"a": localOn("a"), "a b": replicated} {
-		want := "run kubectl delete node " + nodes + ", and then fill the PVC from an archive: holt volume import db FILE -n shop --node NODE"
+		want := "run kubectl delete node " + nodes + ", and then restore its backup with holt volume restore --in-place, or fill the PVC from an archive: holt volume import db FILE -n shop --node NODE"
 		got := disks.Health(volume)
 		if !strings.HasPrefix(got.Next, "start node a") || !strings.HasSuffix(got.Next, want) || got.Command != "" {
 			t.Errorf("got %+v", got)

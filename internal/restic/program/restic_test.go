@@ -66,7 +66,7 @@ func TestOrderOfTheSearch(t *testing.T) {
 	m := newMachine(t)
 	besideHolt := install(t, m.holtDir, "0.18.1")
 	install(t, m.path[0], "0.14.0")
-	onPath := install(t, m.path[1], "0.17.0")
+	onPath := install(t, m.path[1], "0.18.0")
 	m.expect(t, "", besideHolt)
 	testkit.Must(t, os.Remove(besideHolt))
 	m.expect(t, "", onPath)
@@ -82,8 +82,8 @@ func TestOrderOfTheSearch(t *testing.T) {
 
 func TestVersions(t *testing.T) {
 	for version, problem := range map[string]string{
-		"0.17.0": "", "0.18.0-dev (compiled manually)": "", "0.100.0": "", "1.0.0": "",
-		"0.16.5": "is version 0.16.5; install", "0.9.6": "is version 0.9.6; install", "unknown": "instead of a version",
+		"0.18.0": "", "0.18.0-dev (compiled manually)": "", "0.100.0": "", "1.0.0": "",
+		"0.17.3": "is version 0.17.3; install", "0.9.6": "is version 0.9.6; install", "unknown": "instead of a version",
 	} {
 		m := newMachine(t)
 		path := install(t, m.path[0], version)

@@ -14,8 +14,8 @@ import (
 
 const (
 	// minimumVersion and minimumMinor name the same release.
-	minimumVersion = "0.17.0"
-	minimumMinor   = 17
+	minimumVersion = "0.18.0"
+	minimumMinor   = 18
 
 	versionTimeout = time.Minute
 	busyRetryDelay = 20 * time.Millisecond

@@ -52,7 +52,7 @@ func (t *term) newJob(ctx context.Context, on target) (*job, error) {
 	node := volumeutil.Node(t.State.View(), on.node)
 	switch {
 	case node == nil:
-		return nil, fmt.Errorf("no node has an up-to-date copy of the volume; see holt why pvc/%s -n %s", on.claim.Name, on.claim.Namespace)
+		return nil, errNoNode(on.claim)
 	case !podrules.NodeReady(node):
 		return nil, errNotReady(node.Name)
 	}
@@ -117,6 +117,10 @@ func (j *job) watchNode() (stop func()) {
 		cancel()
 		watcher.Wait()
 	}
+}
+
+func errNoNode(claim *corev1.PersistentVolumeClaim) error {
+	return fmt.Errorf("no node has an up-to-date copy of the volume; see holt why pvc/%s -n %s", claim.Name, claim.Namespace)
 }
 
 func errNotReady(node string) error {

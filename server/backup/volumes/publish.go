@@ -179,8 +179,12 @@ func (t *term) statusOf(v fsm.View, contents *catalog.Contents, claim *corev1.Pe
 		}
 		return status, true
 	}
-	_, included := includedTarget(v, claim)
-	if included {
+	held, included := includedTarget(v, claim)
+	switch {
+	case included && volumeutil.Node(v, held.node) == nil:
+		status.Problem = errNoNode(claim).Error()
+		status.Unprotected = true
+	case included:
 		status.Problem = last.message
 		status.Unprotected = last.unprotected
 	}

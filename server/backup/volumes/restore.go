@@ -101,10 +101,8 @@ func (t *term) requestedEntry(v fsm.View, claim *corev1.PersistentVolumeClaim, r
 		return catalog.Entry{}, fmt.Errorf("%w; then delete this PVC, and restore again", errNoBackup(claim.Namespace, request.Backup))
 	}
 	if entry.Volume.Dump {
-		return catalog.Entry{}, fmt.Errorf("the backup is the output of a command, which Holt cannot load. "+
-			"To start the pod on an empty volume, run: kubectl annotate pvc %s -n %s %s- %s-; then load the output, for example: "+
-			"holt volume dump %s -n %[2]s --backup %[6]s | kubectl exec -i POD -n %[2]s -- psql -U postgres",
-			claim.Name, claim.Namespace, volumebackup.RestoreAnnotation, transfer.IncompleteAnnotation, entry.Volume.Claim, entry.Backup.ID)
+		return catalog.Entry{}, fmt.Errorf("the backup is the output of a command, which you have to load yourself; "+
+			"for the steps, run: holt volume restore %s -n %s --backup %s", entry.Volume.Claim, claim.Namespace, entry.Backup.ID)
 	}
 	if pv := volumeOf(v, claim); pv != nil && !volumeutil.IsBuiltIn(pv) {
 		return catalog.Entry{}, errForeignClass
@@ -200,6 +198,9 @@ func (t *term) restore(ctx context.Context, into target, entry catalog.Entry, in
 		return err
 	}
 	defer job.close()
+	if err := t.checkDirectory(ctx); err != nil {
+		return err
+	}
 	credentials, err := t.store.Credentials(ctx, name, t.Keys())
 	if err != nil {
 		return err

@@ -228,6 +228,11 @@ func (t *term) mayChangeLocation(ctx context.Context) error {
 	if err := t.confirmLeadership(ctx, t.ctx); err != nil {
 		return err
 	}
+	return t.checkDirectory(ctx)
+}
+
+// checkDirectory fails if the location is a directory, but not the one that the cluster has been using.
+func (t *term) checkDirectory(ctx context.Context) error {
 	settings, _ := settingsIn(t.State.View())
 	if !t.Location.IsDirectory() || !settings.Used || settings.Location != t.Address {
 		return nil

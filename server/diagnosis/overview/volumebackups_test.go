@@ -95,7 +95,7 @@ func TestTheWorstBackupsComeFirst(t *testing.T) {
 		"warning persistentvolumeclaim/late: the backup is overdue: node n1 is down $",
 		"warning persistentvolumeclaim/shim: no backup is possible: restart the pod $")
 	wantText(t, c, `Volume backups  3 Protected, 1 Failing, 1 Overdue, 1 Unprotected, 1 Excluded; every 60m to s3://bucket
-                PVC           STATE                LAST GOOD BACKUP  VERIFIED
+                PVC           STATE                LAST GOOD BACKUP  LAST CHECK
                 shop/late     Overdue              5h ago            never
                 shop/shim     Unprotected          never             never
                 shop/busy     Failing              20m ago           never
