@@ -111,7 +111,7 @@ func (b *backedUpCluster) backUp(claim *corev1.PersistentVolumeClaim) string {
 	session := store.Repository(name).NewSession(repository.Append)
 	summary, err := runner.Run(ctx, restic.Command{Args: []string{"backup", "data"}, Dir: source, Repository: session, Credentials: credentials})
 	testkit.Must(t, err)
-	testkit.Must(t, session.Commit(ctx))
+	testkit.Must(t, session.Commit(ctx, summary.Snapshot))
 
 	var namespace corev1.Namespace
 	testkit.Must(t, b.api.Get(ctx, namespaces, "", "default", &namespace))

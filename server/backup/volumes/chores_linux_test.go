@@ -155,10 +155,10 @@ func TestBackupsThatAClaimDependsOnAreNotDeleted(t *testing.T) {
 func TestAStoredStateKeepsItsBackup(t *testing.T) {
 	w := newWorld(t)
 	w.addClaim("a", "n1", nil)
-	newest := w.mustBackUp("a")
+	volumes := []catalog.Volume{{Name: "a", Repository: "a", Snapshot: hash("snapshot")}}
 	ids := map[int]string{}
 	for _, year := range []int{2001, 2002, 2004, 2005} {
-		backup := catalog.Backup{ID: catalog.NewID(), Taken: time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC), Volumes: newest.Volumes}
+		backup := catalog.Backup{ID: catalog.NewID(), Taken: time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC), Volumes: volumes}
 		testkit.Must(t, w.store.Catalog.Add(t.Context(), &backup))
 		ids[year] = backup.ID
 	}
