@@ -289,6 +289,7 @@ func (t *term) describe(members group, sessions map[string]*nodeSession, result 
 			Claim:      member.claim.Name,
 			ClaimUID:   member.claim.UID,
 			Spec:       specFor(member.claim),
+			Retain:     member.pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain,
 			Repository: session.repository,
 			Snapshot:   saved.Snapshot,
 			Dump:       saved.Dump,

@@ -169,7 +169,7 @@ func (t *term) forget(ctx context.Context, volume string) (deleted []catalog.Ent
 	isOther := func(name string) bool { return catalog.VolumeOf(name) != volume }
 	names := slices.DeleteFunc(t.store.Catalog.Contents().RepositoryNames(), isOther)
 	if len(names) == 0 {
-		return nil, fmt.Errorf("volume %s has no backups; to see the volumes that do, run: holt volume backups -A", volume)
+		return nil, fmt.Errorf("volume %s has no backups; holt volume backups CLAIM shows the names of the volumes that do", volume)
 	}
 	turns := []string{volume}
 	for _, name := range names {

@@ -229,7 +229,8 @@ func (t *term) finishRestore(ctx context.Context, into target, entry catalog.Ent
 		if now, _ := volumebackup.RestoreOf(claim); now != request {
 			return fmt.Errorf("another restore into PVC %s was requested meanwhile", claim.Name)
 		}
-		err = t.releaseClaim(ctx, claim, volumeOf(v, claim), request.Retain, message)
+		// A tenant can write any request, so the catalog has to agree that the old volume was retained.
+		err = t.releaseClaim(ctx, claim, volumeOf(v, claim), request.Retain && entry.Volume.Retain, message)
 		if err == nil || !sleep.For(ctx, minTick) {
 			break
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 	"github.com/holt-project/holt/server/transport/admin"
 )
 
@@ -189,5 +190,27 @@ func TestALeaderWithoutTheSettingSaysSo(t *testing.T) {
 	expectError(t, w.ReleaseKey(t.Context(), "old"), want)
 	if settings, _ := settingsIn(w.State.View()); !strings.Contains(settings.Problem, want) {
 		t.Errorf("got the settings %+v", settings)
+	}
+}
+
+func TestARestoredVolumeIsRetainedOnlyIfTheOldOneWas(t *testing.T) {
+	w := newWorld(t)
+	w.addClaim("a", "n1", nil)
+	backups := map[string]catalog.Backup{"forged": w.mustBackUp("a")}
+	retained := volumeutil.Volume(w.State.View(), "a").DeepCopy()
+	retained.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
+	w.cluster.Put(retained)
+	backups["retained"] = w.mustBackUp("a")
+
+	for name, backup := range backups {
+		request := requestFor(backup)
+		request.Retain = true
+		w.addClaim(name, "n1", request.Annotations())
+		w.pass()
+		policy := volumeutil.Volume(w.State.View(), name).Spec.PersistentVolumeReclaimPolicy
+		isRetained := policy == corev1.PersistentVolumeReclaimRetain
+		if volumebackup.IsRestoring(w.claim(name)) || isRetained != (name == "retained") {
+			t.Errorf("%s: got the policy %q and the annotations %v", name, policy, w.claim(name).Annotations)
+		}
 	}
 }

@@ -44,9 +44,11 @@ type Volume struct {
 	Claim    string    `json:"claim"`
 	ClaimUID types.UID `json:"claimUID"`
 	// Spec has the class, size and modes of the claim, so that it can be created again.
-	Spec       corev1.PersistentVolumeClaimSpec `json:"spec"`
-	Repository string                           `json:"repository"`
-	Snapshot   string                           `json:"snapshot"`
+	Spec corev1.PersistentVolumeClaimSpec `json:"spec"`
+	// Retain says that the volume had the reclaim policy Retain.
+	Retain     bool   `json:"retain,omitempty"`
+	Repository string `json:"repository"`
+	Snapshot   string `json:"snapshot"`
 	// Dump says that the snapshot holds the output of a command, and not the volume's files.
 	Dump  bool  `json:"dump,omitempty"`
 	Files int64 `json:"files"`

@@ -87,6 +87,9 @@ func (r Repository) Prune(ctx context.Context, credentials restic.Credentials) e
 	if err := r.Unlock(ctx, credentials); err != nil {
 		return err
 	}
+	if err := r.verifyDuplicates(ctx, credentials); err != nil {
+		return err
+	}
 	if err := r.run(ctx, r.NewSession(Manage), restic.Command{Args: []string{"prune"}, Credentials: credentials}); err != nil {
 		return err
 	}

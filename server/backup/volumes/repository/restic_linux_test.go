@@ -3,6 +3,7 @@ package repository_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -62,6 +63,7 @@ func TestWithRestic(t *testing.T) {
 		"damage":                  o.checkDamageIsFound,
 		"an unavailable location": o.checkAnOutageIsNoDamage,
 		"the lock of a person":    o.checkAForeignLockStays,
+		"a false duplicate":       o.checkAFalseDuplicateStopsThePrune,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -162,4 +164,29 @@ func (o original) checkAForeignLockStays(t *testing.T) {
 	}
 	cancel()
 	<-exited
+}
+
+func (o original) checkAFalseDuplicateStopsThePrune(t *testing.T) {
+	// Without its index, restic uploads the same data again.
+	other := o.copy(t)
+	testkit.Must(t, os.RemoveAll(other.Files.Address("index")))
+	testkit.Must(t, os.RemoveAll(other.Files.Address("data")))
+	_, err := other.Restic.Run(t.Context(), restic.Command{Args: []string{"backup", "--force", "--stdin", "--stdin-filename=dump"},
+		Repository: other.NewSession(repository.Append), Credentials: o.credentials, Stdin: strings.NewReader("rows")})
+	testkit.Must(t, err)
+	repo := o.copy(t)
+	for name, content := range filesIn(t, other.Files) {
+		if strings.HasPrefix(name, "data/") {
+			content = strings.Repeat("x", 20) + content[20:]
+		}
+		testkit.Must(t, repo.Files.Write(t.Context(), name, []byte(content)))
+	}
+
+	before := filesIn(t, repo.Files)
+	if err := repo.Prune(t.Context(), o.credentials); !errors.Is(err, repository.ErrDamaged) {
+		t.Errorf("the prune returns %v", err)
+	}
+	if !maps.Equal(before, filesIn(t, repo.Files)) {
+		t.Error("the prune has changed the repository")
+	}
 }
