@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/holt-project/holt/agent/volume/backup"
+	"github.com/holt-project/holt/agent/backup"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/restic"
 )

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holt-project/holt/agent/backup"
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/scrapeauth"
 	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/agent/streams"
-	"github.com/holt-project/holt/agent/volume/backup"
 	"github.com/holt-project/holt/internal/connlimit"
 	"github.com/holt-project/holt/internal/join"
 )

@@ -84,7 +84,7 @@ func (c *Copy) Remove() error {
 func (c *Copy) run(ctx context.Context, source string, final bool) (Result, error) {
 	p := newPass(ctx, c, final)
 	if err := p.run(source); err != nil {
-		return Result{}, fmt.Errorf("copy the volume: %w", err)
+		return Result{}, err
 	}
 	return Result{Files: p.files, Bytes: p.bytes, Changed: p.meter.done, Cloned: p.cloning.Load()}, nil
 }

@@ -49,5 +49,5 @@ func Progress(restoredBytes, totalBytes int64) string {
 	if totalBytes == 0 {
 		return ""
 	}
-	return whyapi.Size(restoredBytes) + " of " + whyapi.Size(totalBytes)
+	return whyapi.Size(restoredBytes) + " of " + whyapi.Size(max(totalBytes, 1<<20)) // never "0 MiB of 0 MiB"
 }

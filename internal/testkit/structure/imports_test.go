@@ -20,6 +20,7 @@ type direction struct {
 // behavior comes through an interface that the importing package declares. agent.go wires.
 var agentSiblings = map[string][]string{
 	"agent/announcer": {"agent/servicefeed"},                         // the Services and EndpointSlices, which the node watches once
+	"agent/backup":    {"agent/pods", "agent/shim", "agent/volume"},  // it pauses pods, runs their commands, and copies their volumes
 	"agent/devices":   {"agent/plugins", "agent/pods"},               // who has registered, and what a container gets
 	"agent/dns":       {"agent/servicefeed"},                         // as announcer
 	"agent/proxy":     {"agent/servicefeed"},                         // as announcer

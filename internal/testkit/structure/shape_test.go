@@ -18,8 +18,9 @@ const (
 
 // mayBeLarge lists the interfaces that may have more methods, as "directory name", each with its reason.
 var mayBeLarge = map[string]string{
-	"fsm objectTree": "it hides a generic type from the compiler, so it needs every method that fsm calls",
-	"fsm objectTxn":  "as above",
+	"fsm objectTree":               "it hides a generic type from the compiler, so it needs every method that fsm calls",
+	"fsm objectTxn":                "as above",
+	"server/backup/location store": "it makes a directory behave like a bucket, so it needs every method of s3.Bucket",
 }
 
 var shapeRules = []rule{

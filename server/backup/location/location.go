@@ -24,25 +24,13 @@ type File = s3.Object
 
 // store is a bucket, or a directory that behaves like one. See s3.Bucket for the methods.
 type store interface {
-	lister
-	reader
-	writer
-}
-
-type lister interface {
 	List(ctx context.Context, dir string) ([]File, error)
 	Files(ctx context.Context, dir string) ([]File, error)
 	Directories(ctx context.Context, dir string) ([]string, error)
-}
-
-type reader interface {
 	Address(key string) string
 	Size(ctx context.Context, key string) (int64, error)
 	Get(ctx context.Context, key string) (io.ReadCloser, int64, error)
 	GetRange(ctx context.Context, key string, offset, length int64) (io.ReadCloser, int64, error)
-}
-
-type writer interface {
 	Put(ctx context.Context, key string, content io.ReaderAt) error
 	Delete(ctx context.Context, key string) error
 }
