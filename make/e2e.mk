@@ -142,14 +142,14 @@ postgresql-packages:
 # ONLY='cut,power cut' selects kinds of faults, and actions of the operator.
 CHAOS = go run ./e2e/chaos $(if $(FOR),-for $(FOR)) $(if $(SEED),-seed $(SEED)) $(if $(ONLY),-only '$(ONLY)')
 
-chaos: build images kubectl test-packages postgresql ## workloads under faults, then an operator at work, each FOR=10m; SEED=N repeats a schedule
+chaos: build images kubectl restic test-packages postgresql ## workloads under faults, then an operator at work, each FOR=10m; SEED=N repeats a schedule
 	$(CHAOS)
 
-chaos-operator: build images kubectl test-packages ## only the operator's part of make chaos: restores, moves, deletions and Holt's advice
+chaos-operator: build images kubectl restic test-packages ## only the operator's part of make chaos: restores, moves, deletions and Holt's advice
 	$(CHAOS) -run operator
 
 chaos-csi: build images kubectl csi test-packages postgresql ## PostgreSQL on a CSI volume through a power cut, a reboot and a partition
 	$(E2E) -v -run '^TestPostgreSQLOnACSIVolume$$' ./e2e/chaos
 
-chaos-short: build images kubectl test-packages postgresql ## only the short chaos runs of make e2e
+chaos-short: build images kubectl restic test-packages postgresql ## only the short chaos runs of make e2e
 	$(E2E) -v -run '^TestShort(Operator)?Run$$' ./e2e/chaos

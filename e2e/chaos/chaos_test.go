@@ -72,18 +72,25 @@ func TestOnlySelectsTheRuns(t *testing.T) {
 	}
 }
 
-// TestShortOperatorRun gives one step to each sequence in which a record ends up older than the data, and goes on until 90 s
-// are over.
+// TestShortOperatorRun gives one step to each sequence in which a record ends up older than the data, and to both kinds of
+// restores of volumes. It goes on until 90 s are over.
 func TestShortOperatorRun(t *testing.T) {
 	harness.RequirePrograms(t)
 	sequences := "restore after move,restore during move,restore pending claim,restore before claim,restore after rescue,delete then adopt"
-	s, err := parse([]string{"-for", "90s", "-seed", "7", "-only", sequences, "-out", "../../bin/chaos"})
+	restores := []string{"restore volume", "restore volume in place"}
+	only := sequences + "," + strings.Join(restores, ",")
+	s, err := parse([]string{"-for", "90s", "-seed", "7", "-only", only, "-out", "../../bin/chaos"})
 	testkit.Must(t, err)
 	report, err := operate(t.Context(), s)
 	testkit.Must(t, err)
 	for _, action := range []string{"restore after move", "restore before claim", "delete then adopt"} {
 		if report.Adoptions[action] == 0 {
 			t.Errorf("Holt advised no adoption in %q: %+v", action, report)
+		}
+	}
+	for _, action := range restores {
+		if report.Restores[action] == 0 {
+			t.Errorf("%q has restored nothing: %+v", action, report)
 		}
 	}
 }

@@ -85,18 +85,26 @@ func (w *writer) verify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	stored := map[int]bool{}
-	for _, key := range keys {
-		n, err := strconv.Atoi(key)
-		if err != nil {
-			return fmt.Errorf("one of the %s is damaged: %w", w.writes.Store, err)
-		}
-		stored[n] = true
+	stored, err := w.parse(keys)
+	if err != nil {
+		return err
 	}
 	for _, violation := range w.writes.Violations(stored) {
 		err = errors.Join(err, errors.New(violation))
 	}
 	return err
+}
+
+func (w *writer) parse(keys []string) (map[int]bool, error) {
+	stored := map[int]bool{}
+	for _, key := range keys {
+		n, err := strconv.Atoi(key)
+		if err != nil {
+			return nil, fmt.Errorf("one of the %s is damaged: %w", w.writes.Store, err)
+		}
+		stored[n] = true
+	}
+	return stored, nil
 }
 
 // startClients starts the writers, the load on the site and the pod that a policy keeps out. The function that it returns

@@ -5,6 +5,7 @@
 //	faults.go      the kinds of faults, and how each is made and undone
 //	workloads.go   PostgreSQL, a site, Jobs, policies and a StatefulSet without a volume; whether they are well
 //	clients.go     the writers and the other clients, which work during a step
+//	backups.go     the backups of the database's volume, and their restores at the end
 //	observer.go    the containers, as the kernel shows them
 //	run.go         one step after the other: faults, heal, wait until actual equals desired, judge
 //	operator/      the operator's run

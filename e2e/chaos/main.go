@@ -11,6 +11,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -54,6 +55,8 @@ type settings struct {
 	folder string
 	// binary replaces bin/holt, unless it is empty.
 	binary string
+	// volumeBackups is false for a binary from before the flag --backup-to.
+	volumeBackups bool
 	// schedule is nil if the run with faults is left out.
 	schedule *schedule
 
@@ -84,8 +87,27 @@ func parse(args []string) (s settings, err error) {
 	if s.seed == 0 {
 		s.seed = uint64(rand.Uint32())
 	}
+	if s.volumeBackups, err = canBackUpVolumes(s.binary); err != nil {
+		return s, err
+	}
 	err = s.selectRuns(*run, *only)
 	return s, err
+}
+
+// canBackUpVolumes does not ask bin/holt, so that its backups can never go untested by mistake.
+func canBackUpVolumes(binary string) (bool, error) {
+	if binary == "" {
+		return true, nil
+	}
+	path, err := filepath.Abs(binary)
+	if err != nil {
+		return false, err
+	}
+	help, err := exec.Command(path, "volume", "--help").Output()
+	if err != nil {
+		return false, fmt.Errorf("%s volume --help: %w", binary, err)
+	}
+	return bytes.Contains(help, []byte("  backups ")), nil
 }
 
 // selectRuns gives each run the names in only that it knows, and leaves out a run that knows none of them.
@@ -133,7 +155,8 @@ func chaos(ctx context.Context, s settings) error {
 		return err
 	}
 	return onCluster(ctx, s, trial{
-		images: []string{postgres},
+		images:      []string{postgres},
+		backupFlags: backupSchedule(s.length),
 		evidence: map[string][]string{
 			"objects.yaml": {"get", "nodes,pods,jobs,pvc,endpointslices", "-o", "yaml", "-n", namespace},
 			"postgres.log": {"logs", "db-0", "-n", namespace},
@@ -148,7 +171,7 @@ func operate(ctx context.Context, s settings) (report operator.Report, err error
 		evidence: map[string][]string{"objects.yaml": {"get", "nodes,pods,statefulsets,pvc,pv,volumecopies", "-A", "-o", "yaml"}},
 		run: func(c *harness.Cluster, folder string, out io.Writer) (err error) {
 			report, err = operator.Run(ctx, c, operator.Options{Seed: s.seed, Length: s.length, Only: s.actions, Settle: s.settle,
-				KeepGoing: s.keepGoing, OtherBuild: s.binary != "", Dir: folder, Out: out})
+				KeepGoing: s.keepGoing, OtherBuild: s.binary != "", VolumeBackups: s.volumeBackups, Dir: folder, Out: out})
 			return err
 		},
 	})
@@ -159,6 +182,8 @@ func operate(ctx context.Context, s settings) (report operator.Report, err error
 type trial struct {
 	// images are the archives that the run needs besides whoami and toolbox.
 	images []string
+	// backupFlags are the servers' flags for backups, other than --backup-to.
+	backupFlags map[string]string
 	// evidence has the arguments of kubectl for each file that is kept after a failure.
 	evidence map[string][]string
 	run      func(c *harness.Cluster, folder string, out io.Writer) error
@@ -178,11 +203,19 @@ func onCluster(ctx context.Context, s settings, t trial) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, place.remove()) }()
+	size := harness.Size{Servers: servers, Agents: 1, Combined: true}
+	if s.volumeBackups {
+		size.ServerFlags = map[string]string{"backup-to": filepath.Join(place.folder, backupsDir)}
+		maps.Copy(size.ServerFlags, t.backupFlags)
+		if err := prepareBackups(programs, place.folder); err != nil {
+			return err
+		}
+	}
 	programs.Holt = cmp.Or(s.binary, programs.Holt)
 	if programs, err = copyPrograms(programs, t.images, place.folder); err != nil {
 		return err
 	}
-	c, err := harness.Up(ctx, programs, place.name, harness.Size{Servers: servers, Agents: 1, Combined: true}, nil)
+	c, err := harness.Up(ctx, programs, place.name, size, nil)
 	if err != nil {
 		return err
 	}
@@ -193,6 +226,15 @@ func onCluster(ctx context.Context, s settings, t trial) (err error) {
 		err = errors.Join(err, keepErr, errors.New("schedule and logs are in "+logs))
 	}
 	return errors.Join(err, c.Down(context.WithoutCancel(ctx)))
+}
+
+// prepareBackups creates the backup location, and puts restic where the run's copy of holt looks for it.
+func prepareBackups(p harness.Programs, folder string) error {
+	restic := filepath.Join(filepath.Dir(p.Images), "restic")
+	if err := copyFile(restic, filepath.Join(folder, "restic"), 0o755); err != nil {
+		return fmt.Errorf("%w; build it with: make restic", err)
+	}
+	return os.Mkdir(filepath.Join(folder, backupsDir), 0o700)
 }
 
 // copyPrograms gives the run its own holt and its own images, so a build during the run changes nothing.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -35,7 +36,11 @@ type run struct {
 	injector  *injector
 	workloads *workloads
 	rows, api *writer
+	// backups is nil if the binary cannot back up volumes.
+	backups *backups
 
+	// healed is when the faults of the last step ended.
+	healed time.Time
 	// pods are those at the end of the last step.
 	pods       []judge.Pod
 	violations []string
@@ -48,6 +53,9 @@ func suffer(ctx context.Context, c *harness.Cluster, s settings, folder string, 
 	r.workloads = &workloads{cluster: c, observer: r.observer, desired: maps.Clone(replicas), deleted: map[string]bool{}}
 	r.rows = rowWriter(r.workloads)
 	r.api = apiWriter(c)
+	if s.volumeBackups {
+		r.backups = &backups{cluster: c, dir: filepath.Join(folder, backupsDir), taken: map[string]time.Time{}}
+	}
 	var observing sync.WaitGroup
 	defer observing.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -55,10 +63,14 @@ func suffer(ctx context.Context, c *harness.Cluster, s settings, folder string, 
 	observing.Go(func() { r.observer.run(ctx) })
 
 	err := r.prepare(ctx, s.seed, folder)
+	prepared := time.Now()
 	steps := 0
 	for end := time.Now().Add(s.length); err == nil && time.Now().Before(end); {
 		steps++
 		err = r.step(ctx, steps, s.schedule.next())
+	}
+	if err == nil && r.backups != nil {
+		err = r.verifyBackups(ctx, prepared)
 	}
 	if err == nil && len(r.violations) == 0 { // otherwise the objects and their Events are evidence
 		ctx, cancel := context.WithTimeout(ctx, patience)
@@ -126,12 +138,12 @@ func (r *run) step(ctx context.Context, number int, plans []plan) error {
 	stop := startClients(ctx, r.workloads, r.rows, r.api)
 	harness.Sleep(ctx, time.Second) // the Job's pods start
 	step.Faults, err = r.injector.strike(ctx, plans, leader)
-	healed := time.Now()
+	r.healed = time.Now()
 	if err == nil {
 		harness.Sleep(ctx, calm)
 		r.pods, err = r.settle(ctx, step)
 	}
-	took := time.Since(healed)
+	took := time.Since(r.healed)
 	site, breaches := stop()
 	step.After = r.pods
 	step.SiteFailures = site.Failures
@@ -181,7 +193,8 @@ func (r *run) settle(ctx context.Context, step *judge.Step) (pods []judge.Pod, e
 	return pods, err
 }
 
-// judge records the step's violations. It returns an error if the stores have lost writes or differ.
+// judge records the step's violations. It returns an error if the stores have lost writes or differ, or if a backup
+// is damaged.
 func (r *run) judge(ctx context.Context, number int, step *judge.Step, begun time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -202,6 +215,9 @@ func (r *run) judge(ctx context.Context, number int, step *judge.Step, begun tim
 	}
 	r.api.writes.Restores = r.injector.restores
 	_, err := r.cluster.AwaitSameState(ctx)
+	if err == nil && r.backups != nil {
+		err = r.backups.check(ctx)
+	}
 	return errors.Join(err, r.rows.verify(ctx), r.api.verify(ctx))
 }
 

@@ -150,3 +150,26 @@ func TestWritesAcrossARestore(t *testing.T) {
 		check(t, name+", without a restore", w.Violations(map[int]bool{2: true}), "are lost")
 	}
 }
+
+func TestABackupShowsOneInstant(t *testing.T) {
+	second := func(n int) time.Time { return time.Unix(int64(n), 0) }
+	writes := judge.Writes{Store: "rows"}
+	for key := 1; key <= 4; key++ {
+		writes.Acked = append(writes.Acked, judge.Write{Key: key, Begun: second(10 * key), Acked: second(10*key + 1)})
+	}
+	backup := judge.Backup{Begun: second(15), Taken: second(35)}
+	for name, c := range map[string]struct {
+		stored map[int]bool
+		want   string
+	}{
+		"at its beginning": {map[int]bool{1: true}, ""},
+		"at its end":       {map[int]bool{1: true, 2: true, 3: true}, ""},
+		"too old":          {nil, "it lacks the acknowledged rows [1]"},
+		"with a gap":       {map[int]bool{1: true, 3: true}, "it lacks the acknowledged rows [2]"},
+		"too new":          {map[int]bool{1: true, 2: true, 3: true, 4: true}, "it has the rows [4], which were written after its time"},
+	} {
+		if got := strings.Join(writes.BackupViolations(backup, c.stored), "; "); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

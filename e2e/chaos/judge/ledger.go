@@ -60,6 +60,16 @@ func (l *Ledger) Clone(source Copy, volume string, step int) {
 	}
 }
 
+// Restore records that a volume was filled from a backup, and must keep the restored tokens. The operator has given up the other
+// tokens of the replaced copy, which is the zero Copy for a new volume.
+func (l *Ledger) Restore(replaced, restored Copy, step int) {
+	l.Tokens = slices.DeleteFunc(l.Tokens, func(t Token) bool {
+		wasReplaced := t.Volume == replaced.Volume && slices.Contains(replaced.Tokens, t.Name)
+		return wasReplaced && !slices.Contains(restored.Tokens, t.Name)
+	})
+	l.Clone(restored, restored.Volume, step)
+}
+
 // Delete records that the operator has deleted a volume whose reclaim policy is Delete.
 func (l *Ledger) Delete(volume string, disks []Copy) {
 	if !l.Trash {

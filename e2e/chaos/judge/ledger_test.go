@@ -116,3 +116,15 @@ func TestAPodMustStartWithItsClaimsData(t *testing.T) {
 	next.ClaimUID = "a new claim with the old name"
 	checkKinds(t, newLedger().Acknowledge(next, other, []Copy{data, other}))
 }
+
+func TestARestoreOwesTheTokensOfItsBackup(t *testing.T) {
+	l := newLedger()
+	l.Tokens = append(l.Tokens, Token{Name: "elsewhere", Volume: "v"})
+	restored := copyOn("a", "t0")
+	l.Restore(copyOn("a", "t1"), restored, 2)
+	rows := []Row{rowOn("a", Healthy), rowOn("b", Unclaimed)}
+	other := copyOn("b", "elsewhere")
+	checkKinds(t, l.Violations(View{Disks: []Copy{restored, other}, Rows: rows}))
+	checkKinds(t, l.Violations(View{Disks: []Copy{copyOn("a", "t1"), other}, Rows: rows}), Lost)
+	checkKinds(t, l.Violations(View{Disks: []Copy{restored}, Rows: rows}), Lost)
+}

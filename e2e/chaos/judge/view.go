@@ -18,6 +18,7 @@ const (
 	FalselyHealthy   Kind = "falsely healthy"
 	StartedEmpty     Kind = "started empty"
 	UnreadableBackup Kind = "unreadable backup"
+	WrongRestore     Kind = "wrong restore"
 	DeadToken        Kind = "dead token"
 	BadAdvice        Kind = "bad advice"
 	Stuck            Kind = "stuck"
@@ -89,6 +90,11 @@ func (c Copy) String() string {
 		return fmt.Sprintf("%s on %s, which is unreadable (%s)", c.Volume, c.Node, c.Problem)
 	}
 	return fmt.Sprintf("%s on %s with %v", c.Volume, c.Node, c.Tokens)
+}
+
+// SameTokens reports whether both copies have the same tokens.
+func (c Copy) SameTokens(other Copy) bool {
+	return slices.Equal(slices.Sorted(slices.Values(c.Tokens)), slices.Sorted(slices.Values(other.Tokens)))
 }
 
 // View is the cluster at one moment of the operator's run: what the disks have, and what Holt says.

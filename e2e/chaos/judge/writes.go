@@ -49,3 +49,32 @@ func (w Writes) Violations(stored map[int]bool) (out []string) {
 	}
 	return out
 }
+
+// Backup is the time span that contains the instant of a backup.
+type Backup struct{ Begun, Taken time.Time }
+
+// BackupViolations compares the writes with the keys of a restored backup, which must show the store at one instant. The
+// writes must have been made one after the other, in the order of their keys.
+func (w Writes) BackupViolations(backup Backup, stored map[int]bool) (out []string) {
+	newest := 0
+	for key := range stored {
+		newest = max(newest, key)
+	}
+	var missing, late []int
+	for _, write := range w.Acked {
+		isOwed := write.Acked.Before(backup.Begun) || write.Key < newest
+		if isOwed && !stored[write.Key] {
+			missing = append(missing, write.Key)
+		}
+		if stored[write.Key] && write.Begun.After(backup.Taken) {
+			late = append(late, write.Key)
+		}
+	}
+	if len(missing) > 0 {
+		out = append(out, fmt.Sprintf("it lacks the acknowledged %s %v", w.Store, missing))
+	}
+	if len(late) > 0 {
+		out = append(out, fmt.Sprintf("it has the %s %v, which were written after its time", w.Store, late))
+	}
+	return out
+}

@@ -37,6 +37,10 @@ var actions = []action{
 	{"interrupt move", 1, (*run).interruptMove},
 	{"interrupt import", 1, (*run).interruptImport},
 	{"interrupt restore", 1, (*run).interruptRestore},
+	{"back up volume", 2, withVolumeBackups((*run).backUpAnyVolume)},
+	{"restore volume", 2, withVolumeBackups((*run).restoreVolume)},
+	{"restore volume in place", 2, withVolumeBackups((*run).restoreInPlace)},
+	{"restore lost volume", 1, withVolumeBackups((*run).restoreLostVolume)},
 
 	// Sequences in which a record ends up older than the data. Chance alone would take hours to find them.
 	{"restore after move", 2, (*run).restoreAfterMove},
@@ -45,6 +49,7 @@ var actions = []action{
 	{"restore before claim", 1, (*run).restoreBeforeClaim},
 	{"restore after rescue", 2, (*run).restoreAfterRescue},
 	{"delete then adopt", 2, (*run).deleteThenAdopt},
+	{"restore during volume restore", 1, withVolumeBackups((*run).restoreDuringVolumeRestore)},
 }
 
 // Actions returns the names of the kinds of steps.

@@ -92,6 +92,24 @@ func (r *run) interrupt(ctx context.Context, args ...string) (finished bool) {
 	return err == nil
 }
 
+// during calls f while a command runs, and then waits for the command, which may fail.
+func (r *run) during(ctx context.Context, args []string, f func(command *os.Process)) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var out strings.Builder
+	cmd := r.command(ctx, args...)
+	cmd.Stdout = &out
+	cmd.Stderr = &out
+	r.say("holt %s &", strings.Join(args, " "))
+	if !r.must(cmd.Start()) {
+		return
+	}
+	f(cmd.Process)
+	if err := cmd.Wait(); err != nil {
+		r.say("    %v: %s", err, strings.TrimSpace(out.String()))
+	}
+}
+
 // rows runs holt volume list.
 func (r *run) rows(ctx context.Context) (rows []judge.Row) {
 	out := r.mustQuery(ctx, "volume", "list", "-o", "json")

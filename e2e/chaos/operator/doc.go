@@ -6,7 +6,7 @@
 //	commands.go   running holt, and killing it halfway
 //	claims.go     PVCs, their pods, and the writing of tokens
 //	volumes.go    moves, imports, clones, deletions and the trash
-//	backups.go    backups, restores and keys
+//	backups.go    backups and restores of the state, and keys; volumebackups.go has those of volumes
 //	advice.go     the commands that holt volume list advises
 //	machines.go   killed processes, lost disks and replaced machines
 //	disks.go      what the hosts' disks hold, read without Holt

@@ -98,21 +98,28 @@ func (r *run) killDuringMove(ctx context.Context) {
 	if target == "" || !ok {
 		return
 	}
-	var leader string
-	r.retry(ctx, "the leader is known", func(ctx context.Context) (err error) {
-		leader, err = r.cluster.Leader(ctx)
-		return err
-	})
-	victim := pick(r, []string{source.Host, r.machineOf(target).host, leader})
-	r.duringMove(ctx, c, target, func(*os.Process) {
+	victim := pick(r, []string{source.Host, r.machineOf(target).host, r.leader(ctx)})
+	r.during(ctx, moveCommand(c, target), func(*os.Process) {
 		harness.Sleep(ctx, r.moment())
-		r.say("kill -9 the process of %s", victim)
-		r.must(r.cluster.Local.KillProcess(ctx, victim))
-		harness.Sleep(ctx, time.Duration(r.random.IntN(3000))*time.Millisecond)
-		r.awaitMachines(ctx)
+		r.killAndRestart(ctx, victim)
 	})
 	r.check(ctx)
 	r.write(ctx, c, "")
+}
+
+func (r *run) leader(ctx context.Context) (host string) {
+	r.retry(ctx, "the leader is known", func(ctx context.Context) (err error) {
+		host, err = r.cluster.Leader(ctx)
+		return err
+	})
+	return host
+}
+
+func (r *run) killAndRestart(ctx context.Context, host string) {
+	r.say("kill -9 the process of %s", host)
+	r.must(r.cluster.Local.KillProcess(ctx, host))
+	harness.Sleep(ctx, time.Duration(r.random.IntN(3000))*time.Millisecond)
+	r.awaitMachines(ctx)
 }
 
 // destroyDisk cuts a machine's power, and removes directories of its agent. The run stops if it cannot.
@@ -133,7 +140,10 @@ func (r *run) loseDisk(ctx context.Context) {
 	if !ok {
 		return
 	}
-	m := r.machineOf(data.Node)
+	r.loseVolumes(ctx, r.machineOf(data.Node))
+}
+
+func (r *run) loseVolumes(ctx context.Context, m *machine) {
 	r.say("%s loses all its volumes", m.node)
 	r.destroyDisk(ctx, m, filepath.Join(m.dataDir, directoriesDir), filepath.Join(m.dataDir, imagesDir))
 }

@@ -38,6 +38,8 @@ type Options struct {
 	KeepGoing bool
 	// OtherBuild allows a binary without a trash and without holt volume adopt. The run then leaves out what needs them.
 	OtherBuild bool
+	// VolumeBackups says that the servers have --backup-to. Without it, the actions that need it do nothing.
+	VolumeBackups bool
 	// Dir is a directory for backups and other files of the run.
 	Dir string
 	Out io.Writer
@@ -49,6 +51,8 @@ type Report struct {
 	Steps map[string]int
 	// Adoptions counts the advised adoptions that succeeded, by the action during which they happened.
 	Adoptions map[string]int
+	// Restores counts the restores of volumes that succeeded, in the same way.
+	Restores map[string]int
 	// Tokens is the number of acknowledged writes.
 	Tokens     int
 	Violations []judge.Violation
@@ -67,6 +71,8 @@ type run struct {
 	keys     keys
 	// backups are the files that the operator has saved, oldest first.
 	backups []string
+	// volumeBackups are the backups of volumes that the operator has taken.
+	volumeBackups []volumeBackup
 	// started has the PVCs that have had a pod. Any other one has no data anywhere, so nothing may keep its pod waiting.
 	started []claim
 	// serial makes names unique.
@@ -88,7 +94,7 @@ func Run(ctx context.Context, c *harness.Cluster, o Options) (Report, error) {
 	defer stop(nil)
 	r := &run{Options: o, cluster: c, machines: machinesOf(c), scanner: newScanner(o.Dir), stop: stop}
 	r.keys.opens = map[attempt]bool{}
-	r.report = Report{Steps: map[string]int{}, Adoptions: map[string]int{}}
+	r.report = Report{Steps: map[string]int{}, Adoptions: map[string]int{}, Restores: map[string]int{}}
 	r.prepare(ctx)
 
 	next := schedule(o.Seed, o.Only)
@@ -105,7 +111,11 @@ func Run(ctx context.Context, c *harness.Cluster, o Options) (Report, error) {
 	}
 	harness.Sleep(ctx, rescanTime) // no later step would notice what the last one has set off
 	r.check(ctx)
-	r.say("%d tokens acknowledged, of which %d are still owed; adoptions: %v", r.report.Tokens, len(r.ledger.Tokens), r.report.Adoptions)
+	if r.VolumeBackups {
+		r.listVolumeBackups(ctx) // reports the damaged ones
+	}
+	r.say("%d tokens acknowledged, of which %d are still owed; adoptions: %v; restored volumes: %v",
+		r.report.Tokens, len(r.ledger.Tokens), r.report.Adoptions, r.report.Restores)
 	return r.report, r.result(context.Cause(ctx))
 }
 

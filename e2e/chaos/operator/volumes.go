@@ -73,24 +73,6 @@ func (r *run) interruptMove(ctx context.Context) {
 	r.write(ctx, c, "")
 }
 
-// duringMove moves a volume, and calls f while the command runs.
-func (r *run) duringMove(ctx context.Context, c claim, target string, f func(command *os.Process)) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var out strings.Builder
-	cmd := r.command(ctx, moveCommand(c, target)...)
-	cmd.Stdout = &out
-	cmd.Stderr = &out
-	r.say("holt %s &", strings.Join(cmd.Args[1:], " "))
-	if !r.must(cmd.Start()) {
-		return
-	}
-	f(cmd.Process)
-	if err := cmd.Wait(); err != nil {
-		r.say("    %v: %s", err, strings.TrimSpace(out.String()))
-	}
-}
-
 // saveDuringMove returns a backup whose records show a move in progress, unless the move was too quick for that. The data
 // flows through the command, so stopping the command holds the move.
 func (r *run) saveDuringMove(ctx context.Context, c claim) (backup string) {
@@ -99,7 +81,7 @@ func (r *run) saveDuringMove(ctx context.Context, c claim) (backup string) {
 		return r.save(ctx)
 	}
 	volume := r.volumeOf(ctx, c)
-	r.duringMove(ctx, c, target, func(command *os.Process) {
+	r.during(ctx, moveCommand(c, target), func(command *os.Process) {
 		end := time.Now().Add(shortWait)
 		for !r.moving(ctx, volume) && time.Now().Before(end) && ctx.Err() == nil {
 			harness.Sleep(ctx, 2*time.Millisecond)
