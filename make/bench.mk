@@ -1,7 +1,7 @@
 # Benchmarks, and the figures in the pages.
 
 # Each name is a table of docs/reference/benchmarks.md. peers-single is measured by e2e/bench/peers with the argument single.
-TABLES ?= cluster cluster-volumes cluster-sized cluster-push cluster-kubernetes peers-single peers-triple proxy web dns images peers-custom peers-hollow peers-rollout console
+TABLES ?= cluster cluster-volumes cluster-sized volume-backups cluster-push cluster-kubernetes peers-single peers-triple proxy web dns images peers-custom peers-hollow peers-rollout console
 BENCH  ?=
 
 # What Holt is measured against. The first build takes minutes and no other target needs it.
@@ -24,14 +24,16 @@ PEERS_proxy   = haproxy nftables
 PEERS_web     = haproxy nginx nghttp2-client
 PEERS_dns     = dnsperf
 
-PEERS_cluster-sized = fio e2fsprogs
+PEERS_cluster-sized  = fio e2fsprogs
+PEERS_volume-backups = e2fsprogs xfsprogs
 
 PEERS_cluster-kubernetes = $(PEERS_cluster) $(PEERS_images) containernetworking-plugins
 
 # Everything is built first, so that no compiler runs between the measurements.
 bench-programs: build images kubectl $(if $(filter peers-%,$(TABLES)),peers) $(if $(filter dns,$(TABLES)),coredns) \
 		$(if $(filter cluster-volumes,$(TABLES)),suite-storage) $(if $(filter cluster-sized,$(TABLES)),postgresql) \
-		$(if $(filter cluster-kubernetes,$(TABLES)),peers-node) $(if $(filter console,$(TABLES)),browser)
+		$(if $(filter cluster-kubernetes,$(TABLES)),peers-node) $(if $(filter console,$(TABLES)),browser) \
+		$(if $(filter volume-backups,$(TABLES)),restic)
 	$(call install,$(sort $(foreach table,$(TABLES),$(PEERS_$(table)))))
 	go build -ldflags '-s -w' -o bin/bench/ ./e2e/bench/...
 
