@@ -77,7 +77,8 @@ func (t *term) dueTargets(v fsm.View, contents *catalog.Contents, now time.Time)
 	dueAt := map[string]time.Time{}
 	for claim := range claimsIn(v, "") {
 		candidate, included := includedTarget(v, claim)
-		if !included {
+		// A restore that has just released its claim still has an entry in failures, which would make a backup due at once.
+		if !included || t.restores[claim.UID] != nil {
 			continue
 		}
 		at := t.nextAttempt(candidate, contents, now)
