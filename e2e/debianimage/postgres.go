@@ -11,8 +11,19 @@ import (
 )
 
 // Postgres describes an image of the PostgreSQL that Debian has installed on this machine.
-func Postgres() (ociarchive.Spec, error) {
-	spec := ociarchive.Spec{Name: "holt.local/postgres:1"}
+func Postgres() (ociarchive.Spec, error) { return postgresWith("holt.local/postgres:1") }
+
+// PostgresWithTools is like Postgres, but adds the programs that put load on a database and check it.
+func PostgresWithTools() (ociarchive.Spec, error) {
+	spec, err := postgresWith("holt.local/postgres-tools:1", "bin/pg_ctl", "bin/psql", "bin/pgbench", "bin/pg_amcheck", "lib/amcheck.so")
+	if err != nil {
+		return spec, err
+	}
+	return spec, AddPrograms(spec.Layers[0], "cat sleep")
+}
+
+func postgresWith(image string, extraFiles ...string) (ociarchive.Spec, error) {
+	spec := ociarchive.Spec{Name: image}
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is valid
 	if len(found) == 0 {
 		return spec, errors.New("this machine has no PostgreSQL; make postgresql installs it")
@@ -26,7 +37,8 @@ func Postgres() (ociarchive.Spec, error) {
 		"/var/run/postgresql/": {Mode: 0o1777},
 	}
 	failures := []error{AddPrograms(layer, "dash")}
-	for _, name := range []string{"bin/postgres", "bin/initdb", "bin/pg_isready", "lib/plpgsql.so", "lib/dict_snowball.so"} {
+	files := []string{"bin/postgres", "bin/initdb", "bin/pg_isready", "lib/plpgsql.so", "lib/dict_snowball.so"}
+	for _, name := range append(files, extraFiles...) {
 		file := filepath.Join(home, name)
 		layer[file] = ociarchive.File{Source: file, Mode: 0o755}
 		failures = append(failures, AddLibraries(layer, file))
@@ -40,6 +52,6 @@ func Postgres() (ociarchive.Spec, error) {
 		return err
 	})
 	spec.Layers = []ociarchive.Layer{layer}
-	spec.Config = ociv1.ImageConfig{User: "999:999", Env: []string{"PATH=" + home + "/bin", "TZ=UTC"}}
+	spec.Config = ociv1.ImageConfig{User: "999:999", Env: []string{"PATH=" + home + "/bin:/usr/bin", "TZ=UTC"}}
 	return spec, errors.Join(append(failures, err)...)
 }

@@ -16,12 +16,13 @@ import (
 	"github.com/holt-project/holt/internal/localcluster"
 )
 
-// Disk is a server's data folder on a file system of its own: an ext4 in a file of the cluster's folder. The cluster
+// Disk is a server's data folder on a file system of its own: an ext4 or XFS in a file of the cluster's folder. The cluster
 // unmounts it when the host loses its power, and when it is removed.
 type Disk struct {
 	cluster *Cluster
 	server  string
 	image   string
+	xfs     bool
 	data    string  // where it is mounted
 	thawer  *thawer // nil, unless it is frozen
 }
@@ -33,15 +34,33 @@ func (c *Cluster) MoveToDisks(ctx context.Context, size int64, servers ...localc
 	failures := make([]error, len(servers))
 	var moving sync.WaitGroup
 	for i, s := range servers {
-		disks[i] = &Disk{
-			cluster: c, server: s.Name,
-			image: filepath.Join(c.Local.Dir(), s.Name+".img"),
-			data:  filepath.Join(c.Local.Dir(), "hosts", s.Name, "data"),
-		}
+		disks[i] = c.newDisk(s)
 		moving.Go(func() { failures[i] = disks[i].create(ctx, size) })
 	}
 	moving.Wait()
 	return disks, errors.Join(failures...)
+}
+
+// MoveToXFS moves the data of a host to an XFS with reflinks, of at least 300 MiB. TurnReadOnly does not work on it.
+func (c *Cluster) MoveToXFS(ctx context.Context, size int64, host localcluster.Host) (*Disk, error) {
+	disk := c.newDisk(host)
+	disk.xfs = true
+	return disk, disk.create(ctx, size)
+}
+
+func (c *Cluster) newDisk(host localcluster.Host) *Disk {
+	return &Disk{
+		cluster: c, server: host.Name,
+		image: filepath.Join(c.Local.Dir(), host.Name+".img"),
+		data:  filepath.Join(c.Local.Dir(), "hosts", host.Name, "data"),
+	}
+}
+
+func (d *Disk) format(ctx context.Context) error {
+	if d.xfs {
+		return command(ctx, "mkfs.xfs", "-q", "-m", "reflink=1", d.image)
+	}
+	return command(ctx, "mkfs.ext4", "-q", "-m", "0", d.image)
 }
 
 func (d *Disk) create(ctx context.Context, size int64) error {
@@ -51,7 +70,7 @@ func (d *Disk) create(ctx context.Context, size int64) error {
 	if err := os.Truncate(d.image, size); err != nil {
 		return err
 	}
-	if err := command(ctx, "mkfs.ext4", "-q", "-m", "0", d.image); err != nil {
+	if err := d.format(ctx); err != nil {
 		return err
 	}
 	if err := d.cluster.Local.Stop(ctx, d.server); err != nil {
@@ -125,6 +144,9 @@ func (d *Disk) MountWritable(ctx context.Context) error {
 
 // The commits that ext4 makes by itself, every 5 s, would hide that somebody did not ask for one.
 func (d *Disk) mount(ctx context.Context) error {
+	if d.xfs {
+		return command(ctx, "mount", "-o", "loop", d.image, d.data)
+	}
 	return command(ctx, "mount", "-o", "loop,commit=300", d.image, d.data)
 }
 
