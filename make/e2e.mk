@@ -16,7 +16,7 @@ NEWEST   := $(lastword $(RELEASED))
 E2E = HOLT_TEST_ROOT=1 HOLT_TARGET=$@ $(GO_TEST) -count=1 -p 1 -timeout $(E2E_TIMEOUT)
 
 # The packages of e2e with slow tests. make test has run all tests of the others.
-CLUSTER_PACKAGES := ./e2e ./e2e/addresses ./e2e/chaos ./e2e/chaos/operator ./e2e/console
+CLUSTER_PACKAGES := ./e2e ./e2e/addresses ./e2e/backups ./e2e/chaos ./e2e/chaos/operator ./e2e/console
 
 smoke: build images kubectl test-packages testreport ## only the smoke test of make test
 	$(E2E) -json -run '^TestSmoke$$' ./e2e $(REPORT)
@@ -26,7 +26,7 @@ e2e: e2e-programs testreport ## clusters of several hosts on this machine, and a
 
 # The tests of ACME start Pebble with go run, which then finds it compiled.
 e2e-programs: build bin/holt-$(NEWEST) images kubectl restic minio helm operator csi devices distribution test-packages postgresql prometheus browser ## all that make e2e runs
-	$(call install,podman buildah)
+	$(call install,podman buildah sqlite3)
 	go build -o /dev/null ./internal/testkit/acmetest/pebble
 
 e2e-releases: build released images kubectl test-packages ## upgrades from the older releases, and their backups
@@ -46,6 +46,14 @@ e2e-deploy: build images kubectl test-packages postgresql ## holt deploy, also o
 e2e-agents: AGENTS = 100
 e2e-agents: build images kubectl test-packages ## AGENTS=100 real agents: pods talk, a killed host is noticed, no other is lost in FOR=10m
 	HOLT_AGENTS=$(AGENTS) HOLT_AGENTS_FOR=$(FOR) $(E2E) -v -run '^TestManyAgents$$' ./e2e
+
+e2e-backup-consistency: BACKUPS = 100
+e2e-backup-consistency: build images kubectl restic test-packages postgresql ## BACKUPS=100 backups each of a busy PostgreSQL and SQLite, all restored and checked
+	$(call install,sqlite3)
+	HOLT_BACKUPS=$(BACKUPS) $(E2E) -v -run '^TestConsistency$$' ./e2e/backups
+
+e2e-backup-kills: build images kubectl restic minio test-packages ## kill -9 of the agent, the leader and restic at each step of a backup, a prune and a restore
+	HOLT_ALL_KILLS=1 $(E2E) -v -run '^TestKills' ./e2e/backups
 
 helm:
 	cd e2e/programs/helm && go build -ldflags '-s -w' -o $(CURDIR)/bin/helm helm.sh/helm/v4/cmd/helm
