@@ -40,6 +40,8 @@ type Cluster struct {
 // Size is how many hosts of each role a cluster has.
 type Size struct {
 	Servers, Agents int
+	// NumberOffset and LateAgents are as in localcluster.Options.
+	NumberOffset, LateAgents int
 	// Combined gives each server an agent, and the API a virtual IP.
 	Combined bool
 	// LoadBalancers gives Services of that type addresses of their own.
@@ -58,6 +60,7 @@ func Up(ctx context.Context, p Programs, name string, size Size, log *slog.Logge
 		Name: name, Servers: size.Servers, Agents: size.Agents, Binary: p.Holt, Images: p.Images, Log: log,
 		ServerAgents: size.Combined, VirtualIP: size.Combined, IPFamily: size.IPFamily, LoadBalancers: size.LoadBalancers,
 		AgentFlags: size.AgentFlags, ServerFlags: size.ServerFlags, Offline: true, Timeout: size.Timeout,
+		NumberOffset: size.NumberOffset, LateAgents: size.LateAgents,
 	})
 	if err != nil {
 		return nil, err
@@ -66,17 +69,17 @@ func Up(ctx context.Context, p Programs, name string, size Size, log *slog.Logge
 	if err := c.Connect(ctx); err != nil {
 		return nil, errors.Join(err, s.Down(context.WithoutCancel(ctx)))
 	}
-	if err := c.awaitAgents(ctx); err != nil {
+	if err := c.awaitAgents(ctx, size.Agents-size.LateAgents); err != nil {
 		return nil, errors.Join(err, c.Down(context.WithoutCancel(ctx)))
 	}
 	return c, nil
 }
 
-// awaitAgents waits until every agent takes pods, so that the first pods are spread.
-func (c *Cluster) awaitAgents(ctx context.Context) error {
+// awaitAgents waits until the first count agents take pods, so that the first pods are spread.
+func (c *Cluster) awaitAgents(ctx context.Context, count int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	for _, agent := range c.Agents() {
+	for _, agent := range c.Agents()[:count] {
 		if err := c.AwaitNode(ctx, agent.Name, true); err != nil {
 			return err
 		}

@@ -47,6 +47,11 @@ type Options struct {
 	Name string
 	// Servers is from 1 to 89, Agents from 0 to 154.
 	Servers, Agents int
+	// NumberOffset is added to the number of each host, which changes its name and its address. With 20, the first server is
+	// server-21.
+	NumberOffset int
+	// LateAgents is how many of the last agents Up leaves off. Each of them joins when it is started.
+	LateAgents int
 	// IPFamily selects the addresses of nodes, pods and Services.
 	IPFamily IPFamily
 	// VirtualIP gives the API an address that outlives any server. The kubeconfig points to it.
@@ -100,6 +105,13 @@ func (o Options) complete() (Options, error) {
 	}
 	if o.LoadBalancers && o.Agents > maxAgentsWithBalancers {
 		return o, fmt.Errorf("with --load-balancers, a local cluster can have at most %d agents, not %d", maxAgentsWithBalancers, o.Agents)
+	}
+	// Agents have more addresses than servers, also beside load balancers.
+	if o.NumberOffset < 0 || o.NumberOffset > 0 && o.NumberOffset+max(o.Servers, o.Agents) > maxServers {
+		return o, fmt.Errorf("with an offset of %d, the numbers of the hosts are not between 1 and %d", o.NumberOffset, maxServers)
+	}
+	if o.LateAgents < 0 || o.LateAgents > o.Agents {
+		return o, fmt.Errorf("from 0 to %d agents can be left off, not %d", o.Agents, o.LateAgents)
 	}
 	if o.Timeout < 0 {
 		return o, fmt.Errorf("the timeout must be positive, not %s", o.Timeout)

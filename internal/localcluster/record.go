@@ -65,10 +65,10 @@ func plan(o Options, dir string, index int, subnet netip.Prefix) record {
 		Env:        o.Env,
 	}
 	for i := range o.Servers {
-		r.Hosts = append(r.Hosts, r.planHost(RoleServer, i+1))
+		r.Hosts = append(r.Hosts, r.planHost(RoleServer, o.NumberOffset+i+1))
 	}
 	for i := range o.Agents {
-		r.Hosts = append(r.Hosts, r.planHost(RoleAgent, i+1))
+		r.Hosts = append(r.Hosts, r.planHost(RoleAgent, o.NumberOffset+i+1))
 	}
 	for i := range r.Hosts {
 		r.Hosts[i].Command = append([]string{o.Binary}, r.arguments(o, dir, r.Hosts[i])...)

@@ -111,11 +111,12 @@ func (s *Cluster) bringUp(ctx context.Context, o Options) error {
 		return err
 	}
 
-	w := &watch{hosts: s.hosts, report: o.report}
+	started := s.hosts[:len(s.hosts)-o.LateAgents]
+	w := &watch{hosts: started, report: o.report}
 	if err := s.startFirst(ctx, w); err != nil {
 		return err
 	}
-	for _, h := range s.hosts[1:] {
+	for _, h := range started[1:] {
 		if err := h.spawn(); err != nil {
 			return err
 		}
