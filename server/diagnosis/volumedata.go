@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
@@ -161,7 +162,7 @@ func (v visit) withoutRecord(name, cause, next string) {
 func (v visit) held(c *corev1.PersistentVolumeClaim) {
 	if hold := persistentvolume.HoldOf(v.View, c, v.Now); hold != nil {
 		v.addFinding(whyapi.Finding{Severity: errorIf(!hold.ResolvesItself), Cause: hold.Cause, Next: hold.Next,
-			Command: hold.Command, ResolvesItself: hold.ResolvesItself})
+			Command: hold.Command, ResolvesItself: hold.ResolvesItself, OfRestore: hold.ResolvesItself && volumebackup.IsRestoring(c)})
 	}
 }
 
