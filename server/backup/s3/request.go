@@ -88,6 +88,10 @@ func (b *Bucket) send(ctx context.Context, r request) (*http.Response, error) {
 		return nil, err
 	}
 	resp, err := b.client.Do(req)
+	// The whole URL is so long that it would push the cause out of a line of holt status. do adds the key.
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		failed.URL = req.URL.Scheme + "://" + req.URL.Host
+	}
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return nil, fmt.Errorf("%w: pass the store's CA certificate with --s3-ca-file", err)
