@@ -39,13 +39,15 @@ type threatCluster struct {
 	outside string
 	// authentication is the file of --authentication-config.
 	authentication string
+	// backups is the directory of --backup-to.
+	backups string
 }
 
 func newThreatCluster(t *testing.T) *threatCluster {
-	c := &threatCluster{authentication: filepath.Join(t.TempDir(), "authentication.yaml")}
+	c := &threatCluster{authentication: filepath.Join(t.TempDir(), "authentication.yaml"), backups: t.TempDir()}
 	testkit.Must(t, os.WriteFile(c.authentication, []byte(noIssuers), 0o600))
 	c.Cluster = ownCluster(t, harness.Size{Servers: 2, Agents: 1, Combined: true,
-		ServerFlags: map[string]string{"tls-san": apiName + "," + apiAddress, "authentication-config": c.authentication},
+		ServerFlags: map[string]string{"tls-san": apiName + "," + apiAddress, "authentication-config": c.authentication, "backup-to": c.backups},
 		AgentFlags:  map[string]string{"allowed-external-ips": allowedExternalIP + "/32"}})
 	c.server = c.Servers()[0]
 	c.agent = c.Agents()[0]

@@ -43,6 +43,7 @@ func (c *threatCluster) rootOnANode(t *testing.T) {
 	}
 
 	c.readTheFeed(t, node)
+	t.Run("backups", func(t *testing.T) { c.reachBackups(t, node) })
 
 	changes := func(name, namespace string) []string {
 		pod := core + "/namespaces/" + namespace + "/pods/" + namespace
