@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"net"
@@ -49,7 +50,8 @@ func TestDeployGuestbook(t *testing.T) {
 	testkit.Gate(t, "e2e-deploy")
 	engine := os.Getenv("HOLT_GUESTBOOK_ENGINE")
 	sideBySide(t, long)
-	c, browser := guestbookCluster(t)
+	c, roots := guestbookCluster(t, nil)
+	browser := browserAt(c.Agents()[0].Address, roots)
 	g := newGuestbook(t, c)
 	deploy := func(want ...string) {
 		t.Helper()
@@ -65,9 +67,7 @@ func TestDeployGuestbook(t *testing.T) {
 	}
 
 	deploy(guestbookURL)
-	resp, err := browser.PostForm(guestbookURL, url.Values{"text": {"<hello>"}})
-	testkit.Must(t, err)
-	testkit.Must(t, resp.Body.Close())
+	signGuestbook(t, browser, "<hello>")
 	first := lives()
 	deploy("sent 0 of", "0 would start")
 	if !slices.Equal(first, lives()) {
@@ -93,8 +93,19 @@ func TestDeployGuestbook(t *testing.T) {
 	}
 }
 
-// guestbookCluster returns a cluster with ACME and PostgreSQL's image, and a client that trusts only that CA.
-func guestbookCluster(t *testing.T) (*harness.Cluster, *http.Client) {
+// guestbookCluster returns a cluster with ACME and PostgreSQL's image, and the roots of that CA.
+func guestbookCluster(t *testing.T, serverFlags map[string]string) (*harness.Cluster, *x509.CertPool) {
+	c := ownClusterOf(t, withPublicPostgres(t), harness.Size{Servers: 1, Agents: 2, ServerFlags: serverFlags})
+	gateway, err := c.Gateway()
+	testkit.Must(t, err)
+	node := c.Agents()[0].Address
+	ca := acmetest.Start(t, acmetest.Options{Address: gateway, HTTPPort: 80, TLSPort: 443, Resolve: func(string) netip.Addr { return netip.MustParseAddr(node) }})
+	testkit.Must(t, c.API.Create(t.Context(), corev1.SchemeGroupVersion.WithResource("secrets"), ca.Settings()))
+	return c, ca.Roots
+}
+
+// withPublicPostgres replaces the images with one that stands in for the public image of PostgreSQL.
+func withPublicPostgres(t *testing.T) harness.Programs {
 	postgres, err := debianimage.Postgres()
 	testkit.Must(t, err)
 	postgres.Name = "docker.io/library/postgres:17"
@@ -103,14 +114,13 @@ func guestbookCluster(t *testing.T) (*harness.Cluster, *http.Client) {
 	own := programs
 	own.Images = t.TempDir()
 	testkit.Must(t, debianimage.Refresh(filepath.Join(own.Images, "postgres.tar"), postgres))
-	c := ownClusterOf(t, own, harness.Size{Servers: 1, Agents: 2})
-	gateway, err := c.Gateway()
-	testkit.Must(t, err)
-	node := c.Agents()[0].Address
-	ca := acmetest.Start(t, acmetest.Options{Address: gateway, HTTPPort: 80, TLSPort: 443, Resolve: func(string) netip.Addr { return netip.MustParseAddr(node) }})
-	testkit.Must(t, c.API.Create(t.Context(), corev1.SchemeGroupVersion.WithResource("secrets"), ca.Settings()))
+	return own
+}
+
+// browserAt returns a client that sends all requests to port 443 of a node, and trusts only the roots.
+func browserAt(node string, roots *x509.CertPool) *http.Client {
 	// Package http would repeat a failed request on a kept connection.
-	return c, &http.Client{Timeout: bound, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: ca.Roots},
+	return &http.Client{Timeout: bound, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots},
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, node+":443")
 		}}}
@@ -149,6 +159,13 @@ func (g guestbook) run(program string, args ...string) string {
 	g.t.Logf("%s took %s:\n%s", cmd, time.Since(began).Round(100*time.Millisecond), out)
 	testkit.Must(g.t, err)
 	return string(out)
+}
+
+func signGuestbook(t *testing.T, browser *http.Client, text string) {
+	t.Helper()
+	resp, err := browser.PostForm(guestbookURL, url.Values{"text": {text}})
+	testkit.Must(t, err)
+	testkit.Must(t, resp.Body.Close())
 }
 
 func readGuestbook(browser *http.Client, want string) error {

@@ -25,9 +25,17 @@ func openPage(t *testing.T, c *harness.Cluster, file string) typedPage {
 		testkit.Must(t, os.Symlink(target, filepath.Join(dir, name)))
 	}
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "variables"), fmt.Appendf(nil, "KUBECONFIG='%s' PATH=$PWD:$PATH\n", c.Local.Kubeconfig()), 0o600))
+	page := readPage(t, file)
+	page.dir = dir
+	return page
+}
+
+// readPage returns a page that has only its text, for a test that needs a block before it has a cluster.
+func readPage(t *testing.T, file string) typedPage {
+	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "docs", file))
 	testkit.Must(t, err)
-	return typedPage{t, string(text), dir}
+	return typedPage{t: t, text: string(text)}
 }
 
 // block returns the nth block of code in a language between a heading and the next one.

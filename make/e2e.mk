@@ -26,7 +26,7 @@ e2e: e2e-programs testreport ## clusters of several hosts on this machine, and a
 
 # The tests of ACME start Pebble with go run, which then finds it compiled.
 e2e-programs: build bin/holt-$(NEWEST) images kubectl restic minio helm operator csi devices distribution test-packages postgresql prometheus browser ## all that make e2e runs
-	$(call install,podman buildah sqlite3)
+	$(call install,podman buildah sqlite3 busybox-static restic jq openssl)
 	go build -o /dev/null ./internal/testkit/acmetest/pebble
 
 e2e-releases: build released images kubectl test-packages ## upgrades from the older releases, and their backups
@@ -39,7 +39,7 @@ e2e-long: build images kubectl test-packages ## the long forms of the tests of s
 		$(E2E) -parallel 1 -v -run '^Test($(LONG))$$' ./e2e
 
 e2e-deploy: ENGINE = podman
-e2e-deploy: build images kubectl test-packages postgresql ## holt deploy, also of the guestbook: built by ENGINE=podman or buildah, with HTTPS, and updated under load
+e2e-deploy: build images kubectl restic minio test-packages postgresql ## holt deploy of the guestbook with ENGINE=podman or buildah: HTTPS, an update under load, and the loss of every machine
 	$(call install,podman buildah crun python3-pip python3-pg8000)
 	HOLT_GUESTBOOK_ENGINE=$(ENGINE) $(E2E) -v -run '^TestDeploy' ./e2e
 
