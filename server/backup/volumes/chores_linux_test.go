@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -183,6 +184,19 @@ func TestOnlyAnAbandonedRepositoryWithoutSnapshotsIsRemoved(t *testing.T) {
 	if !slices.Equal(names, []string{"new", "unlisted"}) || len(w.filesBelow("abandoned/")) > 0 || len(w.filesBelow("unlisted/")) != len(unlisted) {
 		t.Errorf("got the repositories %v and the files %v", names, w.files())
 	}
+}
+
+func TestAPruneBeginsSoonAfterItsVolumeBecomesIdle(t *testing.T) {
+	w := newWorld(t)
+	w.addClaim("abandoned", "n1", nil)
+	w.deleteClaim("abandoned")
+	release, err := w.turns.take(t.Context(), "abandoned")
+	testkit.Must(t, err)
+	time.AfterFunc(tick+tick/2, release)
+	var pruning sync.WaitGroup
+	t.Cleanup(pruning.Wait)
+	pruning.Go(func() { w.keepPruning(t.Context()) })
+	testkit.Await(t, "the repository is removed", func() bool { return len(w.contents().RepositoryNames()) == 0 })
 }
 
 // rotate returns the ring from before the rotation.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -21,16 +20,19 @@ const (
 	intervalsPerPrune = 4
 )
 
+// keepPruning tries the prunes that are due at every tick. At a longer interval, it could meet a running backup every time.
+// Expiries happen in between, because a prune clears the list that they add to.
 func (t *term) keepPruning(ctx context.Context) {
-	for sleep.For(ctx, min(expiryInterval, t.Interval)) {
-		if t.usable() != nil {
-			continue
-		}
-		if err := t.expireBackups(ctx); err != nil && ctx.Err() == nil {
-			t.Log.Warn("cannot remove the expired backups of volumes; will retry", "error", err)
+	lastExpiry := time.Now()
+	t.repeat(ctx, func(ctx context.Context) {
+		if time.Since(lastExpiry) >= min(expiryInterval, t.Interval) {
+			lastExpiry = time.Now()
+			if err := t.expireBackups(ctx); err != nil && ctx.Err() == nil {
+				t.Log.Warn("cannot remove the expired backups of volumes; will retry", "error", err)
+			}
 		}
 		t.pruneRepositories(ctx)
-	}
+	})
 }
 
 func (t *term) pruneRepositories(ctx context.Context) {
