@@ -71,7 +71,7 @@ func TestVolumeBackupsPage(t *testing.T) {
 	p.run("stat -c %a keyring.json", "600")
 	p.follow("Take a backup now", 0, "data-db-0", volume, "Backed up the cluster's state")
 	p.follow("Check the backups", 0, "Protected", volume)
-	p.follow("Check the backups", 1, "shop/data-db-0")
+	p.follow("Check the backups", 1, "data-db-0", "files of pushed images are intact", "The drill passed")
 	p.sql("db-0", "DELETE FROM orders WHERE item = 'apple'; INSERT INTO orders VALUES ('mistake')")
 
 	p.follow("Into a new PVC", 0)
@@ -193,7 +193,7 @@ func (p *backupsPage) saveAndLoadDump() {
 func (p *backupsPage) damageBackup() {
 	volume := p.volumeOf("data-db-0 -n shop")
 	p.follow("Take a backup now", 0, volume)
-	p.follow("Check the backups", 1, "shop/data-db-0")
+	p.follow("Check the backups", 1, "data-db-0", "files of pushed images are intact", "The drill passed")
 
 	ctx := p.t.Context()
 	files, err := p.bucket.files.List(ctx)
