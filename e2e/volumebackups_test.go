@@ -13,7 +13,6 @@ import (
 	"github.com/holt-project/holt/e2e/debianimage"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/internal/testkit/ociarchive"
 	"github.com/holt-project/holt/server/backup/location"
 )
 
@@ -113,18 +112,10 @@ func openBackupsPage(t *testing.T) *backupsPage {
 
 // withPostgresClients replaces the images with one of PostgreSQL that has psql and pg_dumpall too.
 func withPostgresClients(t *testing.T) harness.Programs {
-	postgres, err := debianimage.Postgres()
+	postgres, err := debianimage.PostgresWith("holt.local/postgres:1", "bin/psql", "bin/pg_dump", "bin/pg_dumpall")
 	testkit.Must(t, err)
 	postgres.Uncompressed = true
-	layer := postgres.Layers[0]
-	bin := strings.TrimPrefix(postgres.Config.Env[0], "PATH=")
-	postgres.Config.Env[0] += ":/bin:/usr/bin"
-	for _, name := range []string{"psql", "pg_dump", "pg_dumpall"} {
-		file := filepath.Join(bin, name)
-		layer[file] = ociarchive.File{Source: file, Mode: 0o755}
-		testkit.Must(t, debianimage.AddLibraries(layer, file))
-	}
-	testkit.Must(t, debianimage.AddPrograms(layer, "chown"))
+	testkit.Must(t, debianimage.AddPrograms(postgres.Layers[0], "chown"))
 	with := programs
 	with.Images = t.TempDir()
 	testkit.Must(t, debianimage.Refresh(filepath.Join(with.Images, "postgres.tar"), postgres))

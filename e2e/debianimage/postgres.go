@@ -11,18 +11,19 @@ import (
 )
 
 // Postgres describes an image of the PostgreSQL that Debian has installed on this machine.
-func Postgres() (ociarchive.Spec, error) { return postgresWith("holt.local/postgres:1") }
+func Postgres() (ociarchive.Spec, error) { return PostgresWith("holt.local/postgres:1") }
 
 // PostgresWithTools is like Postgres, but adds the programs that put load on a database and check it.
 func PostgresWithTools() (ociarchive.Spec, error) {
-	spec, err := postgresWith("holt.local/postgres-tools:1", "bin/pg_ctl", "bin/psql", "bin/pgbench", "bin/pg_amcheck", "lib/amcheck.so")
+	spec, err := PostgresWith("holt.local/postgres-tools:1", "bin/pg_ctl", "bin/psql", "bin/pgbench", "bin/pg_amcheck", "lib/amcheck.so")
 	if err != nil {
 		return spec, err
 	}
 	return spec, AddPrograms(spec.Layers[0], "cat sleep")
 }
 
-func postgresWith(image string, extraFiles ...string) (ociarchive.Spec, error) {
+// PostgresWith is like Postgres, but has the given name, and adds files from the directory of this machine's PostgreSQL.
+func PostgresWith(image string, extraFiles ...string) (ociarchive.Spec, error) {
 	spec := ociarchive.Spec{Name: image}
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is valid
 	if len(found) == 0 {
@@ -52,6 +53,6 @@ func postgresWith(image string, extraFiles ...string) (ociarchive.Spec, error) {
 		return err
 	})
 	spec.Layers = []ociarchive.Layer{layer}
-	spec.Config = ociv1.ImageConfig{User: "999:999", Env: []string{"PATH=" + home + "/bin:/usr/bin", "TZ=UTC"}}
+	spec.Config = ociv1.ImageConfig{User: "999:999", Env: []string{"PATH=" + home + "/bin:/usr/bin:/bin", "TZ=UTC"}}
 	return spec, errors.Join(append(failures, err)...)
 }
