@@ -22,7 +22,7 @@ type State string
 const (
 	// Protected claims have a recent good backup, and the last attempt succeeded.
 	Protected State = "Protected"
-	// Waiting claims have no backup yet, and none is overdue.
+	// Waiting claims have no good backup yet, and none is overdue.
 	Waiting State = "Waiting"
 	// Failing claims failed their last attempt, but no backup is overdue yet.
 	Failing State = "Failing"
@@ -128,6 +128,8 @@ func Judge(claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume, set
 		return Protection{Overdue, cmp.Or(problem, "no backup has finished in time; check that all servers have --backup-to, and see the leader's log"), status}
 	case status.Problem != "":
 		return Protection{Failing, status.Problem, status}
+	case status.LastGood.IsZero() && status.Warning != "":
+		return Protection{Waiting, cmp.Or(problem, "there is no intact backup, and a new one has not been taken yet"), status}
 	case status.LastGood.IsZero():
 		return Protection{Waiting, cmp.Or(problem, "the first backup has not been taken yet"), status}
 	}

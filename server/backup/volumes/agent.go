@@ -123,8 +123,9 @@ func errNoNode(claim *corev1.PersistentVolumeClaim) error {
 	return fmt.Errorf("no node has an up-to-date copy of the volume; see holt why pvc/%s -n %s", claim.Name, claim.Namespace)
 }
 
+// errNotReady uses the past tense, because users see the message until the next attempt.
 func errNotReady(node string) error {
-	return fmt.Errorf("the volume's node %s is not Ready; see holt why node/%[1]s", node)
+	return fmt.Errorf("the volume's node %s was not Ready; see holt why node/%[1]s", node)
 }
 
 func (j *job) follow(path string, request any, progress progressFunc) (volumebackup.Result, error) {

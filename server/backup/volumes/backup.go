@@ -157,7 +157,22 @@ func (t *term) backUpNow(ctx context.Context, namespace, name string, progress p
 	}
 	backup, err := t.backUp(ctx, current, progress)
 	t.publish(ctx)
-	return backup, err
+	if err != nil {
+		return catalog.Backup{}, err
+	}
+	return backup, t.checkUndamaged(backup)
+}
+
+// checkUndamaged fails if a verification has found damage in one of the backup's repositories while it was being taken.
+func (t *term) checkUndamaged(backup catalog.Backup) error {
+	repositories := t.store.Catalog.Contents().Repositories
+	for _, volume := range backup.Volumes {
+		if damage := repositories[volume.Repository].Damage; damage != "" {
+			return fmt.Errorf("the backup of PVC %s went into a repository that has turned out to be damaged (%s); "+
+				"run the command again, which begins a new repository", volume.Claim, damage)
+		}
+	}
+	return nil
 }
 
 // groupFor returns the group of a claim, or explains why the claim is not backed up.

@@ -169,7 +169,7 @@ func TestAJobEndsWhenItsNodeIsLost(t *testing.T) {
 		return errors.New("the agent has hung")
 	}
 	w.pass()
-	w.expectState("a", volumebackup.Failing, "node n1 is not Ready")
+	w.expectState("a", volumebackup.Failing, "node n1 was not Ready")
 }
 
 func TestABrokenBucketIsReportedAndHarmsNoBackup(t *testing.T) {

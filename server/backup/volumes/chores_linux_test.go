@@ -89,6 +89,23 @@ func TestDamageLeadsToANewRepositoryAndAWarning(t *testing.T) {
 	w.expectDump(good, "rows")
 }
 
+func TestABackupFailsIfItsRepositoryTurnsOutToBeDamaged(t *testing.T) {
+	w := newWorld(t)
+	w.addClaim("a", "n1", nil)
+	w.duringJob = func(ctx context.Context, _ volumebackup.Repository) error {
+		return w.recordDamage(ctx, "a", repository.ErrDamaged)
+	}
+	_, err := w.tryBackup("a")
+	expectError(t, err, "run the command again")
+	w.expectState("a", volumebackup.Waiting, "no intact backup")
+
+	w.duringJob = nil
+	w.withRestic = true
+	if again := w.saveDump("rows"); again.Volumes[0].Repository != "a_2" {
+		t.Errorf("the second attempt gave %+v", again)
+	}
+}
+
 func TestAVerificationIsRepeatedUntilItsResultIsRecorded(t *testing.T) {
 	w := newWorld(t)
 	w.addClaim("a", "n1", nil)

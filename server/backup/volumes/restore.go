@@ -210,7 +210,8 @@ func (t *term) restore(ctx context.Context, into target, entry catalog.Entry, in
 		Bytes: entry.Volume.Bytes, InPlace: inPlace}
 	_, err = job.run(volumebackup.RestorePath, request, progress)
 	if causeOf(err) == volumebackup.CauseRestic {
-		return fmt.Errorf("%w; if the backup is damaged, restore an earlier one (see holt volume backups %s -n %s)",
+		return fmt.Errorf("%w; if the backup is damaged, select another one from holt volume backups %s -n %s, "+
+			"and pass its ID to holt volume restore with --backup, plus --in-place if that PVC is to get the data",
 			err, entry.Volume.Claim, into.claim.Namespace)
 	}
 	return err
