@@ -28,6 +28,8 @@ func explainForbidden(cmd *cobra.Command, err error) error {
 	switch {
 	case isOneOf(cmd, "volume list"): // suggests a command that a limited user can run
 		return err
+	case isOneOf(cmd, "volume backup", "volume backups", "volume restore", "volume dump"): // a role in the namespace is enough
+		return err
 	case isOneOf(cmd, "snapshot", "keys", "volume trash on", "volume trash off"):
 		needs = serverFile + "; not even the role cluster-admin is enough"
 	case isOneOf(cmd, "volume") && !isClusterAdmin(cmd.Context(), cluster):

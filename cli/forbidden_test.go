@@ -77,3 +77,13 @@ func TestAQuotaIsNotTakenForAMissingRight(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestTheCommandsForBackupsDoNotAskForAnAdministrator(t *testing.T) {
+	useForbiddingCluster(t, `User "ann" cannot list resource "persistentvolumeclaims"`, false)
+	for _, command := range []string{"backup", "backups", "restore", "dump"} {
+		_, err := holt("volume", command, "data")
+		if !apierrors.IsForbidden(err) || strings.Contains(err.Error(), "cluster-admin") {
+			t.Errorf("holt volume %s: got %v", command, err)
+		}
+	}
+}
