@@ -78,7 +78,8 @@ func TestTheDiskImagesOfAPodFitTogether(t *testing.T) {
 	w := imageWorld(t, map[string]int64{"a": 1})
 	w.node("old")
 	w.Create(claimOf("x", "sized", corev1.ReadWriteOnce), claimOf("y", "sized", corev1.ReadWriteOnce), podUsing("p", "x", "y"))
-	w.says("p", "0/2 nodes are available: 1 node(s) cannot have disk images: its agent is too old for this class; upgrade it, "+
+	w.says("p", "0/2 nodes are available: 1 node(s) cannot have disk images: its agent has not offered any yet; "+
+		"unless it has only just joined, upgrade it, "+
 		"1 node(s) cannot reserve the pod's volumes together.")
 	w.Create(claimOf("shared", "sized", corev1.ReadWriteMany), podUsing("q", "shared"))
 	w.says("q", `0/2 nodes are available: 2 node(s) cannot provision persistentvolumeclaim "shared": a disk image is open on one node`)

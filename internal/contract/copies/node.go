@@ -21,11 +21,11 @@ type Offer struct {
 	NoReplicated string `json:"noReplicated,omitempty"`
 }
 
-// OfferOf returns a node's offer. The node of an older agent offers nothing.
+// OfferOf returns a node's offer. A node offers nothing if its agent is older, or has only just registered it.
 func OfferOf(node *corev1.Node) Offer {
 	var offer Offer
 	if json.Unmarshal([]byte(node.Annotations[OfferAnnotation]), &offer) != nil {
-		return Offer{NoSized: "its agent is too old for this class; upgrade it"}
+		return Offer{NoSized: "its agent has not offered any yet; unless it has only just joined, upgrade it"}
 	}
 	return offer
 }
