@@ -128,6 +128,10 @@ func (r *run) clone(ctx context.Context) {
 	if !ok {
 		return
 	}
+	var original corev1.PersistentVolumeClaim
+	if !r.get(ctx, harness.Claims, source.namespace, source.name, &original) {
+		return
+	}
 	from := corev1.TypedLocalObjectReference{Kind: "PersistentVolumeClaim", Name: source.name}
 	if r.oneIn(2) {
 		from = r.takeSnapshot(ctx, source)
@@ -135,6 +139,7 @@ func (r *run) clone(ctx context.Context) {
 	c := r.newClaim(ctx, sized, func(pvc *corev1.PersistentVolumeClaim) {
 		pvc.Namespace = source.namespace
 		pvc.Spec.DataSource = &from
+		pvc.Spec.Resources = original.Spec.Resources // a PVC that was restored from a backup can be larger than the others
 	})
 	if r.write(ctx, c, "") {
 		r.ledger.Clone(data, r.volumeOf(ctx, c), r.step)
