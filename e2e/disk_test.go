@@ -213,7 +213,7 @@ func slowDisk(t *testing.T, room *diskRoom) {
 	testkit.Must(t, room.NewNamespace(within(t, bound), namespace))
 	leader := room.leader(t)
 	disk := room.disks[leader]
-	writer := harness.StartWriter(t.Context(), room.API, namespace, "written", 4)
+	writer := harness.StartWriter(t.Context(), room.FailoverAPI, namespace, "written", 4)
 	usual := awaitAcked(t, writer, writes)
 	before, err := room.Status(within(t, bound), leader)
 	testkit.Must(t, err)

@@ -34,7 +34,7 @@ func TestLossOfTheLeader(t *testing.T) {
 	_, err = harness.AwaitAnswers(within(t, bound), nodeURL(c.Agents()[0], port), 3)
 	testkit.Must(t, err)
 
-	writer := harness.StartWriter(t.Context(), c.API, namespace, "written", 4)
+	writer := harness.StartWriter(t.Context(), c.FailoverAPI, namespace, "written", 4)
 	testkit.Must(t, harness.Await(within(t, bound), "there are writes", func(context.Context) error {
 		if n, last := writer.Acked(); n < 100 {
 			return fmt.Errorf("%d were acknowledged; last error: %w", n, last)

@@ -111,7 +111,7 @@ func TestManyAgents(t *testing.T) {
 // watchLostNodes yields the name of a Node for each of its changes in which it is not Ready, until the test ends.
 func watchLostNodes(t *testing.T, c *harness.Cluster) <-chan string {
 	lost := make(chan string, 1<<12)
-	nodes := client.NewCache[corev1.Node](c.PatientAPI, harness.NodesKind, "", func() {}, slog.New(slog.DiscardHandler))
+	nodes := client.NewCache[corev1.Node](c.API, harness.NodesKind, "", func() {}, slog.New(slog.DiscardHandler))
 	nodes.Observe(func(_, now *corev1.Node) {
 		if now != nil && !podrules.NodeReady(now) && len(lost) < cap(lost) {
 			lost <- now.Name

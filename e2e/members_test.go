@@ -168,7 +168,7 @@ func TestStopOfTheLeader(t *testing.T) {
 	const namespace = "stop"
 	testkit.Must(t, c.NewNamespace(within(t, bound), namespace))
 	for round := range 3 {
-		writer := harness.StartWriter(t.Context(), c.API, namespace, fmt.Sprint("written-", round), 4)
+		writer := harness.StartWriter(t.Context(), c.FailoverAPI, namespace, fmt.Sprint("written-", round), 4)
 		enough := func(more int) {
 			before, _ := writer.Acked()
 			testkit.Must(t, harness.Await(within(t, bound), "there are writes", func(context.Context) error {

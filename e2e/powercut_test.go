@@ -40,7 +40,7 @@ func TestPowerCut(t *testing.T) {
 	testkit.Must(t, room.NewNamespace(within(t, bound), namespace))
 	var acked []string
 	for cut := range cuts {
-		writer := harness.StartWriter(t.Context(), room.API, namespace, "cut-"+strconv.Itoa(cut), 4)
+		writer := harness.StartWriter(t.Context(), room.FailoverAPI, namespace, "cut-"+strconv.Itoa(cut), 4)
 		awaitAcked(t, writer, 1+random.IntN(500))
 		testkit.Must(t, disk.PowerCut(within(t, bound)))
 		names, _ := writer.Stop()

@@ -111,7 +111,7 @@ func pushToFullDisks(t *testing.T, room *diskRoom) {
 		testkit.Must(t, errors.Join(unix.Fallocate(int(f.Fd()), 0, 0, int64(free)-left), f.Close()))
 	}
 	testkit.Must(t, c.NewNamespace(within(t, bound), "full"))
-	writer := harness.StartPacedWriter(t.Context(), c.PatientAPI, "full", "written", 1)
+	writer := harness.StartPacedWriter(t.Context(), c.API, "full", "written", 1)
 	refusedPush(t, c, "server-1", archive, "disk is too full.*--image-reserve")
 	refusedPush(t, c, "server-3", archive, "server server-[12]: .*disk is too full")
 	awaitAcked(t, writer, 20)

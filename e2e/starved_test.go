@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -55,7 +56,7 @@ func TestStarvedServers(t *testing.T) {
 			}
 		})
 		wg.Go(func() {
-			if harness.WriteConfigMap(t.Context(), c.API, "default", fmt.Sprint("starved-", i)) == nil {
+			if harness.WriteConfigMap(t.Context(), c.FailoverAPI, "default", fmt.Sprint("starved-", i)) == nil {
 				written.Add(1)
 			}
 		})
@@ -94,4 +95,17 @@ func someServerLeads(ctx context.Context, c *harness.Cluster) bool {
 	}
 	wg.Wait()
 	return leads.Load()
+}
+
+// TestStalledServerFailsNoWrite protects the other tests, whose servers may get no processor for seconds on a busy machine.
+func TestStalledServerFailsNoWrite(t *testing.T) {
+	sideBySide(t, short)
+	const stall = 4 * time.Second
+	c := ownCluster(t, harness.Size{Servers: 1})
+	testkit.Must(t, c.NewNamespace(within(t, bound), "before"))
+
+	server := c.Servers()[0].PID
+	testkit.Must(t, syscall.Kill(server, syscall.SIGSTOP))
+	time.AfterFunc(stall, func() { _ = syscall.Kill(server, syscall.SIGCONT) }) // the test may have removed the server
+	testkit.Must(t, c.NewNamespace(within(t, bound), "during"))
 }

@@ -62,7 +62,7 @@ func (c *threatCluster) reachBackups(t *testing.T, node party) {
 
 // backedUpVolume starts a pod with a claim of the same name on a node, backs the claim up, and returns the name of its volume.
 func (c *threatCluster) backedUpVolume(t *testing.T, name, node string) string {
-	testkit.Must(t, c.PatientAPI.Create(t.Context(), harness.Claims, harness.Claim(name, "local", "64Mi")))
+	testkit.Must(t, c.API.Create(t.Context(), harness.Claims, harness.Claim(name, "local", "64Mi")))
 	c.startWithClaim(t, name, node, nil)
 	holt(t, "volume", "backup", name, "--kubeconfig", c.Local.Kubeconfig())
 	return kubectl(t, c.Cluster, "get", "pvc", name, "-o", "jsonpath={.spec.volumeName}")
@@ -72,7 +72,7 @@ func (c *threatCluster) startWithClaim(t *testing.T, name, node string, annotati
 	pod := harness.PodWithClaim(name, corev1.Container{Image: "holt.local/toolbox:1", Args: []string{"sleep"}})
 	pod.Annotations = annotations
 	pod.Spec.NodeSelector = map[string]string{corev1.LabelHostname: node}
-	testkit.Must(t, c.PatientAPI.Create(t.Context(), harness.PodsKind, pod))
+	testkit.Must(t, c.API.Create(t.Context(), harness.PodsKind, pod))
 	awaitPod(t, c.Cluster, name)
 }
 

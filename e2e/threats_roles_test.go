@@ -24,7 +24,7 @@ func (c *threatCluster) anyRole(t *testing.T) {
 	addOn.await(t, "GET "+c.api+"/api/v1/namespaces/tenant/secrets/unused", http.StatusOK, "")
 
 	var cluster corev1.Secret
-	testkit.Must(t, c.PatientAPI.Get(t.Context(), corev1.SchemeGroupVersion.WithResource("secrets"), "kube-system", "holt-cluster", &cluster))
+	testkit.Must(t, c.API.Get(t.Context(), corev1.SchemeGroupVersion.WithResource("secrets"), "kube-system", "holt-cluster", &cluster))
 	key := base64.StdEncoding.EncodeToString(cluster.Data["ca.key"])
 	for _, request := range []string{"GET " + secrets, "GET " + c.api + "/api/v1/secrets?watch=1&timeoutSeconds=2"} {
 		if strings.Contains(addOn.may(t, request), key) || !strings.Contains(admin.may(t, request), key) {

@@ -239,7 +239,7 @@ func (loss totalLoss) fillAndBackUp(t *testing.T) {
 	plain := map[string][]byte{"the image": inImage}
 	mustPush(t, c, witnessArchive(t, inImage), "default", "witness:1")
 	secret := ingresstest.Certificate(t, "site-tls", "old.example", "site.example")
-	testkit.Must(t, c.PatientAPI.Create(t.Context(), corev1.SchemeGroupVersion.WithResource("secrets"), secret))
+	testkit.Must(t, c.API.Create(t.Context(), corev1.SchemeGroupVersion.WithResource("secrets"), secret))
 	u.apply(lossWorkloads)
 
 	awaitPod(t, c, "unsaved")

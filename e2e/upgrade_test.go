@@ -178,7 +178,7 @@ func (u *upgrade) startWriting() (stop func() (acked []string)) {
 func (u *upgrade) write(name string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), bound)
 	defer cancel()
-	err := u.cluster.PatientAPI.Create(ctx, harness.ConfigMaps, &corev1.ConfigMap{
+	err := u.cluster.API.Create(ctx, harness.ConfigMaps, &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Namespace: upgradeNamespace, Name: name}, Data: map[string]string{"written": name}})
 	if err == nil {
 		u.mu.Lock()

@@ -171,7 +171,7 @@ func (p patient) findings(ctx context.Context) ([]whyapi.Finding, error) {
 	kind, name, _ := strings.Cut(p.object, "/")
 	var d whyapi.Diagnosis
 	query := url.Values{"kind": {kind}, "namespace": {p.name}, "name": {name}}
-	err := p.c.PatientAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.Path, Query: query.Encode()}, &d)
+	err := p.c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.Path, Query: query.Encode()}, &d)
 	if err == nil && len(d.Findings)+len(d.Checked) == 0 {
 		err = errors.New("the diagnosis does not say what it has checked")
 	}
@@ -180,7 +180,7 @@ func (p patient) findings(ctx context.Context) ([]whyapi.Finding, error) {
 
 // problems returns what holt status lists for the object.
 func (p patient) problems(ctx context.Context) (found []whyapi.Finding, err error) {
-	r, err := clusterstatus.Fetch(ctx, p.c.PatientAPI)
+	r, err := clusterstatus.Fetch(ctx, p.c.API)
 	if err != nil {
 		return nil, err
 	}

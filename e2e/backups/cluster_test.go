@@ -141,7 +141,7 @@ func (n namespace) backupsFrom(t *testing.T, subcommand, claim string) []backupa
 func (n namespace) createClaim(t *testing.T, claim *corev1.PersistentVolumeClaim) {
 	t.Helper()
 	claim.Namespace = n.name
-	testkit.Must(t, n.PatientAPI.Create(within(t), harness.Claims, claim))
+	testkit.Must(t, n.API.Create(within(t), harness.Claims, claim))
 }
 
 // newPod returns a pod that runs each script in a container of its own, and is never restarted. mounts maps the names of
@@ -169,7 +169,7 @@ func (n namespace) newPod(name, image string, mounts map[string]string, scripts 
 // startPod returns the result of lives once the pod is running.
 func (n namespace) startPod(t *testing.T, pod *corev1.Pod) string {
 	t.Helper()
-	testkit.Must(t, n.PatientAPI.Create(within(t), harness.PodsKind, pod))
+	testkit.Must(t, n.API.Create(within(t), harness.PodsKind, pod))
 	return n.lives(t, pod.Name)
 }
 
@@ -190,9 +190,9 @@ func (n namespace) exec(ctx context.Context, pod, script string) (string, error)
 func (n namespace) runPod(t *testing.T, pod *corev1.Pod) string {
 	t.Helper()
 	ctx := within(t)
-	testkit.Must(t, n.PatientAPI.Create(ctx, harness.PodsKind, pod))
+	testkit.Must(t, n.API.Create(ctx, harness.PodsKind, pod))
 	testkit.Must(t, harness.Await(ctx, "pod "+pod.Name+" has exited", func(ctx context.Context) error {
-		if err := n.PatientAPI.Get(ctx, harness.PodsKind, n.name, pod.Name, pod); err != nil {
+		if err := n.API.Get(ctx, harness.PodsKind, n.name, pod.Name, pod); err != nil {
 			return err
 		}
 		if pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed {
@@ -200,7 +200,7 @@ func (n namespace) runPod(t *testing.T, pod *corev1.Pod) string {
 		}
 		return nil
 	}))
-	log, err := n.PatientAPI.Fetch(ctx, client.Path(harness.PodsKind, n.name, pod.Name, "log"))
+	log, err := n.API.Fetch(ctx, client.Path(harness.PodsKind, n.name, pod.Name, "log"))
 	testkit.Must(t, err)
 	if pod.Status.Phase == corev1.PodFailed {
 		t.Fatalf("pod %s has failed:\n%s", pod.Name, log)
@@ -211,7 +211,7 @@ func (n namespace) runPod(t *testing.T, pod *corev1.Pod) string {
 
 func (n namespace) delete(t *testing.T, resource schema.GroupVersionResource, name string) {
 	t.Helper()
-	testkit.Must(t, n.PatientAPI.Delete(within(t), resource, n.name, name, metav1.DeleteOptions{}))
+	testkit.Must(t, n.API.Delete(within(t), resource, n.name, name, metav1.DeleteOptions{}))
 }
 
 // stopPod deletes a pod, and waits until it is gone.
@@ -219,7 +219,7 @@ func (n namespace) stopPod(t *testing.T, name string) {
 	t.Helper()
 	n.delete(t, harness.PodsKind, name)
 	testkit.Must(t, harness.Await(within(t), "pod "+name+" is gone", func(ctx context.Context) error {
-		err := n.PatientAPI.Get(ctx, harness.PodsKind, n.name, name, &corev1.Pod{})
+		err := n.API.Get(ctx, harness.PodsKind, n.name, name, &corev1.Pod{})
 		if apierrors.IsNotFound(err) {
 			return nil
 		}

@@ -311,7 +311,7 @@ func (s *subject) killDuringRestore(t *testing.T, backup recordedBackup, step ma
 	restore.succeeded(t) // the restore continues even if the command has given up
 	testkit.Must(t, harness.Await(within(t), "the restore has finished by itself", func(ctx context.Context) error {
 		var claim corev1.PersistentVolumeClaim
-		err := r.PatientAPI.Get(ctx, harness.Claims, r.name, name, &claim)
+		err := r.API.Get(ctx, harness.Claims, r.name, name, &claim)
 		if err == nil && volumebackup.IsRestoring(&claim) {
 			return fmt.Errorf("its status is %+v", volumebackup.StatusOf(&claim))
 		}

@@ -74,7 +74,7 @@ func (s *subject) setIncluded(t *testing.T, included bool) {
 	t.Helper()
 	patch := fmt.Appendf(nil, `{"metadata": {"annotations": {%q: "%t"}}}`, volumebackup.IncludeAnnotation, included)
 	claim := harness.Claim(s.claim, "", "0")
-	testkit.Must(t, s.rig.PatientAPI.Patch(within(t), harness.Claims, s.rig.name, s.claim, "", types.MergePatchType, patch, claim))
+	testkit.Must(t, s.rig.API.Patch(within(t), harness.Claims, s.rig.name, s.claim, "", types.MergePatchType, patch, claim))
 }
 
 // change runs a script in the pod, and notes the volume's content afterwards.

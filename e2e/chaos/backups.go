@@ -64,7 +64,7 @@ func (b *backups) list(ctx context.Context) (backupapi.Claim, error) {
 	err := harness.Await(ctx, "the backups are listed", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		return b.cluster.API.Do(ctx, client.Request{Method: http.MethodGet, Path: backupapi.PathList}, &claims)
+		return b.cluster.FailoverAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: backupapi.PathList}, &claims)
 	})
 	if err != nil {
 		return backupapi.Claim{}, err
@@ -162,7 +162,7 @@ func (b *backups) previous(backup backupapi.Backup) (latest time.Time) {
 func (b *backups) exclude(ctx context.Context, claim string) error {
 	patch := fmt.Appendf(nil, `{"metadata": {"annotations": {%q: "false"}}}`, volumebackup.IncludeAnnotation)
 	return harness.Await(ctx, claim+" is excluded from backups", func(ctx context.Context) error {
-		return b.cluster.API.Patch(ctx, harness.Claims, namespace, claim, "", types.MergePatchType, patch, &corev1.PersistentVolumeClaim{})
+		return b.cluster.FailoverAPI.Patch(ctx, harness.Claims, namespace, claim, "", types.MergePatchType, patch, &corev1.PersistentVolumeClaim{})
 	})
 }
 
@@ -292,12 +292,12 @@ func (r *run) verifyRows(ctx context.Context, n int, span judge.Backup) error {
 // startDatabase starts a pod like db-0 on the claim with the given name.
 func (r *run) startDatabase(ctx context.Context, name string, port int) error {
 	var original corev1.Pod
-	if err := r.cluster.API.Get(ctx, harness.PodsKind, namespace, "db-0", &original); err != nil {
+	if err := r.cluster.FailoverAPI.Get(ctx, harness.PodsKind, namespace, "db-0", &original); err != nil {
 		return err
 	}
 	postgres := original.Spec.Containers[0]
 	pod := harness.PodWithClaim(name, corev1.Container{Image: postgres.Image, Command: postgres.Command, Env: postgres.Env,
 		Ports: []corev1.ContainerPort{{ContainerPort: 5432, HostPort: int32(port)}}})
 	pod.Namespace = namespace
-	return r.cluster.API.Create(ctx, harness.PodsKind, pod)
+	return r.cluster.FailoverAPI.Create(ctx, harness.PodsKind, pod)
 }

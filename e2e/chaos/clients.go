@@ -53,7 +53,7 @@ func apiWriter(c *harness.Cluster) *writer {
 			})
 		},
 		read: func(ctx context.Context) (keys []string, err error) {
-			list, err := harness.List[corev1.ConfigMapList](ctx, c.API, harness.ConfigMaps, namespace, "written")
+			list, err := harness.List[corev1.ConfigMapList](ctx, c.FailoverAPI, harness.ConfigMaps, namespace, "written")
 			for _, m := range list.Items {
 				keys = append(keys, m.Data["key"])
 			}

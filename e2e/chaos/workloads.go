@@ -104,7 +104,7 @@ func (w *workloads) siteURLs() (urls []string) {
 
 func (w *workloads) startJob(ctx context.Context) error {
 	w.desired["job"] = completions
-	return w.cluster.API.Create(ctx, jobs, &batchv1.Job{
+	return w.cluster.FailoverAPI.Create(ctx, jobs, &batchv1.Job{
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "job"},
 		Spec: batchv1.JobSpec{
 			Completions: new(int32(completions)), Parallelism: new(int32(completions / 2)),
@@ -122,7 +122,7 @@ func (w *workloads) tidy(ctx context.Context, pods []judge.Pod) (changed bool, e
 	var failures []error
 	remove := func(path string) {
 		changed = true
-		failures = append(failures, w.cluster.API.Do(ctx, client.Request{Method: http.MethodDelete, Path: path, Query: "propagationPolicy=Background"}, nil))
+		failures = append(failures, w.cluster.FailoverAPI.Do(ctx, client.Request{Method: http.MethodDelete, Path: path, Query: "propagationPolicy=Background"}, nil))
 	}
 	if w.desired["job"] > 0 {
 		delete(w.desired, "job")
@@ -144,7 +144,7 @@ func (w *workloads) tidy(ctx context.Context, pods []judge.Pod) (changed bool, e
 
 // compare returns the pods, and an error unless they are the desired pods and the hosts run exactly these.
 func (w *workloads) compare(ctx context.Context) ([]judge.Pod, error) {
-	list, err := harness.List[corev1.PodList](ctx, w.cluster.API, harness.PodsKind, namespace, "")
+	list, err := harness.List[corev1.PodList](ctx, w.cluster.FailoverAPI, harness.PodsKind, namespace, "")
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +165,7 @@ func (w *workloads) compare(ctx context.Context) ([]judge.Pod, error) {
 	}
 	if len(sites) > 0 {
 		var service corev1.Service
-		err = w.cluster.API.Get(ctx, harness.Services, namespace, "site", &service)
+		err = w.cluster.FailoverAPI.Get(ctx, harness.Services, namespace, "site", &service)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.sites = append(sites, service.Spec.ClusterIP)
@@ -192,7 +192,7 @@ func (w *workloads) check(ctx context.Context) ([]judge.Pod, error) {
 	}
 	if w.desired["job"] > 0 {
 		var job batchv1.Job
-		if err := w.cluster.API.Get(ctx, jobs, namespace, "job", &job); err != nil || job.Status.CompletionTime == nil {
+		if err := w.cluster.FailoverAPI.Get(ctx, jobs, namespace, "job", &job); err != nil || job.Status.CompletionTime == nil {
 			return nil, errors.Join(err, fmt.Errorf("the Job is not complete: %+v", job.Status))
 		}
 	}
@@ -242,7 +242,7 @@ func (w *workloads) connect(pod string, timeout time.Duration) []string {
 
 // fencedEvents returns the UIDs of the pods that have got an Event Fenced since a time.
 func (w *workloads) fencedEvents(ctx context.Context, since time.Time) (map[string]bool, error) {
-	list, err := harness.List[corev1.EventList](ctx, w.cluster.API, corev1.SchemeGroupVersion.WithResource("events"), namespace, "")
+	list, err := harness.List[corev1.EventList](ctx, w.cluster.FailoverAPI, corev1.SchemeGroupVersion.WithResource("events"), namespace, "")
 	uids := map[string]bool{}
 	for _, e := range list.Items {
 		if e.Reason == "Fenced" && !e.LastTimestamp.Time.Before(since.Truncate(time.Second)) {

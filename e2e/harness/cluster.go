@@ -21,15 +21,19 @@ import (
 // admin is the user's name in the kubeconfigs that are made here.
 const admin = "admin"
 
+// apiTimeout is how long Cluster.API waits for a silent server.
+const apiTimeout = 15 * time.Second
+
 // Cluster is a local cluster with clients for its API.
 type Cluster struct {
 	// Local has the hosts and their files.
 	Local *localcluster.Cluster
-	// API asks the servers in turn until one answers.
+	// API asks the servers in turn until one answers. Like holt's commands, it waits for a server that is slow, because
+	// tests that run side by side can stall one for seconds.
 	API *client.Client
-	// PatientAPI does not take a starved server for a dead one, which would fail the writes in flight. It is for tests in
-	// which no host hangs or loses power.
-	PatientAPI *client.Client
+	// FailoverAPI leaves a silent server after a second or two, as agents do, which fails the writes in flight. It is for
+	// callers that retry while hosts hang or lose power.
+	FailoverAPI *client.Client
 
 	programs Programs
 	identity pki.Identity
@@ -107,10 +111,10 @@ func (c *Cluster) Connect(ctx context.Context) error {
 		}
 		urls = append(urls, URL(server))
 	}
-	if c.PatientAPI, err = client.NewWithTimeout(urls, tls.Clone(), "e2e", 15*time.Second); err != nil {
+	if c.API, err = client.NewWithTimeout(urls, tls.Clone(), "e2e", apiTimeout); err != nil {
 		return err
 	}
-	c.API, err = client.New(urls, tls, "e2e")
+	c.FailoverAPI, err = client.New(urls, tls, "e2e")
 	return err
 }
 
@@ -141,6 +145,7 @@ func (c *Cluster) Down(ctx context.Context) error {
 		one.Close()
 	}
 	c.API.Close()
+	c.FailoverAPI.Close()
 	return c.Local.Down(ctx)
 }
 

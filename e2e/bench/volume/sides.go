@@ -29,7 +29,7 @@ const sampleInterval = 50 * time.Millisecond
 func (t *trial) holtBackup(ctx context.Context) (backupapi.Backup, error) {
 	defer t.watchRestic(ctx)()
 	query := url.Values{backupapi.ParamNamespace: {namespace}, backupapi.ParamClaim: {claim}}
-	body, err := t.cluster.PatientAPI.Stream(ctx, client.Request{Method: http.MethodPost, Path: backupapi.PathBackup, Query: query.Encode()})
+	body, err := t.cluster.API.Stream(ctx, client.Request{Method: http.MethodPost, Path: backupapi.PathBackup, Query: query.Encode()})
 	if err != nil {
 		return backupapi.Backup{}, err
 	}

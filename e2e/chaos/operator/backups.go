@@ -174,7 +174,7 @@ func (r *run) rotate(ctx context.Context) {
 func (r *run) dropKey(ctx context.Context) {
 	var before keysapi.Report
 	r.retry(ctx, "the keys are listed", func(ctx context.Context) error {
-		return r.cluster.API.Do(ctx, client.Request{Method: http.MethodGet, Path: keysapi.PathKeys}, &before)
+		return r.cluster.FailoverAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: keysapi.PathKeys}, &before)
 	})
 	if _, ok := r.insist(ctx, "keys", "rotate"); !ok {
 		return
@@ -182,7 +182,7 @@ func (r *run) dropKey(ctx context.Context) {
 	old := before.Keys[0].ID
 	r.retry(ctx, "no server needs the key "+old, func(ctx context.Context) error {
 		var report keysapi.Report
-		if err := r.cluster.API.Do(ctx, client.Request{Method: http.MethodGet, Path: keysapi.PathKeys}, &report); err != nil {
+		if err := r.cluster.FailoverAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: keysapi.PathKeys}, &report); err != nil {
 			return err
 		}
 		for _, server := range report.Servers {
@@ -205,7 +205,7 @@ func (r *run) dropKey(ctx context.Context) {
 func (r *run) createTokenSecret(ctx context.Context) {
 	r.retry(ctx, "the default service account exists", func(ctx context.Context) error {
 		accounts := corev1.SchemeGroupVersion.WithResource("serviceaccounts")
-		return r.cluster.API.Get(ctx, accounts, metav1.NamespaceDefault, "default", &corev1.ServiceAccount{})
+		return r.cluster.FailoverAPI.Get(ctx, accounts, metav1.NamespaceDefault, "default", &corev1.ServiceAccount{})
 	})
 	r.create(ctx, secrets, &corev1.Secret{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"},

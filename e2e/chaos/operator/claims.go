@@ -54,7 +54,7 @@ func (r *run) anyClass() string { return pick(r, []string{local, sized}) }
 // get reads an object, and reports whether it exists.
 func (r *run) get(ctx context.Context, resource schema.GroupVersionResource, namespace, name string, out client.Object) (exists bool) {
 	r.retry(ctx, resource.Resource+" "+name+" is read", func(ctx context.Context) error {
-		err := r.cluster.API.Get(ctx, resource, namespace, name, out)
+		err := r.cluster.FailoverAPI.Get(ctx, resource, namespace, name, out)
 		exists = err == nil
 		return ignore(err, apierrors.IsNotFound)
 	})
@@ -64,14 +64,14 @@ func (r *run) get(ctx context.Context, resource schema.GroupVersionResource, nam
 // create creates an object unless it exists.
 func (r *run) create(ctx context.Context, resource schema.GroupVersionResource, object client.Object) {
 	r.retry(ctx, resource.Resource+" "+object.GetName()+" is created", func(ctx context.Context) error {
-		return ignore(r.cluster.API.Create(ctx, resource, object), apierrors.IsAlreadyExists)
+		return ignore(r.cluster.FailoverAPI.Create(ctx, resource, object), apierrors.IsAlreadyExists)
 	})
 }
 
 // remove deletes an object if it exists, and does not wait for its finalizers.
 func (r *run) remove(ctx context.Context, resource schema.GroupVersionResource, namespace, name string) {
 	r.retry(ctx, resource.Resource+" "+name+" is deleted", func(ctx context.Context) error {
-		return ignore(r.cluster.API.Delete(ctx, resource, namespace, name, metav1.DeleteOptions{}), apierrors.IsNotFound)
+		return ignore(r.cluster.FailoverAPI.Delete(ctx, resource, namespace, name, metav1.DeleteOptions{}), apierrors.IsNotFound)
 	})
 }
 
@@ -79,7 +79,7 @@ func (r *run) remove(ctx context.Context, resource schema.GroupVersionResource, 
 func (r *run) awaitGone(ctx context.Context, resource schema.GroupVersionResource, namespace, name string) {
 	r.retry(ctx, resource.Resource+" "+name+" is gone", func(ctx context.Context) error {
 		var object metav1.PartialObjectMetadata
-		err := r.cluster.API.Get(ctx, resource, namespace, name, &object)
+		err := r.cluster.FailoverAPI.Get(ctx, resource, namespace, name, &object)
 		if err == nil {
 			return fmt.Errorf("it is still there, with the finalizers %v", object.Finalizers)
 		}
@@ -97,7 +97,7 @@ func ignore(err error, harmless func(error) bool) error {
 // claims lists the PVCs of a namespace, or all PVCs for "".
 func (r *run) claims(ctx context.Context, namespace string) (all []corev1.PersistentVolumeClaim) {
 	r.retry(ctx, "the PVCs are listed", func(ctx context.Context) error {
-		list, err := harness.List[corev1.PersistentVolumeClaimList](ctx, r.cluster.API, harness.Claims, namespace, "")
+		list, err := harness.List[corev1.PersistentVolumeClaimList](ctx, r.cluster.FailoverAPI, harness.Claims, namespace, "")
 		all = list.Items
 		return err
 	})
@@ -251,7 +251,7 @@ func (r *run) write(ctx context.Context, c claim, node string) bool {
 	var pod corev1.Pod
 	err := await(ctx, limit, "the pod of "+c.String()+" writes "+token, func(ctx context.Context) error {
 		pod = corev1.Pod{}
-		if err := r.cluster.API.Get(ctx, harness.PodsKind, c.namespace, c.pod(), &pod); err != nil {
+		if err := r.cluster.FailoverAPI.Get(ctx, harness.PodsKind, c.namespace, c.pod(), &pod); err != nil {
 			return err
 		}
 		if !harness.Ready(&pod) {

@@ -61,7 +61,7 @@ func (r *run) awaitMachines(ctx context.Context) {
 				r.must(r.cluster.Local.Start(ctx, h.Name))
 			}
 		}
-		nodes, err := harness.List[corev1.NodeList](ctx, r.cluster.API, harness.NodesKind, "", "")
+		nodes, err := harness.List[corev1.NodeList](ctx, r.cluster.FailoverAPI, harness.NodesKind, "", "")
 		if err != nil {
 			return err
 		}
@@ -83,7 +83,7 @@ func (r *run) probeAgents(ctx context.Context) error {
 		if err := r.cluster.AwaitNode(ctx, m.node, true); err != nil {
 			return err
 		}
-		if _, err := r.cluster.API.Fetch(ctx, "/api/v1/nodes/"+m.node+"/proxy/healthz"); err != nil {
+		if _, err := r.cluster.FailoverAPI.Fetch(ctx, "/api/v1/nodes/"+m.node+"/proxy/healthz"); err != nil {
 			return err
 		}
 	}

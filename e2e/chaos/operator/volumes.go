@@ -149,7 +149,7 @@ func (r *run) clone(ctx context.Context) {
 func (r *run) takeSnapshot(ctx context.Context, c claim) corev1.TypedLocalObjectReference {
 	r.say("take a volume snapshot of %s", c)
 	r.retry(ctx, "the older volume snapshots are deleted", func(ctx context.Context) error {
-		return r.cluster.API.Delete(ctx, volumeSnapshots, c.namespace, "", metav1.DeleteOptions{})
+		return r.cluster.FailoverAPI.Delete(ctx, volumeSnapshots, c.namespace, "", metav1.DeleteOptions{})
 	})
 	name := r.newName("snapshot-")
 	r.create(ctx, volumeSnapshots, &unstructured.Unstructured{Object: map[string]any{
@@ -219,7 +219,7 @@ func (r *run) deleteNamespace(ctx context.Context, namespace string) {
 func (r *run) patchVolume(ctx context.Context, volume, patch string) {
 	r.say("patch %s with %s", volume, patch)
 	r.retry(ctx, volume+" is patched", func(ctx context.Context) error {
-		err := r.cluster.API.Patch(ctx, harness.Volumes, "", volume, "", types.MergePatchType, []byte(patch), &corev1.PersistentVolume{})
+		err := r.cluster.FailoverAPI.Patch(ctx, harness.Volumes, "", volume, "", types.MergePatchType, []byte(patch), &corev1.PersistentVolume{})
 		return ignore(err, apierrors.IsNotFound)
 	})
 }

@@ -219,7 +219,7 @@ func (i *Injector) start(ctx context.Context, name string) error {
 func (i *Injector) transfer(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	return i.cluster.API.Do(ctx, client.Request{
+	return i.cluster.FailoverAPI.Do(ctx, client.Request{
 		Method: http.MethodPost, Path: "/holt/v1/members/transfer", Body: map[string]string{}}, nil)
 }
 

@@ -104,7 +104,7 @@ func (t *trial) prepare(ctx context.Context) (uint64, error) {
 }
 
 func (t *trial) revision(ctx context.Context) (uint64, error) {
-	list, err := harness.List[corev1.ConfigMapList](ctx, t.cluster.API, harness.ConfigMaps, load.Namespace, "")
+	list, err := harness.List[corev1.ConfigMapList](ctx, t.cluster.FailoverAPI, harness.ConfigMaps, load.Namespace, "")
 	if err != nil {
 		return 0, err
 	}
