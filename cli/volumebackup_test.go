@@ -54,7 +54,10 @@ func backupAt(hour int) backupapi.Backup {
 
 func useLeader(t *testing.T, listed ...backupapi.Claim) *fakeLeader {
 	l := &fakeLeader{listed: listed, claims: map[string]*corev1.PersistentVolumeClaim{}, updates: map[string]backupapi.Update{}}
-	l.finish = func(claim *corev1.PersistentVolumeClaim) { claim.Annotations = nil }
+	l.finish = func(claim *corev1.PersistentVolumeClaim) {
+		request, _ := volumebackup.RestoreOf(claim)
+		claim.Annotations = map[string]string{volumebackup.RestoredAnnotation: volumebackup.Restored{Restore: request}.Encode()}
+	}
 	useHandler(t, l.serve)
 	return l
 }
@@ -165,6 +168,8 @@ func TestARestoreCreatesAClaim(t *testing.T) {
 	wantVolumeOutput(t, "restore data --to deleted", false, "PVC deleted was deleted during the restore")
 	l.finish = func(claim *corev1.PersistentVolumeClaim) { delete(claim.Annotations, transfer.IncompleteAnnotation) }
 	wantVolumeOutput(t, "restore data --to canceled", false, "the restore was canceled")
+	l.finish = func(claim *corev1.PersistentVolumeClaim) { claim.Annotations = nil }
+	wantVolumeOutput(t, "restore data --to released", false, "the restore was canceled")
 }
 
 func TestARestoreInPlaceAsksFirst(t *testing.T) {

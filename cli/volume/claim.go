@@ -46,7 +46,7 @@ func describesBinding(key string) bool {
 	return strings.HasPrefix(key, "pv.kubernetes.io/") || strings.HasPrefix(key, "volume.kubernetes.io/") ||
 		key == "volume.beta.kubernetes.io/storage-provisioner" ||
 		slices.Contains([]string{transfer.IncompleteAnnotation, volumedata.DataOnNodeAnnotation, volumebackup.StatusAnnotation,
-			volumebackup.RestoreAnnotation, volumebackup.WaitForNodesAnnotation}, key)
+			volumebackup.RestoreAnnotation, volumebackup.RestoredAnnotation, volumebackup.WaitForNodesAnnotation}, key)
 }
 
 // podsOf returns the pods that refer to a claim and have a node, including those that have finished.

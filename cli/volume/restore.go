@@ -120,7 +120,7 @@ func (c Cluster) restoreIntoNewClaim(ctx context.Context, o Restore, name string
 		return err
 	}
 	c.notef("Restoring into PVC %s. If you interrupt this command, the restore continues.", name)
-	return c.awaitRestore(ctx, claim)
+	return c.awaitRestore(ctx, claim, backup)
 }
 
 // fitRequest leaves room for a file system's own data, because the size of a local volume says nothing about its content.
@@ -158,7 +158,7 @@ func (c Cluster) sameRestore(ctx context.Context, namespace, name string, backup
 }
 
 // awaitRestore shows the progress of the restore that a claim has asked for.
-func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
+func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolumeClaim, backup backupapi.Backup) error {
 	lastGood := time.Now()
 	for sleep.For(ctx, pollInterval) {
 		now, err := c.findClaim(ctx, claim.Namespace, claim.Name)
@@ -167,7 +167,7 @@ func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolum
 		}
 		if err == nil {
 			if !volumebackup.IsRestoring(now) {
-				return checkReleased(now)
+				return checkRestored(now, backup)
 			}
 			err = c.showRestore(now)
 		}
@@ -181,9 +181,9 @@ func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolum
 	return fmt.Errorf("interrupted; the restore continues, and holt volume backups -n %s shows how far it is", claim.Namespace)
 }
 
-// checkReleased fails if a claim has lost only one of the two annotations of a restore, which the leader removes together.
-func checkReleased(claim *corev1.PersistentVolumeClaim) error {
-	if claim.Annotations[volumebackup.RestoreAnnotation] == "" && claim.Annotations[transfer.IncompleteAnnotation] == "" {
+// checkRestored fails unless the leader has filled the claim from the backup. A user can remove the request too.
+func checkRestored(claim *corev1.PersistentVolumeClaim, backup backupapi.Backup) error {
+	if from := volumebackup.RestoredFrom(claim); from.Backup == backup.ID && from.Volume == backup.Volume {
 		return nil
 	}
 	return fmt.Errorf("the restore was canceled, because somebody has changed the annotations of PVC %s; see holt why pvc/%[1]s -n %s",
@@ -257,5 +257,5 @@ func (c Cluster) restoreIntoEmptyClaim(ctx context.Context, o Restore, claim *co
 	if err := c.annotate(ctx, claim, annotations); err != nil {
 		return err
 	}
-	return c.awaitRestore(ctx, claim)
+	return c.awaitRestore(ctx, claim, backup)
 }

@@ -2,6 +2,7 @@ package volumebackup
 
 import (
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/transfer"
@@ -12,6 +13,9 @@ const (
 	// RestoreAnnotation of a claim holds a Restore as JSON. It comes with transfer.IncompleteAnnotation, which holds the
 	// claim's pods back, and the leader removes both when the data is complete.
 	RestoreAnnotation = "volumes.holt.dev/restore"
+	// RestoredAnnotation of a claim says which backup the claim was last filled from. The leader writes it when it removes the
+	// request.
+	RestoredAnnotation = "volumes.holt.dev/restored-from"
 	// WaitForNodesAnnotation of a claim keeps its pods from being scheduled, so that the volumes of a restored cluster do not
 	// all end up on the first node. Its value is the number of Ready nodes at which the leader removes it. The leader also
 	// removes it when nodes have stopped joining.
@@ -41,6 +45,25 @@ func RestoreOf(claim *corev1.PersistentVolumeClaim) (request Restore, requested 
 // IsRestoring reports whether the claim has a request. claim may be nil.
 func IsRestoring(claim *corev1.PersistentVolumeClaim) bool {
 	return claim != nil && claim.Annotations[RestoreAnnotation] != "" && claim.Annotations[transfer.IncompleteAnnotation] != ""
+}
+
+// Restored is a restore that has finished.
+type Restored struct {
+	// Claim is the claim's UID, so that a copy of the claim does not pass for restored.
+	Claim types.UID `json:"claim"`
+	Restore
+}
+
+// Encode returns the value of RestoredAnnotation.
+func (r Restored) Encode() string { return encode(r) }
+
+// RestoredFrom returns the request that would fill the claim as its last restore did, or the zero Restore.
+func RestoredFrom(claim *corev1.PersistentVolumeClaim) Restore {
+	restored := decode[Restored](claim.Annotations[RestoredAnnotation])
+	if restored.Claim != claim.UID {
+		return Restore{}
+	}
+	return restored.Restore
 }
 
 // RestoringHealth is the health of a usable volume whose claim is being restored.

@@ -219,8 +219,6 @@ func (t *term) restore(ctx context.Context, into target, entry catalog.Entry, in
 
 // finishRestore lets the claim's pods start. request is what the claim asked for when the restore began.
 func (t *term) finishRestore(ctx context.Context, into target, entry catalog.Entry, request volumebackup.Restore) (err error) {
-	message := fmt.Sprintf("Restored backup %s of PVC %s, which was taken at %s", entry.Backup.ID, entry.Volume.Claim,
-		entry.Backup.Taken.Format(time.RFC3339))
 	for range maxWriteAttempts {
 		v := t.State.View()
 		claim := volumeutil.Claim(v, into.claim.Namespace, into.claim.Name)
@@ -230,8 +228,7 @@ func (t *term) finishRestore(ctx context.Context, into target, entry catalog.Ent
 		if now, _ := volumebackup.RestoreOf(claim); now != request {
 			return fmt.Errorf("another restore into PVC %s was requested meanwhile", claim.Name)
 		}
-		// A tenant can write any request, so the catalog has to agree that the old volume was retained.
-		err = t.releaseClaim(ctx, claim, volumeOf(v, claim), request.Retain && entry.Volume.Retain, message)
+		err = t.releaseClaim(ctx, claim, volumeOf(v, claim), entry, request)
 		if err == nil || !sleep.For(ctx, minTick) {
 			break
 		}
@@ -243,7 +240,10 @@ func (t *term) finishRestore(ctx context.Context, into target, entry catalog.Ent
 }
 
 // releaseClaim sets the reclaim policy first, because nothing would remember it once the request is gone.
-func (t *term) releaseClaim(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume, retain bool, message string) error {
+func (t *term) releaseClaim(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume, entry catalog.Entry,
+	request volumebackup.Restore) error {
+	// A tenant can write any request, so the catalog has to agree that the old volume was retained.
+	retain := request.Retain && entry.Volume.Retain
 	if retain && pv != nil && pv.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimRetain {
 		retained := pv.DeepCopy()
 		retained.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
@@ -257,6 +257,10 @@ func (t *term) releaseClaim(ctx context.Context, claim *corev1.PersistentVolumeC
 	for _, key := range []string{volumebackup.RestoreAnnotation, volumebackup.WaitForNodesAnnotation, transfer.IncompleteAnnotation} {
 		delete(next.Annotations, key)
 	}
+	from := volumebackup.Restore{Backup: entry.Backup.ID, Volume: entry.Volume.Name, Grant: request.Grant}
+	volumeutil.Annotate(next, volumebackup.RestoredAnnotation, volumebackup.Restored{Claim: claim.UID, Restore: from}.Encode())
+	message := fmt.Sprintf("Restored backup %s of PVC %s, which was taken at %s", entry.Backup.ID, entry.Volume.Claim,
+		entry.Backup.Taken.Format(time.RFC3339))
 	var plan controllers.Plan
 	plan.Update(volumeutil.Claims, next)
 	plan.Report(volumeutil.Claims, claim, corev1.EventTypeNormal, "VolumeRestored", message)

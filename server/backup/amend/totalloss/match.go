@@ -44,8 +44,8 @@ type Claim struct {
 	Outcome Outcome
 	// Backup is set if the outcome is Restore.
 	Backup catalog.Entry
-	// keepsRequest says that the claim was already waiting for Backup.
-	keepsRequest bool
+	// grant lets the claim have a Backup that was taken in a namespace with another UID.
+	grant string
 }
 
 // Plan says where the data of each claim comes from.
@@ -113,6 +113,8 @@ func (m matcher) match(c *corev1.PersistentVolumeClaim) Claim {
 	backup, found := m.ownBackup(c)
 	request, _ := volumebackup.RestoreOf(c)
 	requested, isRestoring := m.Catalog.Find(request.Backup, request.Volume)
+	lastRestore := volumebackup.RestoredFrom(c)
+	origin, wasRestored := m.Catalog.Find(lastRestore.Backup, lastRestore.Volume)
 	// A claim is not backed up while it waits for its data, so a later backup proves that the restore has finished.
 	finishedSince := found && backup.Backup.Taken.After(m.Saved)
 	switch {
@@ -122,9 +124,12 @@ func (m matcher) match(c *corev1.PersistentVolumeClaim) Claim {
 		claim.Outcome = External
 	case isRestoring && !finishedSince:
 		claim.Backup = requested
-		claim.keepsRequest = true
+		claim.grant = request.Grant
 	case found:
 		claim.Backup = backup
+	case wasRestored: // the cluster was lost before the claim's first backup
+		claim.Backup = origin
+		claim.grant = lastRestore.Grant
 	case claim.Volume == nil && !m.hasBuiltInClass(c):
 		claim.Outcome = External
 	case claim.Volume != nil || c.Spec.VolumeName != "":

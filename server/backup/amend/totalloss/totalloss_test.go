@@ -16,6 +16,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
@@ -41,6 +42,12 @@ func TestWhichBackupAClaimGets(t *testing.T) {
 			volumeutil.Annotate(c, key, value)
 		}
 		return c
+	}
+	restoredAs := func(uid types.UID) state {
+		c := bound("db", "local")
+		from := volumebackup.Restored{Claim: uid, Restore: volumebackup.Restore{Backup: "1", Volume: "source", Grant: "granted"}}
+		volumeutil.Annotate(c, volumebackup.RestoredAnnotation, from.Encode())
+		return state{c, local("db")}
 	}
 	source := backup(1, "source", "source")
 	elsewhere := backup(7, "pvc-db", "taken")
@@ -78,6 +85,9 @@ func TestWhichBackupAClaimGets(t *testing.T) {
 		{"a restore in progress", state{requesting(pending("db", "local"))}, backups{source, own(2)}, 0, "db=1"},
 		{"a restore that has finished since", state{requesting(pending("db", "local"))}, backups{source, own(7)}, 0, "db=7 +source=1"},
 		{"a restore whose backup has expired", state{requesting(pending("db", "local"))}, backups{own(2)}, 0, "db=2"},
+		{"a restored claim before its first backup", restoredAs("db"), backups{source}, 0, "db=1"},
+		{"a restored claim after its first backup", restoredAs("db"), backups{source, own(2)}, 0, "db=2 +source=1"},
+		{"a copy of a restored claim's manifest", restoredAs("original"), backups{source}, 0, "db=lost +source=1"},
 		{"a claim that the state lacks", nil, backups{own(2), own(7)}, 0, "+db=7"},
 		{"a claim that was created again", db, backups{own(2), recreated(7)}, 0, "db=2 +db=7"},
 		{"an earlier claim of the same name", db, backups{own(2), recreated(1)}, 0, "db=2"},
@@ -88,10 +98,12 @@ func TestWhichBackupAClaimGets(t *testing.T) {
 		}
 	}
 
-	c, _ := restore(t, state{requesting(bound("db", "local")), local("db")}, backups{source}, 0)
-	claim := ct.Get[*pvc](c, "db")
-	if request, _ := volumebackup.RestoreOf(claim); request.Grant != "granted" || claim.Spec.VolumeName != "" {
-		t.Errorf("a claim in the middle of a restore has the request %+v and the volume %q", request, claim.Spec.VolumeName)
+	for when, objects := range map[string]state{"during": {requesting(bound("db", "local")), local("db")}, "after": restoredAs("db")} {
+		c, _ := restore(t, objects, backups{source}, 0)
+		claim := ct.Get[*pvc](c, "db")
+		if request, _ := volumebackup.RestoreOf(claim); request.Grant != "granted" || claim.Spec.VolumeName != "" {
+			t.Errorf("a claim that was saved %s its restore has the request %+v and the volume %q", when, request, claim.Spec.VolumeName)
+		}
 	}
 }
 

@@ -103,11 +103,9 @@ func (a *amendment) restoring(claim Claim, oldNodes int) *corev1.PersistentVolum
 		next.Spec.StorageClassName = claim.Backup.Volume.Spec.StorageClassName
 	}
 	a.makeRoom(next, claim)
-	if !claim.keepsRequest {
-		request := volumebackup.Restore{Backup: claim.Backup.Backup.ID, Volume: claim.Backup.Volume.Name, Retain: retains(claim)}
-		for key, value := range request.Annotations() {
-			volumeutil.Annotate(next, key, value)
-		}
+	request := volumebackup.Restore{Backup: claim.Backup.Backup.ID, Volume: claim.Backup.Volume.Name, Grant: claim.grant, Retain: retains(claim)}
+	for key, value := range request.Annotations() {
+		volumeutil.Annotate(next, key, value)
 	}
 	// If the state was saved soon after an earlier restore, the claim may be waiting for more nodes than there were.
 	awaited, _ := strconv.Atoi(next.Annotations[volumebackup.WaitForNodesAnnotation])
