@@ -98,7 +98,7 @@ unit: test-packages shim testreport restic bin/nginx ## all packages under the r
 	$(call install,nghttp2-client podman buildah)
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(UNIT_TEST) -race -tags seccomp -timeout 15m $(UNITS) $(REPORT)
 	$(UNIT_TEST) -run $(SLOW_WITHOUT_RACE) $(REPORT)
-	$(UNIT_TEST) -tags failpoints -run Killed ./agent/pods ./agent/image ./agent/devices ./agent/volume/sized $(REPORT)
+	$(UNIT_TEST) -tags failpoints -run Killed ./agent/pods ./agent/image ./agent/devices ./agent/volume/sized ./agent/volume/transfer $(REPORT)
 	(cd packaging/tools && $(UNIT_TEST) .) $(REPORT)
 
 # The test runs in a network namespace, so that the browser reaches nothing but loopback.

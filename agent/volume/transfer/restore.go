@@ -24,6 +24,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/dirtree"
 	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
 const (
@@ -104,7 +105,16 @@ func (r restore) replace(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.content.swapIn(next, unix.RENAME_EXCHANGE)
+	return r.swapIn(next)
+}
+
+// swapIn exchanges the volume's directory with the restored one in a single step.
+func (r restore) swapIn(next string) error {
+	if err := r.content.swapIn(next, unix.RENAME_EXCHANGE); err != nil {
+		return err
+	}
+	failpoint.Here(failpoint.RestoreSwapped)
+	return nil
 }
 
 // fillEmpty restores into a new volume, and continues an earlier attempt.
@@ -131,7 +141,8 @@ func (r restore) fillEmpty(ctx context.Context) error {
 	if err := r.mark(marker, next); err != nil {
 		return err
 	}
-	return r.content.swapIn(next, unix.RENAME_EXCHANGE)
+	failpoint.Here(failpoint.RestoreMarked)
+	return r.swapIn(next)
 }
 
 // fillDevice marks the volume before it writes, so that the next attempt may overwrite what this one leaves.
@@ -250,6 +261,7 @@ func (r restore) extract(ctx context.Context, staging string) (string, error) {
 	if err := unix.Syncfs(int(dir.Fd())); err != nil {
 		return "", fmt.Errorf("sync %s: %w", next, err)
 	}
+	failpoint.Here(failpoint.RestoreExtracted)
 	// The sync can take long, and somebody who has interrupted the restore meanwhile expects to keep the old data.
 	return next, context.Cause(ctx)
 }

@@ -95,3 +95,10 @@ var (
 	DiskImageUnmounting = []Point{DiskImageUnmounted, DiskImageDetached}
 	DiskImageRemoving   = []Point{DiskImageRemoved}
 )
+
+// The last steps of a restore from a backup, each right after it was done. A restore in place does not reach RestoreMarked.
+const (
+	RestoreExtracted Point = "restore-extracted"
+	RestoreMarked    Point = "restore-marked"
+	RestoreSwapped   Point = "restore-swapped"
+)
