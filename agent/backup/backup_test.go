@@ -27,6 +27,7 @@ import (
 	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/agent/volume/transfer"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/linux/loop/looptest"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -185,9 +186,9 @@ func TestAWriteThroughAMappingReachesTheNextBackup(t *testing.T) {
 
 func TestABlockVolumeIsRestored(t *testing.T) {
 	f := newFixture(t, t.TempDir())
-	f.devices.paths["old"] = newDevice(t, 4*mib)
-	f.devices.paths["new"] = newDevice(t, 4*mib)
-	f.devices.paths["small"] = newDevice(t, 2*mib)
+	f.devices.paths["old"] = looptest.NewDevice(t, 4*mib)
+	f.devices.paths["new"] = looptest.NewDevice(t, 4*mib)
+	f.devices.paths["small"] = looptest.NewDevice(t, 2*mib)
 	content := slices.Concat(randomBytes(mib), make([]byte, 2*mib), randomBytes(mib))
 	testkit.Must(t, os.WriteFile(f.devices.paths["old"], content, 0))
 	saved := f.mustBackUp("old")[0]

@@ -33,7 +33,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	routes "github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/linux/loop"
+	"github.com/holt-project/holt/internal/linux/loop/looptest"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/restic"
 	"github.com/holt-project/holt/internal/restic/restictest"
@@ -363,21 +363,9 @@ func randomBytes(size int) []byte {
 	return data
 }
 
-// newDevice returns a loop device that is all zeros.
-func newDevice(t *testing.T, size int64) string {
-	testkit.RequireRoot(t)
-	image := filepath.Join(t.TempDir(), "image")
-	testkit.Must(t, os.WriteFile(image, nil, 0o600))
-	testkit.Must(t, os.Truncate(image, size))
-	device, err := loop.Attach(image)
-	testkit.Must(t, err)
-	t.Cleanup(func() { testkit.Await(t, "the image is free", func() bool { return loop.Detach(image) == nil }) })
-	return device
-}
-
 // newDisk mounts an empty file system, and returns its directory.
 func newDisk(t *testing.T, fsType string, size int64) string {
-	device := newDevice(t, size)
+	device := looptest.NewDevice(t, size)
 	dir := t.TempDir()
 	testkit.Must(t, diskimage.Format(device, fsType))
 	testkit.Must(t, unix.Mount(device, dir, fsType, 0, ""))

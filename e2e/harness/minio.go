@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/linux/thread"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup/s3"
 )
 
@@ -95,7 +96,7 @@ func (m *MinIO) credentialsFile() string { return filepath.Join(m.dir, "credenti
 func (m *MinIO) logFile() string         { return filepath.Join(m.dir, "minio.log") }
 
 func (m *MinIO) start() error {
-	root, err := repository()
+	root, err := testkit.Repository()
 	if err != nil {
 		return err
 	}

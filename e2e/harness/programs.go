@@ -1,10 +1,11 @@
 package harness
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // Environment variables that name other programs than those that make put into bin/.
@@ -28,7 +29,7 @@ type Programs struct {
 
 // FindPrograms looks below the repository that the working directory is in. It fails if one has not been built.
 func FindPrograms() (Programs, error) {
-	root, err := repository()
+	root, err := testkit.Repository()
 	if err != nil {
 		return Programs{}, err
 	}
@@ -52,21 +53,4 @@ func FindPrograms() (Programs, error) {
 		}
 	}
 	return p, nil
-}
-
-// repository is the folder of go.mod, above the working directory.
-func repository() (string, error) {
-	dir, err := os.Getwd()
-	if err != nil {
-		return "", err
-	}
-	for {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			return dir, nil
-		}
-		if dir == filepath.Dir(dir) {
-			return "", errors.New("the working directory is not inside the repository")
-		}
-		dir = filepath.Dir(dir)
-	}
 }

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
-	"github.com/holt-project/holt/internal/linux/loop"
+	"github.com/holt-project/holt/internal/linux/loop/looptest"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -26,18 +26,6 @@ const (
 	wholeSeconds = "ext4-seconds"
 )
 
-// newDevice returns a loop device that is all zeros.
-func newDevice(t testing.TB, size int64) string {
-	testkit.RequireRoot(t)
-	image := filepath.Join(t.TempDir(), "image")
-	testkit.Must(t, os.WriteFile(image, nil, 0o600))
-	testkit.Must(t, os.Truncate(image, size))
-	device, err := loop.Attach(image)
-	testkit.Must(t, err)
-	t.Cleanup(func() { testkit.Await(t, "the image is free", func() bool { return loop.Detach(image) == nil }) })
-	return device
-}
-
 // newFileSystem mounts an empty file system, and returns its directory.
 func newFileSystem(t testing.TB, fsType string, size int64) string {
 	testkit.RequireRoot(t)
@@ -45,14 +33,14 @@ func newFileSystem(t testing.TB, fsType string, size int64) string {
 	device := "tmpfs"
 	switch fsType {
 	case diskimage.Ext4:
-		device = newDevice(t, size)
+		device = looptest.NewDevice(t, size)
 		testkit.Must(t, diskimage.Run("mkfs.ext4", "-q", "-b", "4096", "-I", "256", "-i", "4096", "-E", "nodiscard,lazy_journal_init", device))
 	case wholeSeconds:
 		fsType = diskimage.Ext4
-		device = newDevice(t, size)
+		device = looptest.NewDevice(t, size)
 		testkit.Must(t, diskimage.Run("mkfs.ext4", "-q", "-I", "128", "-E", "nodiscard,lazy_journal_init", device))
 	case diskimage.XFS:
-		device = newDevice(t, size)
+		device = looptest.NewDevice(t, size)
 		testkit.Must(t, diskimage.Format(device, fsType))
 	}
 	testkit.Must(t, unix.Mount(device, dir, fsType, unix.MS_STRICTATIME, ""))

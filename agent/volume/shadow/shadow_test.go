@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
+	"github.com/holt-project/holt/internal/linux/loop/looptest"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/deeptree"
 )
@@ -237,7 +238,7 @@ func TestCancellationInALargeFile(t *testing.T) {
 func TestABlockDevice(t *testing.T) {
 	t.Parallel()
 	const size = 2*partSize + 512
-	device := newDevice(t, size)
+	device := looptest.NewDevice(t, size)
 	f := newFixture(t, diskimage.Ext4)
 	f.finish() // leaves a directory in the way
 	f.source = device

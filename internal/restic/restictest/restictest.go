@@ -1,7 +1,6 @@
 package restictest
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,7 +12,7 @@ import (
 )
 
 // The repository is looked up before any test can change the working directory.
-var repository, repositoryErr = findRepository()
+var repository, repositoryErr = testkit.Repository()
 
 var pathMutex sync.Mutex
 
@@ -43,21 +42,4 @@ func prependToPath(dir string) error {
 		return nil
 	}
 	return os.Setenv("PATH", prefix+path)
-}
-
-// findRepository returns the nearest directory at or above the working directory that contains go.mod.
-func findRepository() (string, error) {
-	dir, err := os.Getwd()
-	if err != nil {
-		return "", err
-	}
-	for {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			return dir, nil
-		}
-		if dir == filepath.Dir(dir) {
-			return "", errors.New("the working directory is not inside the repository")
-		}
-		dir = filepath.Dir(dir)
-	}
 }
