@@ -34,7 +34,7 @@ vm-drivers: build images kubectl vm-packages ## two machines with an NFS export 
 	e2e/vm/run.sh drivers
 
 # STEPS=hold keeps the machines up. SEED=N repeats an order of the CUTS=30 power cuts.
-vm-volumes: build images kubectl vm-packages postgresql ## the classes sized and replicated through each failure, power cuts and PostgreSQL
+vm-volumes: build images kubectl restic vm-packages postgresql ## the classes sized and replicated through each failure, power cuts and PostgreSQL
 	go build -ldflags '-s -w' -o bin/ledger ./e2e/vm/ledger
 	go test -c -ldflags '-s -w' -o bin/mirror.test ./agent/volume/replicated
 	go run ./e2e/vm/postgresimage bin/postgres.tar

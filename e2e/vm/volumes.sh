@@ -4,7 +4,7 @@
 
 : "${work:?}" "${here:?}" # from run.sh
 
-for part in tools sized replicated failures adoption power_cuts postgres; do
+for part in tools sized replicated failures adoption backups power_cuts postgres; do
 	# shellcheck source=/dev/null # each part is checked by itself
 	source "$here/volumes/$part.sh"
 done
@@ -13,6 +13,7 @@ default_steps() {
 	echo contract check sized xfs sized_move \
 		failover standby link isolated no_majority last_copy both_reboot accept_loss disk split_brain restore \
 		adopt_newer adopt_trashed adopt_single adopt_moved \
+		backup restore_in_place \
 		growth snapshot archive drain restart upgrade reboot wireguard move replacement power_cuts postgres figures reset
 }
 

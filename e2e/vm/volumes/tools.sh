@@ -21,8 +21,10 @@ await_end() { while is_alive "$1"; do sleep 0.05; done; }
 
 holt() { "$work/holt" "$@" --kubeconfig "$KUBECONFIG"; }
 
+# start_server [FLAG...]
+# shellcheck disable=SC2120 # other files give the arguments
 start_server() {
-	"$work/holt" server --data-dir "$work/server" --name server --bind 10.0.0.1 >>"$work/server.log" 2>&1 &
+	"$work/holt" server --data-dir "$work/server" --name server --bind 10.0.0.1 "$@" >>"$work/server.log" 2>&1 &
 	echo $! >"$work/server.pid"
 	eventually kubectl --kubeconfig "$work/server/admin.kubeconfig" get --raw /readyz
 }
@@ -105,13 +107,18 @@ use_claim() {
 
 # start_writer NAME KIND CLASS [SIZE [DATA_SOURCE]] returns when the ledger writes, and the volume is healthy.
 start_writer() {
+	create claim "NAME=$1" "CLASS=$3" "SIZE=${4:-64Mi}" "SOURCE=${5:-null}"
+	start_writer_on_claim "$1" "$2"
+	[ "$3" != replicated ] || eventually is_healthy
+}
+
+# start_writer_on_claim NAME KIND returns when the ledger writes to the existing claim NAME.
+start_writer_on_claim() {
 	name=$1
 	: >"$work/ledger/$name.log"
-	create claim "NAME=$name" "CLASS=$3" "SIZE=${4:-64Mi}" "SOURCE=${5:-null}"
 	create writer "NAME=$name" "KIND=$2"
 	use_claim "$name"
 	writes
-	[ "$3" != replicated ] || eventually is_healthy
 }
 
 # end_writer lets a last writer read the volume, has the log judged, and removes the volume.
