@@ -28,7 +28,9 @@ const (
 	// maxIdle is how long a shadow copy stays after its last backup, because backups may have been turned off.
 	maxIdle = 8 * 24 * time.Hour
 	// marginPercent is the share of the disk that a shadow copy leaves free for the pods, on top of the eviction headroom.
+	// On a large disk, maxMargin bytes are enough until the next check.
 	marginPercent = 2
+	maxMargin     = 1 << 30
 )
 
 var errNoRoom = errors.New("the disk has no room for a shadow copy")
@@ -138,7 +140,7 @@ func (s *shadows) hasCopy(volume string) bool {
 // room returns the bytes that the disk has left before the eviction headroom, and the margin for the pods.
 func (s *shadows) room() (room, margin int64, err error) {
 	room, percent, err := datadir.Room(s.Dir, s.Headroom)
-	return room, marginPercent * percent, err
+	return room, min(marginPercent*percent, maxMargin), err
 }
 
 // makeRoom removes idle shadow copies until the disk has room for more bytes. It leaves the trash alone, which is users' data.
@@ -155,10 +157,14 @@ func (s *shadows) makeRoom(bytes int64) error {
 }
 
 func (s *shadows) noRoomError() error {
-	room, margin, _ := s.room() // the figure is only for the message
+	// The figures are only for the message.
+	room, margin, _ := s.room()
+	free, _, _ := datadir.Space(s.Dir)
+	reserved := int64(free) - (room - margin)
 	return failf(volumebackup.CauseCostly, "node %s has no room for the copy of the volume that a backup needs, because only %d MiB can be used "+
-		"before its disk gets close to the eviction threshold; free up space in %s, or annotate the pod with %s to save a dump, which needs no space",
-		s.Node, max(room-margin, 0)>>20, filepath.Dir(s.Dir), volumebackup.CommandAnnotation)
+		"(%d MiB are free, and %d MiB must stay free to keep clear of the eviction threshold); free up space in %s, lower the agent's --eviction-hard, "+
+		"or annotate the pod with %s to save a dump, which needs no space",
+		s.Node, max(room-margin, 0)>>20, free>>20, reserved>>20, filepath.Dir(s.Dir), volumebackup.CommandAnnotation)
 }
 
 // noteResult records what a finished shadow copy costs. A reflink shares nearly all of its blocks with the volume.

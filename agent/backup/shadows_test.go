@@ -53,7 +53,8 @@ func TestABackupWithoutRoomFreesItsSpace(t *testing.T) {
 		f.write(name, randomBytes(10*mib))
 	}
 	f.leaveRoom(20 * mib)
-	wantFailure(t, f.tryBackUp("data"), volumebackup.CauseCostly, "node a has no room", "only 20 MiB", volumebackup.CommandAnnotation)
+	wantFailure(t, f.tryBackUp("data"), volumebackup.CauseCostly, "node a has no room", "only 20 MiB", "MiB must stay free",
+		volumebackup.CommandAnnotation)
 	f.wantShadows()
 	if len(f.pods.limits) > 0 {
 		t.Error("the pods were paused in vain")
