@@ -77,8 +77,9 @@ func TestVolumeBackupsPage(t *testing.T) {
 	p.apply(oldDatabase)
 	p.wantOrders("old", "apple bread")
 	p.wantOrders("db-0", "bread mistake")
-	p.run("kubectl delete -n shop pod/old pvc/data-old --wait=false")
+	p.run("kubectl delete -n shop pod/old pvc/data-old")
 
+	p.restoreAsTenant()
 	p.follow("In place", 0)
 	p.wantOrders("db-0", "apple bread")
 
@@ -149,6 +150,15 @@ func (p *backupsPage) wantOrders(pod, want string) {
 	if got != want {
 		p.t.Fatalf("pod %s has the orders %q, want %q", pod, got, want)
 	}
+}
+
+// restoreAsTenant restores into the class sized, where the namespace's own users are the most restricted.
+func (p *backupsPage) restoreAsTenant() {
+	p.run("holt kubeconfig --user ann --role edit -n shop --file ann.kubeconfig")
+	p.run("holt volume restore data-db-0 -n shop --to data-old --storage-class sized --kubeconfig ann.kubeconfig", "Restored and verified")
+	p.apply(oldDatabase)
+	p.wantOrders("old", "apple bread")
+	p.run("kubectl delete -n shop pod/old pvc/data-old --wait=false")
 }
 
 // readWithStockRestic uses Debian's restic, which is the oldest one that the page allows.

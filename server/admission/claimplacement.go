@@ -10,6 +10,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -18,7 +19,7 @@ import (
 // ClaimPlacement returns the step that guards the two annotations of an unbound PersistentVolumeClaim that decide about disk
 // space. The selected node gets the disk image even if it is cordoned or tainted and no pod needs the volume, and a claim that
 // is marked for an import is exempt from its namespace's shares. Only schedulers and users who may import or adopt a volume
-// can set them.
+// can set them freely. Other users can restore a backup within the shares, on a node that any pod could run on.
 //
 // The step drops other values with a warning instead of rejecting the write, because exported manifests often contain them.
 func ClaimPlacement(authz auth.Rules) Step {
@@ -35,9 +36,18 @@ func ClaimPlacement(authz auth.Rules) Step {
 		if a.Old != nil {
 			stored = a.Old.GetAnnotations()
 		}
+		node := c.Annotations[selectednode.Annotation]
+		isRestore := volumebackup.IsRestoring(c)
 		for _, key := range []string{selectednode.Annotation, transfer.IncompleteAnnotation} {
 			value := c.Annotations[key]
-			if value == "" || value == stored[key] || mayPlace(ctx, authz, a, c.Annotations[selectednode.Annotation]) {
+			if value == "" || value == stored[key] || mayPlace(ctx, authz, a, node) {
+				continue
+			}
+			if isRestore && key == transfer.IncompleteAnnotation {
+				c.Annotations[key] = transfer.WithinShares // without a mark, the pods would start on an empty volume
+				continue
+			}
+			if isRestore && volumeutil.AcceptsAnyPod(volumeutil.Node(a.View, node)) {
 				continue
 			}
 			delete(c.Annotations, key)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
@@ -12,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth"
@@ -65,6 +67,29 @@ func TestOnlySchedulersAndImportsPlaceADiskImage(t *testing.T) {
 		dropped := !maps.Equal(test.want, requested)
 		if got := a.Object.GetAnnotations(); !maps.Equal(got, test.want) || warned != dropped {
 			t.Errorf("%s: got %v with the warnings %q, want %v", name, got, a.Warnings, test.want)
+		}
+	}
+}
+
+func TestATenantRestoresWithinItsShares(t *testing.T) {
+	c := ct.New(t)
+	c.Create(&storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: "sized"}, Provisioner: copies.Driver})
+	tainted := ct.Node("tainted", 10, time.Now())
+	tainted.Spec.Taints = []corev1.Taint{{Key: "dedicated", Effect: corev1.TaintEffectNoSchedule}}
+	cordoned := ct.Node("cordoned", 10, time.Now())
+	cordoned.Spec.Unschedulable = true
+	for _, node := range []*corev1.Node{ct.Node("open", 10, time.Now()), tainted, cordoned} {
+		c.Put(node)
+	}
+	for node, want := range map[string]string{"open": "open", "tainted": "", "cordoned": "", "missing": ""} {
+		claim := &corev1.PersistentVolumeClaim{Spec: corev1.PersistentVolumeClaimSpec{StorageClassName: new("sized")}}
+		claim.Annotations = volumebackup.Restore{Backup: "1", Volume: "source"}.Annotations()
+		claim.Annotations[selectednode.Annotation] = node
+		a := &admission.Attributes{User: auth.User{Name: "tenant"}, Caller: struct{ admission.Caller }{}, Operation: admission.Create,
+			Namespace: "shop", Object: claim, View: c.Store.View()}
+		testkit.Must(t, admission.ClaimPlacement(rightInName{})(t.Context(), a))
+		if got := claim.Annotations; got[transfer.IncompleteAnnotation] != transfer.WithinShares || got[selectednode.Annotation] != want {
+			t.Errorf("a restore on node %s has the annotations %v", node, got)
 		}
 	}
 }

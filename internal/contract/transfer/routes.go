@@ -24,6 +24,10 @@ const Prefix = "/volumes/"
 // IncompleteAnnotation of a claim says that an import has not finished. No agent mounts such a claim.
 const IncompleteAnnotation = "volumes.holt.dev/incomplete"
 
+// WithinShares is the value that admission gives IncompleteAnnotation if a namespace's own user asks for a restore. Any other
+// value exempts the claim from its namespace's shares.
+const WithinShares = "within-shares"
+
 // Info begins a stream.
 type Info struct {
 	// Bytes estimates the size of the archive. Zero is unknown.

@@ -30,7 +30,7 @@ type listing struct {
 func (t *term) newListing() *listing {
 	l := &listing{term: t, view: t.State.View(), contents: t.store.Catalog.Contents(), claims: map[types.NamespacedName]*backupapi.Claim{}}
 	for o := range l.view.List("nodes", "") {
-		if node := o.Value.(*corev1.Node); volumeutil.Available(node) && len(node.Spec.Taints) == 0 {
+		if node := o.Value.(*corev1.Node); volumeutil.AcceptsAnyPod(node) {
 			l.anyNode = node.Name
 			break
 		}

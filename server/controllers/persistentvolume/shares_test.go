@@ -64,6 +64,10 @@ func TestANamespaceLeavesSpaceForAnother(t *testing.T) {
 	f.Create(newClaim("small", "100Mi", ofClass("sized"), selected("a"), inShop))
 	f.wantRecordsAfterRetry(10)
 
+	restoringAsTenant := func(c *claim) { c.Annotations[transfer.IncompleteAnnotation] = transfer.WithinShares }
+	f.Create(newClaim("tenant", "500Mi", ofClass("sized"), selected("a"), restoringAsTenant))
+	f.wantRecordsAfterRetry(10)
+
 	importing := func(c *claim) { c.Annotations[transfer.IncompleteAnnotation] = "true" }
 	f.Create(newClaim("restored", "500Mi", ofClass("sized"), selected("a"), importing))
 	f.wantRecordsAfterRetry(11)

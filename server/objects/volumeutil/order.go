@@ -174,9 +174,12 @@ func (o *Order) CheckShare(r *Room, node string, more int64) error {
 	return r.CheckShare(o.Claim.Namespace, node, more)
 }
 
-// isImport reports whether the volume is created for holt volume import. No share may block that, because it restores data.
-// Admission keeps the namespace's own users from setting the mark.
-func (o *Order) isImport() bool { return o.Claim.Annotations[transfer.IncompleteAnnotation] != "" }
+// isImport reports whether an administrator is bringing data back, which no share may block. Admission keeps the namespace's
+// own users from setting such a mark.
+func (o *Order) isImport() bool {
+	mark := o.Claim.Annotations[transfer.IncompleteAnnotation]
+	return mark != "" && mark != transfer.WithinShares
+}
 
 func (o *Order) findStandbys(r *Room) {
 	if o.standbys != nil {

@@ -86,6 +86,11 @@ func Available(node *corev1.Node) bool {
 	return podrules.NodeReady(node) && !node.Spec.Unschedulable && node.DeletionTimestamp == nil
 }
 
+// AcceptsAnyPod reports whether the node is available and has no taints. node may be nil.
+func AcceptsAnyPod(node *corev1.Node) bool {
+	return node != nil && Available(node) && len(node.Spec.Taints) == 0
+}
+
 // copiesOf counts the copies of the pods' volumes by node.
 func (r *Room) copiesOf(pods []*corev1.Pod) map[string]int64 {
 	count := map[string]int64{}
