@@ -122,6 +122,8 @@ func Judge(claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume, set
 		return Protection{state, reason, status}
 	}
 	switch {
+	case settings.Missing:
+		return Protection{Unprotected, settings.Problem, status}
 	case status.Unprotected:
 		return Protection{Unprotected, status.Problem, status}
 	case now.After(Deadline(status, pv, settings)):

@@ -25,6 +25,8 @@ type Settings struct {
 	Since time.Time `json:"since"`
 	// Used says that the location has been written to, so it must not be empty.
 	Used bool `json:"used,omitempty"`
+	// Missing says that the location no longer has what was written to it.
+	Missing bool `json:"missing,omitempty"`
 	// Problem says what is wrong with the backups as a whole, and gives the next step.
 	Problem string `json:"problem,omitempty"`
 }

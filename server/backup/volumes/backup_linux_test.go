@@ -247,6 +247,55 @@ func TestTheAdviceForAnEmptiedDirectoryWorks(t *testing.T) {
 	}
 }
 
+func TestAnEmptiedBucketProtectsNoClaim(t *testing.T) {
+	w := newWorldAt(t, s3test.New(t).Config, "s3://bucket/holt")
+	w.addClaim("a", "n1", nil)
+	w.addClaim("b", "n1", nil)
+	w.mustBackUp("a")
+	w.mustBackUp("b")
+	original := w.takeFiles()
+	_, err := w.tryBackup("a")
+	expectError(t, err, "bring the bucket's content back")
+	w.expectState("b", volumebackup.Unprotected, "lacks the backups")
+	w.expectFiles(nil)
+
+	w.putFiles(original)
+	testkit.Must(t, w.refresh(t.Context()))
+	w.mustBackUp("a")
+	w.expectState("a", volumebackup.Protected, "")
+	w.expectState("b", volumebackup.Protected, "")
+}
+
+func TestForgetBelievesOnlyThePresentLocation(t *testing.T) {
+	w := newWorld(t)
+	w.addClaim("a", "n1", nil)
+	w.mustBackUp("a")
+	intact := w.takeFiles()
+	w.putFiles(intact)
+	testkit.Must(t, w.recordDamage(t.Context(), "a", errors.New("a pack is missing")))
+	w.putFiles(intact)
+	_, err := w.forget(t.Context(), "a")
+	expectError(t, err, "nothing was deleted")
+}
+
+// takeFiles empties the location, and returns what it had.
+func (w *world) takeFiles() map[string][]byte {
+	contents := map[string][]byte{}
+	for name, size := range w.files() {
+		var err error
+		contents[name], err = w.Location.Read(w.t.Context(), name, size)
+		testkit.Must(w.t, err)
+		testkit.Must(w.t, w.Location.Delete(w.t.Context(), name))
+	}
+	return contents
+}
+
+func (w *world) putFiles(contents map[string][]byte) {
+	for name, content := range contents {
+		testkit.Must(w.t, w.Location.Write(w.t.Context(), name, content))
+	}
+}
+
 func TestADamagedListIsReported(t *testing.T) {
 	w := newWorld(t)
 	testkit.Must(t, w.store.files.Write(t.Context(), "_catalog/backup-000000000000.json", []byte("{")))

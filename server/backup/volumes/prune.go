@@ -168,6 +168,10 @@ func (t *term) removeRepository(ctx context.Context, name string) error {
 // forget deletes the repositories of a volume that are damaged, or that no claim depends on. It returns the backups that
 // were in them.
 func (t *term) forget(ctx context.Context, volume string) (deleted []catalog.Entry, err error) {
+	// Since the last refresh, somebody may have replaced the location's content with a copy that has other backups and no damage.
+	if err := t.refresh(ctx); err != nil {
+		return nil, err
+	}
 	isOther := func(name string) bool { return catalog.VolumeOf(name) != volume }
 	names := slices.DeleteFunc(t.store.Catalog.Contents().RepositoryNames(), isOther)
 	if len(names) == 0 {

@@ -106,6 +106,7 @@ func (t *term) settings(v fsm.View, now time.Time) volumebackup.Settings {
 		return settings
 	}
 	settings.Used = settings.Used || err == nil
+	settings.Missing = errors.Is(err, errMissing)
 	if unreadable := t.store.Catalog.Contents().Unreadable; err == nil && len(unreadable) > 0 {
 		err = fmt.Errorf("the list of backups has damaged files (%d in all), so some backups may be missing from it; repair or delete "+
 			"those files. The first is %w", len(unreadable), unreadable[0])

@@ -198,7 +198,7 @@ func (t *term) restore(ctx context.Context, into target, entry catalog.Entry, in
 		return err
 	}
 	defer job.close()
-	if err := t.checkDirectory(ctx); err != nil {
+	if err := t.checkMarker(ctx); err != nil {
 		return err
 	}
 	credentials, err := t.store.Credentials(ctx, name, t.Keys())

@@ -33,7 +33,7 @@ const (
 	// maxProblem bounds a message in the API, in bytes.
 	maxProblem = 1000
 
-	// markerFile shows that a directory is the one that the cluster has been using.
+	// markerFile shows that a location is the one that the cluster has been using.
 	markerFile = "README"
 	markerText = "Each directory here is a restic repository with the backups of one volume of a Holt cluster.\n" +
 		"The files in _catalog say which claim each volume belongs to. Do not remove this file.\n"
@@ -41,6 +41,9 @@ const (
 
 // errNotLoaded is the state of a term until it has read the catalog.
 var errNotLoaded = errors.New("the leader has not read the list of backups yet; try again in a moment")
+
+// errMissing is the state of a term whose location has been emptied or replaced.
+var errMissing = errors.New("lacks the backups that were written there")
 
 // term is the work of one leadership.
 type term struct {
@@ -228,20 +231,25 @@ func (t *term) mayChangeLocation(ctx context.Context) error {
 	if err := t.confirmLeadership(ctx, t.ctx); err != nil {
 		return err
 	}
-	return t.checkDirectory(ctx)
+	return t.checkMarker(ctx)
 }
 
-// checkDirectory fails if the location is a directory, but not the one that the cluster has been using.
-func (t *term) checkDirectory(ctx context.Context) error {
+// checkMarker fails with errMissing if the location is not the one that the cluster has been using.
+func (t *term) checkMarker(ctx context.Context) error {
 	settings, _ := settingsIn(t.State.View())
-	if !t.Location.IsDirectory() || !settings.Used || settings.Location != t.Address {
+	if !settings.Used || settings.Location != t.Address {
 		return nil
 	}
-	// The mount point of a missing disk looks like an empty directory, and so does a directory that the servers do not share.
+	// The mount point of a missing disk looks empty. So do a directory that the servers do not share, and an object store that
+	// has started without its disk.
 	_, err := t.store.files.Size(ctx, markerFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%s lacks the backups that were written there (%s is missing): mount the same disk there on all servers, "+
-			"or if you have emptied the directory on purpose, run: %s", t.Address, t.store.files.Address(markerFile), deleteSettingsCommand)
+		advice := "bring the bucket's content back"
+		if t.Location.IsDirectory() {
+			advice = "mount the same disk there on all servers"
+		}
+		err = fmt.Errorf("%s %w (%s is missing): %s, or to start over without the earlier backups, run: %s",
+			t.Address, errMissing, t.store.files.Address(markerFile), advice, deleteSettingsCommand)
 		// Without this, the settings would come back as Used right after the user has deleted them.
 		_ = t.noteLocation(err)
 	}
