@@ -1,6 +1,8 @@
 package volumebackup
 
 import (
+	"time"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -52,18 +54,25 @@ type Restored struct {
 	// Claim is the claim's UID, so that a copy of the claim does not pass for restored.
 	Claim types.UID `json:"claim"`
 	Restore
+	// Finished is when the claim got the data. Its earlier backups hold the data that was replaced.
+	Finished time.Time `json:"finished"`
 }
 
 // Encode returns the value of RestoredAnnotation.
 func (r Restored) Encode() string { return encode(r) }
 
-// RestoredFrom returns the request that would fill the claim as its last restore did, or the zero Restore.
-func RestoredFrom(claim *corev1.PersistentVolumeClaim) Restore {
+// LastRestore returns the claim's last restore, or the zero Restored.
+func LastRestore(claim *corev1.PersistentVolumeClaim) Restored {
 	restored := decode[Restored](claim.Annotations[RestoredAnnotation])
 	if restored.Claim != claim.UID {
-		return Restore{}
+		return Restored{}
 	}
-	return restored.Restore
+	return restored
+}
+
+// Supersedes reports whether the restore has replaced the data that a backup of the same claim holds.
+func (r Restored) Supersedes(backup string, taken time.Time) bool {
+	return backup != r.Backup && taken.Before(r.Finished)
 }
 
 // RestoringHealth is the health of a usable volume whose claim is being restored.

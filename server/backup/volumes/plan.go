@@ -103,9 +103,13 @@ func (t target) dueAt(contents *catalog.Contents, interval time.Duration, now ti
 		return created.Add(volumebackup.FirstDelay(interval))
 	}
 	last := entries[0]
+	restored := volumebackup.LastRestore(t.claim)
 	switch {
 	case last.Volume.ClaimUID != t.claim.UID, last.Backup.Taken.After(now.Add(clockStep)):
 		return time.Time{} // another claim has adopted the volume, or the clock was set back
+	case restored.Supersedes(last.Backup.ID, last.Backup.Taken) && !restored.Finished.After(now):
+		// The claim has gone back to an earlier backup. A tenant could write a time in the future, which no backup would reach.
+		return time.Time{}
 	case last.Damaged:
 		delay := damageRetries.After(damagedInARow(entries) - 1)
 		return last.Backup.Taken.Add(min(delay, interval))

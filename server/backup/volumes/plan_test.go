@@ -10,6 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/contract/volumebackup"
+
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -30,6 +32,24 @@ func TestWhenABackupIsDue(t *testing.T) {
 		due := volume.dueAt(parseHistory(backups).contents(), 6*time.Hour, now)
 		if got := max(0, due.Sub(now)); got != want {
 			t.Errorf("after %q, the next backup is due in %s, want %s", backups, got, want)
+		}
+	}
+	history := parseHistory("a@1h a@9h").contents()
+	newest := history.Of("a")[0].Backup
+	for name, test := range map[string]struct {
+		backup   string
+		finished time.Time
+		isDue    bool
+	}{
+		"an earlier backup":                  {"earlier", now, true},
+		"the newest backup":                  {newest.ID, now, false},
+		"an earlier backup, before the last": {"earlier", newest.Taken.Add(-time.Minute), false},
+		"an earlier backup, in the future":   {"earlier", now.Add(time.Hour), false},
+	} {
+		restored := volumebackup.Restored{Restore: volumebackup.Restore{Backup: test.backup}, Finished: test.finished}
+		volume.claim.Annotations = map[string]string{volumebackup.RestoredAnnotation: restored.Encode()}
+		if due := volume.dueAt(history, 6*time.Hour, now); due.After(now) == test.isDue {
+			t.Errorf("after the restore of %s, the next backup is due at %s", name, due)
 		}
 	}
 	volume.claim.UID = "another claim"

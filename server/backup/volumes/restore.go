@@ -258,7 +258,8 @@ func (t *term) releaseClaim(ctx context.Context, claim *corev1.PersistentVolumeC
 		delete(next.Annotations, key)
 	}
 	from := volumebackup.Restore{Backup: entry.Backup.ID, Volume: entry.Volume.Name, Grant: request.Grant}
-	volumeutil.Annotate(next, volumebackup.RestoredAnnotation, volumebackup.Restored{Claim: claim.UID, Restore: from}.Encode())
+	restored := volumebackup.Restored{Claim: claim.UID, Restore: from, Finished: time.Now().UTC()}
+	volumeutil.Annotate(next, volumebackup.RestoredAnnotation, restored.Encode())
 	message := fmt.Sprintf("Restored backup %s of PVC %s, which was taken at %s", entry.Backup.ID, entry.Volume.Claim,
 		entry.Backup.Taken.Format(time.RFC3339))
 	var plan controllers.Plan

@@ -55,7 +55,7 @@ func TestAClaimIsNotBackedUpUntilItIsRestored(t *testing.T) {
 	if annotations := w.claim("copy").Annotations; annotations[transfer.IncompleteAnnotation] != "" || w.restores.Load() != 2 {
 		t.Errorf("after %d restores, the claim has %v", w.restores.Load(), annotations)
 	}
-	if from := volumebackup.RestoredFrom(w.claim("copy")); from != requestFor(second) {
+	if from := volumebackup.LastRestore(w.claim("copy")).Restore; from != requestFor(second) {
 		t.Errorf("the claim was restored from %+v, want %+v", from, requestFor(second))
 	}
 	w.expectState("copy", volumebackup.Protected, "")

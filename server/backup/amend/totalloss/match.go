@@ -113,7 +113,7 @@ func (m matcher) match(c *corev1.PersistentVolumeClaim) Claim {
 	backup, found := m.ownBackup(c)
 	request, _ := volumebackup.RestoreOf(c)
 	requested, isRestoring := m.Catalog.Find(request.Backup, request.Volume)
-	lastRestore := volumebackup.RestoredFrom(c)
+	lastRestore := volumebackup.LastRestore(c)
 	origin, wasRestored := m.Catalog.Find(lastRestore.Backup, lastRestore.Volume)
 	// A claim is not backed up while it waits for its data, so a later backup proves that the restore has finished.
 	finishedSince := found && backup.Backup.Taken.After(m.Saved)
@@ -125,11 +125,11 @@ func (m matcher) match(c *corev1.PersistentVolumeClaim) Claim {
 	case isRestoring && !finishedSince:
 		claim.Backup = requested
 		claim.grant = request.Grant
+	case wasRestored && (!found || lastRestore.Supersedes(backup.Backup.ID, backup.Backup.Taken)):
+		claim.Backup = origin // the cluster was lost before the claim was backed up again
+		claim.grant = lastRestore.Grant
 	case found:
 		claim.Backup = backup
-	case wasRestored: // the cluster was lost before the claim's first backup
-		claim.Backup = origin
-		claim.grant = lastRestore.Grant
 	case claim.Volume == nil && !m.hasBuiltInClass(c):
 		claim.Outcome = External
 	case claim.Volume != nil || c.Spec.VolumeName != "":

@@ -46,6 +46,7 @@ func TestWhichBackupAClaimGets(t *testing.T) {
 	restoredAs := func(uid types.UID) state {
 		c := bound("db", "local")
 		from := volumebackup.Restored{Claim: uid, Restore: volumebackup.Restore{Backup: "1", Volume: "source", Grant: "granted"}}
+		from.Finished = hour(3)
 		volumeutil.Annotate(c, volumebackup.RestoredAnnotation, from.Encode())
 		return state{c, local("db")}
 	}
@@ -86,7 +87,8 @@ func TestWhichBackupAClaimGets(t *testing.T) {
 		{"a restore that has finished since", state{requesting(pending("db", "local"))}, backups{source, own(7)}, 0, "db=7 +source=1"},
 		{"a restore whose backup has expired", state{requesting(pending("db", "local"))}, backups{own(2)}, 0, "db=2"},
 		{"a restored claim before its first backup", restoredAs("db"), backups{source}, 0, "db=1"},
-		{"a restored claim after its first backup", restoredAs("db"), backups{source, own(2)}, 0, "db=2 +source=1"},
+		{"a restored claim after its first backup", restoredAs("db"), backups{source, own(4)}, 0, "db=4 +source=1"},
+		{"a claim that has gone back to an earlier backup", restoredAs("db"), backups{source, own(2)}, 0, "db=1"},
 		{"a copy of a restored claim's manifest", restoredAs("original"), backups{source}, 0, "db=lost +source=1"},
 		{"a claim that the state lacks", nil, backups{own(2), own(7)}, 0, "+db=7"},
 		{"a claim that was created again", db, backups{own(2), recreated(7)}, 0, "db=2 +db=7"},
