@@ -33,6 +33,8 @@ type fakeLeader struct {
 	updates map[string]backupapi.Update
 	// finish changes a new claim as the leader does by the time that the command looks at it.
 	finish func(*corev1.PersistentVolumeClaim)
+	// admit changes a new claim before the command sees it. It may be nil.
+	admit func(*corev1.PersistentVolumeClaim)
 	// claims has the claims as they are now, and created has the last one as the command has sent it.
 	claims  map[string]*corev1.PersistentVolumeClaim
 	created corev1.PersistentVolumeClaim
@@ -97,11 +99,17 @@ func (l *fakeLeader) serve(w http.ResponseWriter, r *http.Request) {
 			answerError(w, apierrors.NewAlreadyExists(corev1.Resource(base), l.created.Name))
 			return
 		}
+		if l.admit != nil {
+			l.admit(&l.created)
+		}
 		l.claims[l.created.Name] = l.created.DeepCopy()
 		l.finish(l.claims[l.created.Name])
 		answer(l.created)
 	case strings.Contains(r.URL.Path, "/persistentvolumeclaims/") && l.claims[base] != nil:
 		answer(l.claims[base])
+		if r.Method == http.MethodDelete {
+			delete(l.claims, base)
+		}
 	case strings.Contains(r.URL.Path, "/persistentvolumeclaims/"):
 		answerError(w, apierrors.NewNotFound(corev1.Resource("persistentvolumeclaims"), base))
 	case base == "pods":
@@ -170,6 +178,22 @@ func TestARestoreCreatesAClaim(t *testing.T) {
 	wantVolumeOutput(t, "restore data --to canceled", false, "the restore was canceled")
 	l.finish = func(claim *corev1.PersistentVolumeClaim) { claim.Annotations = nil }
 	wantVolumeOutput(t, "restore data --to released", false, "the restore was canceled")
+
+	l.admit = func(claim *corev1.PersistentVolumeClaim) { delete(claim.Annotations, transfer.IncompleteAnnotation) }
+	wantVolumeOutput(t, "restore data --to unmarked", false, "nothing was restored", "upgrade all servers")
+	if l.claims["unmarked"] != nil {
+		t.Error("a claim that nothing will fill is left for the pods")
+	}
+}
+
+func TestTheStepsForADumpHaveTheAwaitedBackup(t *testing.T) {
+	dumps := []backupapi.Backup{backupAt(9), backupAt(7)}
+	for i := range dumps {
+		dumps[i].Dump = true
+	}
+	l := useLeader(t, listedClaim("db", volumebackup.Restoring, dumps...))
+	l.claims["db"] = &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Annotations: volumebackup.Restore{Backup: "b7"}.Annotations()}}
+	wantVolumeOutput(t, "restore db", false, "holt volume dump db -n shop --backup b7")
 }
 
 func TestARestoreInPlaceAsksFirst(t *testing.T) {
@@ -182,7 +206,8 @@ func TestARestoreInPlaceAsksFirst(t *testing.T) {
 	if len(l.operations) > 0 {
 		t.Fatalf("%q have run without consent", l.operations)
 	}
-	wantVolumeOutput(t, "restore data --in-place --yes", false, "it is not known whether the operation has finished")
+	wantVolumeOutput(t, "restore data --in-place --yes", false, "it is not known whether the operation has finished",
+		"either all of its old data or all of the backup")
 	l.updates["restore data"] = backupapi.Update{Done: true}
 	wantVolumeOutput(t, "restore data --in-place --yes", true, "Restored and verified PVC data.")
 	l.updates["forget"] = backupapi.Update{Done: true, Claims: l.listed}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/internal/contract/transfer"
@@ -43,6 +45,9 @@ func (c Cluster) Restore(ctx context.Context, o Restore) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if o.Selection == (Selection{}) && o.Confirm == nil {
+		backup = c.awaitedBackup(ctx, listed, backup)
+	}
 	if backup.Dump {
 		return "", dumpError(listed, backup)
 	}
@@ -59,6 +64,21 @@ func (c Cluster) Restore(ctx context.Context, o Restore) (string, error) {
 	}
 	name := cmp.Or(o.To, defaultTarget(listed, backup))
 	return name, c.restoreIntoNewClaim(ctx, o, name, backup)
+}
+
+// awaitedBackup returns the backup that a claim is waiting for, which is not its newest after --restore-at. Otherwise it
+// returns fallback.
+func (c Cluster) awaitedBackup(ctx context.Context, listed backupapi.Claim, fallback backupapi.Backup) backupapi.Backup {
+	if listed.Protection == nil || listed.Protection.State != volumebackup.Restoring {
+		return fallback
+	}
+	claim, _ := c.findClaim(ctx, listed.Namespace, listed.Name) // a later request reports the error
+	request, _ := volumebackup.RestoreOf(claim)
+	at := slices.IndexFunc(listed.Backups, func(b backupapi.Backup) bool { return b.ID == request.Backup && !b.Damaged })
+	if at < 0 {
+		return fallback
+	}
+	return listed.Backups[at]
 }
 
 // dumpError explains how to load a dump.
@@ -109,7 +129,7 @@ func (c Cluster) restoreIntoNewClaim(ctx context.Context, o Restore, name string
 		return err
 	}
 	claim.Annotations[selectednode.Annotation] = node
-	err = c.API.Create(ctx, claims, claim)
+	claim, err = c.createClaim(ctx, claim)
 	if apierrors.IsAlreadyExists(err) {
 		claim, err = c.sameRestore(ctx, o.Namespace, name, backup)
 	}
@@ -119,8 +139,29 @@ func (c Cluster) restoreIntoNewClaim(ctx context.Context, o Restore, name string
 	if err != nil {
 		return err
 	}
+	if !volumebackup.IsRestoring(claim) {
+		return c.withdraw(ctx, claim)
+	}
 	c.notef("Restoring into PVC %s. If you interrupt this command, the restore continues.", name)
 	return c.awaitRestore(ctx, claim, backup)
+}
+
+// createClaim returns the claim as it was stored. Decoding into the argument would keep the annotations that admission has removed.
+func (c Cluster) createClaim(ctx context.Context, claim *corev1.PersistentVolumeClaim) (*corev1.PersistentVolumeClaim, error) {
+	created := &corev1.PersistentVolumeClaim{}
+	err := c.API.Do(ctx, client.Request{Method: http.MethodPost, Path: client.Path(claims, claim.Namespace, "", ""), Body: claim}, created)
+	return created, err
+}
+
+// withdraw deletes a new claim whose request the server has changed, because its pods would start on an empty volume.
+func (c Cluster) withdraw(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
+	options := metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(claim.UID))}
+	if err := c.API.Delete(ctx, claims, claim.Namespace, claim.Name, options); err != nil {
+		return fmt.Errorf("the server has created PVC %s without the request for a restore, so it stays empty; delete it, because that has failed: %w",
+			claim.Name, err)
+	}
+	return errors.New("nothing was restored, because the server has removed the request from the new PVC; " +
+		"upgrade all servers, and check for admission webhooks that change the annotations of PVCs")
 }
 
 // fitRequest leaves room for a file system's own data, because the size of a local volume says nothing about its content.
@@ -160,6 +201,7 @@ func (c Cluster) sameRestore(ctx context.Context, namespace, name string, backup
 // awaitRestore shows the progress of the restore that a claim has asked for.
 func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolumeClaim, backup backupapi.Backup) error {
 	lastGood := time.Now()
+	shownProblem := ""
 	for sleep.For(ctx, pollInterval) {
 		now, err := c.findClaim(ctx, claim.Namespace, claim.Name)
 		if err == nil && (now == nil || now.UID != claim.UID || now.DeletionTimestamp != nil) {
@@ -168,6 +210,10 @@ func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolum
 		if err == nil {
 			if !volumebackup.IsRestoring(now) {
 				return checkRestored(now, backup)
+			}
+			if problem := volumebackup.StatusOf(now).Problem; problem != "" && problem != shownProblem {
+				shownProblem = problem
+				c.notef("The restore has failed, and the cluster is trying again: %s", problem)
 			}
 			err = c.showRestore(now)
 		}
@@ -183,7 +229,7 @@ func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolum
 
 // checkRestored fails unless the leader has filled the claim from the backup. A user can remove the request too.
 func checkRestored(claim *corev1.PersistentVolumeClaim, backup backupapi.Backup) error {
-	if from := volumebackup.RestoredFrom(claim); from.Backup == backup.ID && from.Volume == backup.Volume {
+	if from := volumebackup.LastRestore(claim); from.Backup == backup.ID && from.Volume == backup.Volume {
 		return nil
 	}
 	return fmt.Errorf("the restore was canceled, because somebody has changed the annotations of PVC %s; see holt why pvc/%[1]s -n %s",
@@ -196,6 +242,9 @@ func (c Cluster) showRestore(claim *corev1.PersistentVolumeClaim) error {
 	switch {
 	case status.Problem != "":
 		return errors.New(status.Problem)
+	case claim.Status.Phase != corev1.ClaimBound && claim.Annotations[selectednode.Annotation] == "":
+		return fmt.Errorf("PVC %s could not be placed on its node directly, so its restore begins when a pod that uses it has been scheduled; "+
+			"that pod waits until the data is complete", claim.Name)
 	case claim.Status.Phase != corev1.ClaimBound:
 		return fmt.Errorf("PVC %s has no volume yet; see holt why pvc/%[1]s -n %s", claim.Name, claim.Namespace)
 	case status == volumebackup.Status{}:
@@ -235,8 +284,10 @@ func (c Cluster) restoreInPlace(ctx context.Context, o Restore, backup backupapi
 	}
 	query := backupQuery(o.Namespace, backup)
 	query.Set(backupapi.ParamClaim, o.Claim)
-	_, err = c.run(ctx, backupapi.PathRestore, query, o.Claim)
-	return err
+	if _, err := c.run(ctx, backupapi.PathRestore, query, o.Claim); err != nil {
+		return fmt.Errorf("%w\nThe PVC has either all of its old data or all of the backup. It is safe to run the command again", err)
+	}
+	return nil
 }
 
 func (c Cluster) restoreIntoEmptyClaim(ctx context.Context, o Restore, claim *corev1.PersistentVolumeClaim, backup backupapi.Backup) error {
