@@ -45,7 +45,11 @@ func (n node) chmod(mode uint32) error {
 
 // readXattrs returns nil for a file without extended attributes.
 func (p *pass) readXattrs(n node) (map[string]string, error) {
-	size, err := n.listXattrs(p.scratch)
+	// Most files have none. Asking for the size first spares the kernel a large allocation for each of them.
+	size, err := n.listXattrs(nil)
+	if err == nil && size > 0 {
+		size, err = n.listXattrs(p.scratch)
+	}
 	if err == unix.ENOTSUP {
 		return nil, nil
 	}
