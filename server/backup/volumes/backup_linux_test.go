@@ -266,6 +266,29 @@ func TestAnEmptiedBucketProtectsNoClaim(t *testing.T) {
 	w.expectState("b", volumebackup.Protected, "")
 }
 
+func TestABackupThatHasVanishedIsTakenAgain(t *testing.T) {
+	w := newWorld(t)
+	w.addClaim("a", "n1", nil)
+	w.addClaim("b", "n1", nil)
+	w.mustBackUp("a")
+	w.mustBackUp("b")
+	olderCopy := w.takeFiles()
+	w.putFiles(olderCopy)
+	w.mustBackUp("a")
+	w.takeFiles()
+	w.putFiles(olderCopy)
+
+	testkit.Must(t, w.refresh(t.Context()))
+	w.publish(t.Context())
+	w.expectState("a", volumebackup.Failing, "has disappeared from the location")
+	w.expectState("b", volumebackup.Protected, "")
+	w.pass()
+	w.expectState("a", volumebackup.Protected, "")
+	if got := w.groups(); got != "a a b" {
+		t.Errorf("got the backups %q", got)
+	}
+}
+
 func TestForgetBelievesOnlyThePresentLocation(t *testing.T) {
 	w := newWorld(t)
 	w.addClaim("a", "n1", nil)

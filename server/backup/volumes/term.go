@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -26,7 +27,7 @@ const (
 	minTick = 200 * time.Millisecond
 	// refreshInterval is how often the catalog is listed, which shows whether the location still works. refreshRetry is the
 	// delay after a failure. Neither is longer than the interval of the backups.
-	refreshInterval = 15 * time.Minute
+	refreshInterval = 5 * time.Minute
 	refreshRetry    = 10 * time.Second
 	// saveStateInterval is the least time between two extra backups of the state.
 	saveStateInterval = 10 * time.Minute
@@ -197,12 +198,38 @@ func (t *term) refresh(ctx context.Context) error {
 		err = t.ensureMarker(ctx)
 	}
 	if err == nil {
+		before := t.store.Catalog.Contents()
 		err = t.store.Catalog.Load(ctx)
+		t.noteVanishedBackups(before)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	return t.noteLocation(err)
+}
+
+// noteVanishedBackups reports the claims whose last good backup has left the catalog, and makes their next backup due. That
+// happens if somebody replaces the location's content with an older copy.
+func (t *term) noteVanishedBackups(before *catalog.Contents) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	contents := t.store.Catalog.Contents()
+	v := t.State.View()
+	for claim := range claimsIn(v, "") {
+		held, included := includedTarget(v, claim)
+		if !included {
+			continue
+		}
+		last, hadBackup := before.LastGood(held.pv.Name)
+		remaining := contents.Of(held.pv.Name)
+		if !hadBackup || len(remaining) > 0 && remaining[0].Backup.Sequence >= last.Backup.Sequence {
+			continue
+		}
+		message := fmt.Sprintf("the backup from %s has disappeared from the location, so a new one is being taken; check the storage at --backup-to",
+			last.Backup.Taken.Format(time.RFC3339))
+		t.Log.Warn("a backup has disappeared from the location", "namespace", claim.Namespace, "claim", claim.Name, "backup", last.Backup.ID)
+		t.failures[goalOf(claim)] = failure{message: message}
+	}
 }
 
 // noteLocation records whether the location is usable, and returns the error that users get.
