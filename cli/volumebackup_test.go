@@ -171,6 +171,8 @@ func TestARestoreCreatesAClaim(t *testing.T) {
 		t.Errorf("the new claim has %+v", spec)
 	}
 	wantVolumeOutput(t, "restore db", false, "holt volume dump db -n shop --backup b9")
+	l.listed[0].Volume = earlier.Volume
+	wantVolumeOutput(t, "restore data --to recovered", true, "That backup is of another PVC with the same name", "--backup b7")
 
 	l.finish = func(claim *corev1.PersistentVolumeClaim) { claim.DeletionTimestamp = new(metav1.Now()) }
 	wantVolumeOutput(t, "restore data --to deleted", false, "PVC deleted was deleted during the restore")
@@ -197,7 +199,7 @@ func TestTheStepsForADumpHaveTheAwaitedBackup(t *testing.T) {
 }
 
 func TestARestoreInPlaceAsksFirst(t *testing.T) {
-	l := useLeader(t, listedClaim("data", volumebackup.Protected, backupAt(9)))
+	l := useLeader(t, listedClaim("data", volumebackup.Protected, backupAt(9), backupAt(7)))
 	wantVolumeOutput(t, "restore data --in-place --yes", false, "leave out --in-place")
 	l.claims["data"] = &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "data"},
 		Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "pvc-1"}, Status: corev1.PersistentVolumeClaimStatus{Phase: corev1.ClaimBound}}
@@ -210,8 +212,9 @@ func TestARestoreInPlaceAsksFirst(t *testing.T) {
 		"either all of its old data or all of the backup")
 	l.updates["restore data"] = backupapi.Update{Done: true}
 	wantVolumeOutput(t, "restore data --in-place --yes", true, "Restored and verified PVC data.")
+	wantVolumeOutput(t, "restore data --in-place --yes --backup b7", true, "may bring back the replaced data")
 	l.updates["forget"] = backupapi.Update{Done: true, Claims: l.listed}
-	wantVolumeOutput(t, "forget pvc-1 --yes", true, "Deleted 1 backup of volume pvc-1.")
+	wantVolumeOutput(t, "forget pvc-1 --yes", true, "Deleted 2 backups of volume pvc-1.")
 }
 
 func TestABackupOfAllClaimsContinuesAfterAFailure(t *testing.T) {

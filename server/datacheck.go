@@ -184,6 +184,8 @@ func judgeWithoutBackup(claim totalloss.Claim) CheckedVolume {
 	checked := CheckedVolume{Namespace: claim.Namespace, Claim: claim.Name}
 	state, reason := volumebackup.Exclusion(claim.PersistentVolumeClaim, claim.Volume)
 	switch {
+	case volumebackup.IsRestoring(claim.PersistentVolumeClaim):
+		checked.Problem = fmt.Sprintf("it is waiting for a backup that the location does not have; see holt volume backups -n %s", claim.Namespace)
 	case state == volumebackup.Excluded:
 		checked.Note = reason
 	case claim.Outcome == totalloss.External:

@@ -53,17 +53,36 @@ func (c Cluster) Restore(ctx context.Context, o Restore) (string, error) {
 	}
 	c.notef("Backup %s was taken at %s, and holds %s in %s.", backup.ID, formatTime(backup.Taken), formatBytes(backup.Bytes),
 		formatCount(backup.Files, "file"))
-	// A claim that was deleted by mistake is often created again, and then its newest backup is of an empty volume.
-	earlier := slices.IndexFunc(listed.Backups, func(b backupapi.Backup) bool { return b.Volume != backup.Volume && b.Taken.Before(backup.Taken) })
-	if earlier >= 0 && o.Selection == (Selection{}) {
-		c.notef("An earlier PVC had the same name. To restore its last backup from %s instead, pass --backup %s.",
-			formatTime(listed.Backups[earlier].Taken), listed.Backups[earlier].ID)
+	if o.Selection == (Selection{}) {
+		c.noteNamesake(listed, backup)
 	}
-	if o.Confirm != nil {
-		return o.Claim, c.restoreInPlace(ctx, o, backup)
+	if o.Confirm == nil {
+		name := cmp.Or(o.To, defaultTarget(listed, backup))
+		return name, c.restoreIntoNewClaim(ctx, o, name, backup)
 	}
-	name := cmp.Or(o.To, defaultTarget(listed, backup))
-	return name, c.restoreIntoNewClaim(ctx, o, name, backup)
+	if err := c.restoreInPlace(ctx, o, backup); err != nil {
+		return "", err
+	}
+	if backup.ID != listed.Backups[0].ID {
+		c.notef("Until the PVC has been backed up again, a recovery of the cluster may bring back the replaced data. "+
+			"To be sure, run: holt volume backup %s -n %s", o.Claim, o.Namespace)
+	}
+	return o.Claim, nil
+}
+
+// noteNamesake points to the backups of another volume under the claim's name. A claim that was deleted by mistake is often
+// created again, and then its newest backup is of an empty volume. After a recovery, the present claim can be the older one.
+func (c Cluster) noteNamesake(listed backupapi.Claim, chosen backupapi.Backup) {
+	at := slices.IndexFunc(listed.Backups, func(b backupapi.Backup) bool { return b.Volume != chosen.Volume && b.Taken.Before(chosen.Taken) })
+	if at < 0 {
+		return
+	}
+	other := listed.Backups[at]
+	text := "An earlier PVC had the same name. To restore its last backup"
+	if other.Volume == listed.Volume {
+		text = "That backup is of another PVC with the same name. To restore the present PVC's last backup"
+	}
+	c.notef("%s from %s instead, pass --backup %s.", text, formatTime(other.Taken), other.ID)
 }
 
 // awaitedBackup returns the backup that a claim is waiting for, which is not its newest after --restore-at. Otherwise it

@@ -208,7 +208,7 @@ func (t *term) warningFor(contents *catalog.Contents, volume string) string {
 		name := entry.Volume.Repository
 		if entry.Damaged {
 			return fmt.Sprintf("the backups up to %s may not be restorable (%s), so new backups go to another repository; "+
-				"check the storage at --backup-to, and to delete the damaged backups, run: holt volume forget %s",
+				"check the storage at --backup-to, and once you no longer want to try any of them, run: holt volume forget %s",
 				entry.Backup.Taken.Format(time.RFC3339), contents.Repositories[name].Damage, catalog.VolumeOf(name))
 		}
 		for _, task := range tasks {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/backoff"
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/sleep"
@@ -109,6 +110,10 @@ func (t *term) requestedEntry(v fsm.View, claim *corev1.PersistentVolumeClaim, r
 	}
 	if isBlock(claim.Spec) != isBlock(entry.Volume.Spec) {
 		return catalog.Entry{}, errors.New("the backup has another volumeMode than the PVC; delete this PVC, and restore again")
+	}
+	class := volumeutil.Class(v, volumeutil.ClassName(claim))
+	if isBlock(claim.Spec) && class != nil && class.Provisioner == localvolume.Provisioner {
+		return catalog.Entry{}, fmt.Errorf("the storage class %s cannot hold a Block volume; delete this PVC, and restore into sized or replicated", class.Name)
 	}
 	return entry, nil
 }
@@ -210,11 +215,19 @@ func (t *term) restore(ctx context.Context, into target, entry catalog.Entry, in
 		Bytes: entry.Volume.Bytes, InPlace: inPlace}
 	_, err = job.run(volumebackup.RestorePath, request, progress)
 	if causeOf(err) == volumebackup.CauseRestic {
-		return fmt.Errorf("%w; if the backup is damaged, select another one from holt volume backups %s -n %s, "+
-			"and pass its ID to holt volume restore with --backup, plus --in-place if that PVC is to get the data",
-			err, entry.Volume.Claim, into.claim.Namespace)
+		return fmt.Errorf("%w; if the backup is damaged, %s", err, adviceForAnotherBackup(entry.Volume.Claim, into.claim))
 	}
 	return err
+}
+
+// adviceForAnotherBackup says how a claim can get another backup of the source claim. With --in-place, the data would go
+// into the source.
+func adviceForAnotherBackup(source string, into *corev1.PersistentVolumeClaim) string {
+	advice := fmt.Sprintf("select another one from holt volume backups %s -n %s, and ", source, into.Namespace)
+	if source == into.Name {
+		return advice + "pass its ID to holt volume restore with --in-place and --backup"
+	}
+	return advice + fmt.Sprintf("pass its ID to holt volume restore with --backup after you have deleted PVC %s", into.Name)
 }
 
 // finishRestore lets the claim's pods start. request is what the claim asked for when the restore began.

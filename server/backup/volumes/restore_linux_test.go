@@ -9,8 +9,10 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/holtapi/backupapi"
@@ -214,6 +216,29 @@ func TestARestoredVolumeIsRetainedOnlyIfTheOldOneWas(t *testing.T) {
 		isRetained := policy == corev1.PersistentVolumeReclaimRetain
 		if volumebackup.IsRestoring(w.claim(name)) || isRetained != (name == "retained") {
 			t.Errorf("%s: got the policy %q and the annotations %v", name, policy, w.claim(name).Annotations)
+		}
+	}
+}
+
+func TestABlockVolumeIsNotRestoredIntoTheClassLocal(t *testing.T) {
+	w := newWorld(t)
+	w.cluster.Create(&storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: "local"}, Provisioner: localvolume.Provisioner})
+	w.addClaim("a", "n1", nil)
+	backup := w.mustBackUp("a")
+	backup.Volumes[0].Spec.VolumeMode = new(corev1.PersistentVolumeBlock)
+	testkit.Must(t, w.store.Catalog.Add(t.Context(), &backup))
+	claim := &pvc{ObjectMeta: metav1.ObjectMeta{Name: "copy", Annotations: requestFor(backup).Annotations()}, Spec: backup.Volumes[0].Spec}
+	claim.Spec.StorageClassName = new("local")
+	w.cluster.Create(claim)
+	w.pass()
+	w.expectState("copy", volumebackup.Restoring, "cannot hold a Block volume")
+}
+
+func TestTheAdviceAfterAFailedRestoreSparesTheSource(t *testing.T) {
+	for into, want := range map[string]string{"data": "--in-place", "copy": "after you have deleted PVC copy"} {
+		advice := adviceForAnotherBackup("data", &pvc{ObjectMeta: metav1.ObjectMeta{Name: into}})
+		if !strings.Contains(advice, want) || into != "data" && strings.Contains(advice, "--in-place") {
+			t.Errorf("the advice for a restore into %s is: %s", into, advice)
 		}
 	}
 }
