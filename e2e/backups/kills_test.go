@@ -349,9 +349,21 @@ func (s *subject) killDuringRestoreInPlace(t *testing.T, backup recordedBackup, 
 	s.stopPod(t)
 	_, err := r.volume(within(t), args...)
 	testkit.Must(t, err)
+	s.awaitUnrecordedBackup(t) // the claim has gone back to an earlier backup
 	s.startPod(t)
 	s.change(t, "")
 	if s.content != backup.content {
 		t.Fatalf("after the second restore, the volume has:\n%swant:\n%s", s.content, backup.content)
 	}
+	s.checkBackups(t)
+}
+
+func (s *subject) awaitUnrecordedBackup(t *testing.T) {
+	testkit.Must(t, harness.AwaitCommand(within(t), "the leader has backed up "+s.claim, func(context.Context) error {
+		newest := s.rig.backupsFrom(t, "backups", s.claim)[0]
+		if _, isRecorded := s.backups[newest.ID]; isRecorded {
+			return fmt.Errorf("its newest backup is still %s", newest.ID)
+		}
+		return nil
+	}))
 }
