@@ -57,7 +57,7 @@ type clusterCache struct {
 	scratch    scratch  // of one decision at a time
 	attempt    attempt
 
-	// diskRoom and selected last for one round. selected has the nodes that the round has chosen for new disk images, by claim.
+	// diskRoom and selected last for one round. selected has the nodes that the round has chosen for new volumes, by claim.
 	diskRoom *volumeutil.Room
 	selected map[types.UID]string
 }

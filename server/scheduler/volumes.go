@@ -191,9 +191,9 @@ func (s *volumes) reserve(p *controllers.Plan, node *corev1.Node, asked *provisi
 		switch c := s.delayed[i]; {
 		case pv == nil:
 			asked.ask(p, c, node.Name)
+			s.selected[c.UID] = node.Name // the round's other pods do not see the claim's annotation yet
 			if order := s.orders[i]; order != nil {
 				order.Place(s.room(), node.Name)
-				s.selected[c.UID] = node.Name
 			}
 		case pv.Spec.ClaimRef == nil || pv.Spec.ClaimRef.UID == "":
 			next := pv.DeepCopy()

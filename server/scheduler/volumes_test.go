@@ -92,6 +92,22 @@ func TestAPodGoesWhereItsVolumesAre(t *testing.T) {
 	}
 }
 
+func TestPodsThatShareANewClaimGetAllTheirVolumesOnOneNode(t *testing.T) {
+	c, loops := volumeCluster(t)
+	for _, name := range []string{"x", "y", "z"} {
+		c.Create(claimOf(name, "local", corev1.ReadWriteOnce))
+	}
+	first := podUsing("first", "x", "y")
+	first.Spec.NodeSelector = map[string]string{corev1.LabelHostname: "b"}
+	c.Create(first, podUsing("second", "y", "z"))
+	c.Settle(nil, loops...)
+	for _, name := range []string{"first", "second"} {
+		if at := place(c, name); at != "b" {
+			t.Errorf("pod %s is at %q", name, at)
+		}
+	}
+}
+
 func TestAPodOfAnEphemeralVolumeIsPlaced(t *testing.T) {
 	c, loops := volumeCluster(t)
 	pod := ct.Pod("p", nil)
