@@ -270,7 +270,9 @@ func TestABackupThatHasVanishedIsTakenAgain(t *testing.T) {
 	w := newWorld(t)
 	w.addClaim("a", "n1", nil)
 	w.addClaim("b", "n1", nil)
-	w.mustBackUp("a")
+	older := w.mustBackUp("a")
+	older.Taken = older.Taken.Add(-time.Minute)
+	testkit.Must(t, w.store.Catalog.Add(t.Context(), &older))
 	w.mustBackUp("b")
 	olderCopy := w.takeFiles()
 	w.putFiles(olderCopy)
@@ -278,6 +280,7 @@ func TestABackupThatHasVanishedIsTakenAgain(t *testing.T) {
 	w.takeFiles()
 	w.putFiles(olderCopy)
 
+	w.beginTerm(w.Service) // a new leader has never seen the lost backup
 	testkit.Must(t, w.refresh(t.Context()))
 	w.publish(t.Context())
 	w.expectState("a", volumebackup.Failing, "has disappeared from the location")

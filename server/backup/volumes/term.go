@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/plaintext"
@@ -197,9 +199,11 @@ func (t *term) refresh(ctx context.Context) error {
 	if err == nil {
 		err = t.ensureMarker(ctx)
 	}
+	before := t.State.View()
 	if err == nil {
-		before := t.store.Catalog.Contents()
 		err = t.store.Catalog.Load(ctx)
+	}
+	if err == nil {
 		t.noteVanishedBackups(before)
 	}
 	if ctx.Err() != nil {
@@ -209,27 +213,33 @@ func (t *term) refresh(ctx context.Context) error {
 }
 
 // noteVanishedBackups reports the claims whose last good backup has left the catalog, and makes their next backup due. That
-// happens if somebody replaces the location's content with an older copy.
-func (t *term) noteVanishedBackups(before *catalog.Contents) {
+// happens if somebody replaces the location's content with an older copy. It goes by the claims' status, because that outlives
+// a leader, so before must be a view from before the catalog was loaded.
+func (t *term) noteVanishedBackups(before fsm.View) {
+	if !t.hasUsedLocation(before) {
+		return
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	contents := t.store.Catalog.Contents()
-	v := t.State.View()
-	for claim := range claimsIn(v, "") {
-		held, included := includedTarget(v, claim)
-		if !included {
-			continue
-		}
-		last, hadBackup := before.LastGood(held.pv.Name)
-		remaining := contents.Of(held.pv.Name)
-		if !hadBackup || len(remaining) > 0 && remaining[0].Backup.Sequence >= last.Backup.Sequence {
+	for claim := range claimsIn(before, "") {
+		held, included := includedTarget(before, claim)
+		lastGood := volumebackup.StatusOf(claim).LastGood
+		isAsNew := func(e catalog.Entry) bool { return !e.Backup.Taken.Before(lastGood) }
+		if !included || lastGood.IsZero() || slices.ContainsFunc(contents.Of(held.pv.Name), isAsNew) {
 			continue
 		}
 		message := fmt.Sprintf("the backup from %s has disappeared from the location, so a new one is being taken; check the storage at --backup-to",
-			last.Backup.Taken.Format(time.RFC3339))
-		t.Log.Warn("a backup has disappeared from the location", "namespace", claim.Namespace, "claim", claim.Name, "backup", last.Backup.ID)
+			lastGood.Format(time.RFC3339))
+		t.Log.Warn("a backup has disappeared from the location", "namespace", claim.Namespace, "claim", claim.Name, "taken", lastGood)
 		t.failures[goalOf(claim)] = failure{message: message}
 	}
+}
+
+// hasUsedLocation reports whether the cluster has written to this server's location.
+func (t *term) hasUsedLocation(v fsm.View) bool {
+	settings, _ := settingsIn(v)
+	return settings.Used && settings.Location == t.Address
 }
 
 // noteLocation records whether the location is usable, and returns the error that users get.
@@ -263,8 +273,7 @@ func (t *term) mayChangeLocation(ctx context.Context) error {
 
 // checkMarker fails with errMissing if the location is not the one that the cluster has been using.
 func (t *term) checkMarker(ctx context.Context) error {
-	settings, _ := settingsIn(t.State.View())
-	if !settings.Used || settings.Location != t.Address {
+	if !t.hasUsedLocation(t.State.View()) {
 		return nil
 	}
 	// The mount point of a missing disk looks empty. So do a directory that the servers do not share, and an object store that
