@@ -134,7 +134,7 @@ func printRestoredLocation(out io.Writer, restored server.RestoredLocation) erro
 			return other.Namespace == claim.Namespace && other.Name == claim.Name
 		}
 		if at := slices.IndexFunc(restored.Claims, isNamesake); at >= 0 {
-			command += " --backup " + claim.Backup + targetBeside(restored.Claims[at])
+			command += " --backup " + claim.Backup + targetBeside(claim, restored.Claims[at])
 		}
 		fmt.Fprintf(w, "  %s\t# %s\n", command, describeClaimBackup(claim))
 	}
@@ -145,8 +145,9 @@ func printRestoredLocation(out io.Writer, restored server.RestoredLocation) erro
 }
 
 // targetBeside returns the flag for a restore whose claim has the same name as one of the restored state.
-func targetBeside(namesake server.RestoredClaim) string {
-	if namesake.Outcome == server.ClaimLost || namesake.Outcome == server.ClaimUnprovisioned {
+func targetBeside(claim, namesake server.RestoredClaim) string {
+	lacksData := namesake.Outcome == server.ClaimLost || namesake.Outcome == server.ClaimUnprovisioned
+	if lacksData && !claim.OtherNamespace {
 		return " --in-place"
 	}
 	return " --to NEW-PVC"
@@ -164,6 +165,9 @@ func describeClaimBackup(claim server.RestoredClaim) string {
 	text := claim.Taken.Local().Format(time.RFC3339)
 	if claim.Dump {
 		text += " (the output of a backup command, which you have to load yourself)"
+	}
+	if claim.OtherNamespace {
+		text += " (from another namespace with the same name, so the data may belong to other people)"
 	}
 	if claim.Damaged {
 		text += " (its repository is damaged, so the restore may fail)"

@@ -43,11 +43,13 @@ func TestTheSummaryOfARestoreHasAStepForEachKindOfClaim(t *testing.T) {
 			{Namespace: "shop", Name: "cache", Outcome: server.ClaimLost},
 			{Namespace: "shop", Name: "new", Outcome: server.ClaimUnprovisioned},
 		},
-		Others: []server.RestoredClaim{{Namespace: "blog", Name: "uploads", Taken: taken}, {Namespace: "shop", Name: "db", Backup: "12ab"}},
+		Others: []server.RestoredClaim{{Namespace: "blog", Name: "uploads", Taken: taken}, {Namespace: "shop", Name: "db", Backup: "12ab"},
+			{Namespace: "shop", Name: "cache", Backup: "34cd", Taken: taken, OtherNamespace: true}},
 	}))
 	text := strings.Join(strings.Fields(out.String()), " ")
 	for _, want := range []string{"Warning: skipped a newer backup", "shop db " + taken.Format(time.RFC3339), "shop cache none", "once 3 nodes are Ready",
-		"holt volume import PVC", "volumes.holt.dev/incomplete-", "holt volume restore uploads -n blog #", "holt volume restore db -n shop --backup 12ab --to"} {
+		"holt volume import PVC", "volumes.holt.dev/incomplete-", "holt volume restore uploads -n blog #", "holt volume restore db -n shop --backup 12ab --to",
+		"--backup 34cd --to NEW-PVC # " + taken.Format(time.RFC3339) + " (from another namespace with the same name"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing from:\n%s", want, &out)
 		}

@@ -188,6 +188,14 @@ func TestARestoreCreatesAClaim(t *testing.T) {
 	}
 }
 
+func TestABackupFromAnEarlierNamespaceSaysSo(t *testing.T) {
+	backup := backupAt(9)
+	backup.Grant = "granted"
+	useLeader(t, listedClaim("data", volumebackup.Waiting, backup))
+	wantVolumeOutput(t, "backups data", true, "the backups up to 2026-03-01 09:00:00 are from an earlier namespace")
+	wantVolumeOutput(t, "restore data", true, "It is from an earlier namespace with the same name")
+}
+
 func TestTheStepsForADumpHaveTheAwaitedBackup(t *testing.T) {
 	dumps := []backupapi.Backup{backupAt(9), backupAt(7)}
 	for i := range dumps {
@@ -232,6 +240,8 @@ func TestABackupOfAllClaimsContinuesAfterAFailure(t *testing.T) {
 		t.Errorf("the operations were: %s", got)
 	}
 	wantVolumeOutput(t, "backup data -o json", true, `"id"`, `"b9"`)
+	l.updates["backup data"].Claims[1].Namespace = "blog"
+	wantVolumeOutput(t, "backup data", true, "shop/data b9", "blog/log b9")
 	wantVolumeOutput(t, "backups", true, "shop bad Failing - - - 0", "shop gone Deleted", "shop/bad: the node is full")
 }
 

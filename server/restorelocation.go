@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/backup"
@@ -60,6 +61,8 @@ type RestoredClaim struct {
 	Backup        string
 	Taken         time.Time
 	Dump, Damaged bool
+	// OtherNamespace says that the backup was taken in another namespace with the same name as the state's.
+	OtherNamespace bool
 }
 
 // ClaimOutcome is what a restore does with a PVC. Package totalloss explains the values.
@@ -134,7 +137,7 @@ func (request LocationRestore) restore(ctx context.Context, c Config, found Foun
 		}
 		done.Warnings = append(done.Warnings, unreadable...)
 		done.Created = header.Created
-		done.describe(plan)
+		done.describe(r.store.View(), plan)
 		r.origin = &restoreOrigin{Address: found.Address, Created: header.Created, Cluster: header.Cluster, Keys: request.Keys.IDs()}
 		changes, err := totalloss.Amend(r.kinds, r.store.View(), plan)
 		if err != nil {
@@ -174,7 +177,7 @@ func (request LocationRestore) checkKeys(ctx context.Context, store volumes.Stor
 	return unreadable, nil
 }
 
-func (r *RestoredLocation) describe(plan totalloss.Plan) {
+func (r *RestoredLocation) describe(state fsm.View, plan totalloss.Plan) {
 	withBackup := func(namespace, name string, outcome ClaimOutcome, entry catalog.Entry) RestoredClaim {
 		return RestoredClaim{Namespace: namespace, Name: name, Outcome: outcome,
 			Backup: entry.Backup.ID, Taken: entry.Backup.Taken, Dump: entry.Volume.Dump, Damaged: entry.Damaged}
@@ -186,7 +189,10 @@ func (r *RestoredLocation) describe(plan totalloss.Plan) {
 		}
 	}
 	for _, entry := range plan.Others {
-		r.Others = append(r.Others, withBackup(entry.Backup.Namespace, entry.Volume.Claim, ClaimRestored, entry))
+		other := withBackup(entry.Backup.Namespace, entry.Volume.Claim, ClaimRestored, entry)
+		namespace, exists := state.Get(fsm.Key{Resource: "namespaces", Name: other.Namespace})
+		other.OtherNamespace = exists && namespace.Value.GetUID() != entry.Backup.NamespaceUID
+		r.Others = append(r.Others, other)
 	}
 }
 

@@ -3,6 +3,7 @@ package volume
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"text/tabwriter"
 	"time"
@@ -53,7 +54,12 @@ func describeState(p volumebackup.Protection) string {
 func PrintBackups(out io.Writer, claims []backupapi.Claim, now time.Time) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "CLAIM\tBACKUP\tTAKEN\tFILES\tSIZE\tSENT\tPAUSE\tVERIFIED\tVOLUME")
+	spansNamespaces := slices.ContainsFunc(claims, func(claim backupapi.Claim) bool { return claim.Namespace != claims[0].Namespace })
 	for _, claim := range claims {
+		name := claim.Name
+		if spansNamespaces {
+			name = claim.Namespace + "/" + name
+		}
 		for _, b := range claim.Backups {
 			files := strconv.FormatInt(b.Files, 10)
 			pause := fmt.Sprintf("%.2fs", b.Pause.Seconds())
@@ -67,7 +73,7 @@ func PrintBackups(out io.Writer, claims []backupapi.Claim, now time.Time) error 
 			if b.Damaged {
 				verified = "DAMAGED"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", claim.Name, b.ID, formatTime(b.Taken), files, formatBytes(b.Bytes),
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", name, b.ID, formatTime(b.Taken), files, formatBytes(b.Bytes),
 				formatBytes(b.SentBytes), pause, verified, b.Volume)
 		}
 	}
@@ -77,11 +83,14 @@ func PrintBackups(out io.Writer, claims []backupapi.Claim, now time.Time) error 
 // BackupNotes returns a line for each thing that needs explaining about the claims.
 func BackupNotes(claims []backupapi.Claim) (lines []string) {
 	for _, claim := range claims {
+		subject := claim.Namespace + "/" + claim.Name + ": "
+		if at := slices.IndexFunc(claim.Backups, isFromEarlierNamespace); at >= 0 {
+			lines = append(lines, subject+"the backups up to "+formatTime(claim.Backups[at].Taken)+" are from an earlier namespace with the same name")
+		}
 		p := claim.Protection
 		if p == nil {
 			continue
 		}
-		subject := claim.Namespace + "/" + claim.Name + ": "
 		if p.Reason != "" {
 			lines = append(lines, subject+p.Reason)
 		}
@@ -91,6 +100,9 @@ func BackupNotes(claims []backupapi.Claim) (lines []string) {
 	}
 	return lines
 }
+
+// isFromEarlierNamespace goes by the grant, which only such a backup needs.
+func isFromEarlierNamespace(backup backupapi.Backup) bool { return backup.Grant != "" }
 
 // formatTime uses the local zone and a form that --at accepts.
 func formatTime(t time.Time) string { return t.Local().Format(time.DateTime) }

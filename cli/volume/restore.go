@@ -53,6 +53,9 @@ func (c Cluster) Restore(ctx context.Context, o Restore) (string, error) {
 	}
 	c.notef("Backup %s was taken at %s, and holds %s in %s.", backup.ID, formatTime(backup.Taken), formatBytes(backup.Bytes),
 		formatCount(backup.Files, "file"))
+	if isFromEarlierNamespace(backup) {
+		c.notef("It is from an earlier namespace with the same name. The users of the present namespace will get its data.")
+	}
 	if o.Selection == (Selection{}) {
 		c.noteNamesake(listed, backup)
 	}
