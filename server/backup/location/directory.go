@@ -17,6 +17,8 @@ import (
 const (
 	// diskReserve is the space that Put leaves free, in bytes, because the Raft log may be on the same disk.
 	diskReserve = 256 << 20
+	// A file of up to smallFile bytes may use half of the reserve, because deleting backups takes a few small writes first.
+	smallFile = 64 << 10
 	// spaceCheckBytes is how many bytes Put writes between two checks of the free space.
 	spaceCheckBytes = 16 << 20
 )
@@ -170,22 +172,27 @@ func (d directory) makeDir(dir string) error {
 
 // copy stops when the disk is nearly full, or ctx ends.
 func (d directory) copy(ctx context.Context, to io.Writer, from io.Reader) error {
+	// A large file is checked against the whole reserve right after its first bytes.
+	reserve := uint64(diskReserve / 2)
+	step := int64(smallFile + 1)
 	for ctx.Err() == nil {
 		free, _, err := datadir.Space(string(d))
 		if err != nil {
 			return d.explain(err)
 		}
-		if free < diskReserve {
+		if free < reserve {
 			return fmt.Errorf("the disk of %s is full (%d MiB are available, and %d MiB must stay free): free up space there",
 				string(d), free>>20, diskReserve>>20)
 		}
-		_, err = io.CopyN(to, from, spaceCheckBytes)
+		_, err = io.CopyN(to, from, step)
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
+		reserve = diskReserve
+		step = spaceCheckBytes
 	}
 	return ctx.Err()
 }
