@@ -95,15 +95,18 @@ func (t target) forAgent() volumebackup.Volume {
 // dueAt returns when the target's next backup is due, if the last attempt has not failed.
 func (t target) dueAt(contents *catalog.Contents, interval time.Duration, now time.Time) time.Time {
 	entries := contents.Of(t.pv.Name)
+	restored := volumebackup.LastRestore(t.claim)
 	if len(entries) == 0 {
 		created := t.pv.CreationTimestamp.Time
-		if created.After(now.Add(clockStep)) {
+		// A restore under another name is often only looked at and deleted again, and its last backup would stay forever.
+		origin, _ := contents.Find(restored.Backup, restored.Volume)
+		replacesOrigin := restored.Backup != "" && origin.Volume.Claim == t.claim.Name
+		if replacesOrigin || created.After(now.Add(clockStep)) {
 			return time.Time{}
 		}
 		return created.Add(volumebackup.FirstDelay(interval))
 	}
 	last := entries[0]
-	restored := volumebackup.LastRestore(t.claim)
 	switch {
 	case last.Volume.ClaimUID != t.claim.UID, last.Backup.Taken.After(now.Add(clockStep)):
 		return time.Time{} // another claim has adopted the volume, or the clock was set back

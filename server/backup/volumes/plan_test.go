@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/server/backup/volumes/catalog"
 
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -50,6 +51,15 @@ func TestWhenABackupIsDue(t *testing.T) {
 		volume.claim.Annotations = map[string]string{volumebackup.RestoredAnnotation: restored.Encode()}
 		if due := volume.dueAt(history, 6*time.Hour, now); due.After(now) == test.isDue {
 			t.Errorf("after the restore of %s, the next backup is due at %s", name, due)
+		}
+	}
+	origin := catalog.Backup{ID: "origin", Volumes: []catalog.Volume{{Name: "lost", Claim: "data"}}}
+	restored := volumebackup.Restored{Restore: volumebackup.Restore{Backup: origin.ID, Volume: "lost"}}
+	volume.claim.Annotations[volumebackup.RestoredAnnotation] = restored.Encode()
+	for name, isDue := range map[string]bool{"data": true, "copy": false} {
+		volume.claim.Name = name
+		if due := volume.dueAt(catalog.NewContents(map[string]catalog.Backup{origin.ID: origin}, nil), 6*time.Hour, now); due.After(now) == isDue {
+			t.Errorf("after a restore of PVC data into %s, the first backup is due at %s", name, due)
 		}
 	}
 	volume.claim.UID = "another claim"

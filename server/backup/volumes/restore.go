@@ -198,6 +198,10 @@ func (t *term) restore(ctx context.Context, into target, entry catalog.Entry, in
 		return err
 	}
 	defer release()
+	if volumeutil.Node(t.State.View(), into.node) == nil {
+		return fmt.Errorf("no node has an up-to-date copy of the volume; if its node is gone for good, run kubectl delete pvc %s -n %s, "+
+			"and then holt volume restore %s -n %[2]s without --in-place", into.claim.Name, into.claim.Namespace, entry.Volume.Claim)
+	}
 	job, err := t.newJob(ctx, into)
 	if err != nil {
 		return err

@@ -242,3 +242,12 @@ func TestTheAdviceAfterAFailedRestoreSparesTheSource(t *testing.T) {
 		}
 	}
 }
+
+func TestARestoreOntoALostNodeLeadsToANewClaim(t *testing.T) {
+	w := newWorld(t)
+	w.addClaim("a", "n1", nil)
+	backup := w.mustBackUp("a")
+	w.addClaim("copy", "gone", requestFor(backup).Annotations())
+	w.pass()
+	w.expectState("copy", volumebackup.Restoring, "kubectl delete pvc copy -n default, and then holt volume restore a -n default")
+}

@@ -112,6 +112,7 @@ func TestWhichBackupAClaimGets(t *testing.T) {
 func TestAClaimWithABackupIsPendingAgain(t *testing.T) {
 	old := bound("db", "sized")
 	old.Annotations["team"] = "shop"
+	old.Annotations[volumebackup.StatusAnnotation] = volumebackup.Status{Claim: old.UID, Problem: "the node is gone"}.Encode()
 	old.Annotations[volumedata.DataOnNodeAnnotation] = "a"
 	old.Spec.DataSource = &corev1.TypedLocalObjectReference{Kind: "PersistentVolumeClaim", Name: "origin"}
 	pv := csi("db", copies.Driver)

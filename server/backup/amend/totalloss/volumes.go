@@ -96,6 +96,7 @@ func asCreated(old *copies.VolumeCopies) *copies.VolumeCopies {
 func (a *amendment) restoring(claim Claim, oldNodes int) *corev1.PersistentVolumeClaim {
 	next := claim.DeepCopy()
 	forgetBinding(next)
+	delete(next.Annotations, volumebackup.StatusAnnotation) // its problems are those of the old machines
 	next.Spec.DataSource = nil
 	next.Spec.DataSourceRef = nil
 	next.Spec.Selector = nil
