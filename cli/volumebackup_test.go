@@ -188,12 +188,14 @@ func TestARestoreCreatesAClaim(t *testing.T) {
 	}
 }
 
-func TestABackupFromAnEarlierNamespaceSaysSo(t *testing.T) {
-	backup := backupAt(9)
-	backup.Grant = "granted"
-	useLeader(t, listedClaim("data", volumebackup.Waiting, backup))
-	wantVolumeOutput(t, "backups data", true, "the backups up to 2026-03-01 09:00:00 are from an earlier namespace")
-	wantVolumeOutput(t, "restore data", true, "It is from an earlier namespace with the same name")
+func TestABackupFromAnotherNamespaceMustBeNamed(t *testing.T) {
+	foreign := backupAt(9)
+	foreign.Grant = "granted"
+	useLeader(t, listedClaim("data", volumebackup.Protected, foreign, backupAt(7)), listedClaim("new", volumebackup.Waiting, foreign))
+	wantVolumeOutput(t, "backups data", true, "the backups of volume pvc-1 are from another namespace")
+	wantVolumeOutput(t, "restore data", true, "Backup b7 was taken", "To use it anyway, pass --backup b9")
+	wantVolumeOutput(t, "restore new", false, "no matching backup from the present namespace", "pass --backup b9")
+	wantVolumeOutput(t, "restore new --backup b9", true, "The users of the present namespace will get its data")
 }
 
 func TestTheStepsForADumpHaveTheAwaitedBackup(t *testing.T) {

@@ -130,6 +130,7 @@ func (c Cluster) choose(ctx context.Context, namespace, name string, s Selection
 	claim := listed[0]
 	list := fmt.Sprintf("holt volume backups %s -n %s", name, namespace)
 	hasSkipped := false
+	hasForeign := false
 	for _, backup := range claim.Backups {
 		// The list shows whole seconds, and a time that is copied from it must select that backup.
 		isTooLate := !s.At.IsZero() && backup.Taken.Truncate(time.Second).After(s.At)
@@ -137,6 +138,11 @@ func (c Cluster) choose(ctx context.Context, namespace, name string, s Selection
 		case s.ID == backup.ID:
 			return claim, backup, nil
 		case s.ID != "" || isTooLate:
+		case isFromOtherNamespace(backup) && hasForeign:
+		case isFromOtherNamespace(backup):
+			hasForeign = true
+			c.notef("Skipping the backup from %s, which is from another namespace with the same name. To use it anyway, pass --backup %s.",
+				formatTime(backup.Taken), backup.ID)
 		case backup.Damaged:
 			hasSkipped = true
 			c.notef("Skipping the backup from %s, which may be damaged. To try it anyway, pass --backup %s.", formatTime(backup.Taken), backup.ID)
@@ -152,6 +158,8 @@ func (c Cluster) choose(ctx context.Context, namespace, name string, s Selection
 		problem = fmt.Sprintf("has no backup %q", s.ID)
 	case hasSkipped:
 		problem = "has no matching backup that is intact"
+	case hasForeign:
+		problem = "has no matching backup from the present namespace"
 	default:
 		oldest := claim.Backups[len(claim.Backups)-1]
 		problem = fmt.Sprintf("has no backup from %s or before, because its oldest is from %s", formatTime(s.At), formatTime(oldest.Taken))

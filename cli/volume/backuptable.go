@@ -84,8 +84,8 @@ func PrintBackups(out io.Writer, claims []backupapi.Claim, now time.Time) error 
 func BackupNotes(claims []backupapi.Claim) (lines []string) {
 	for _, claim := range claims {
 		subject := claim.Namespace + "/" + claim.Name + ": "
-		if at := slices.IndexFunc(claim.Backups, isFromEarlierNamespace); at >= 0 {
-			lines = append(lines, subject+"the backups up to "+formatTime(claim.Backups[at].Taken)+" are from an earlier namespace with the same name")
+		if at := slices.IndexFunc(claim.Backups, isFromOtherNamespace); at >= 0 {
+			lines = append(lines, subject+"the backups of volume "+claim.Backups[at].Volume+" are from another namespace with the same name")
 		}
 		p := claim.Protection
 		if p == nil {
@@ -101,8 +101,8 @@ func BackupNotes(claims []backupapi.Claim) (lines []string) {
 	return lines
 }
 
-// isFromEarlierNamespace goes by the grant, which only such a backup needs.
-func isFromEarlierNamespace(backup backupapi.Backup) bool { return backup.Grant != "" }
+// isFromOtherNamespace goes by the grant, which only such a backup needs.
+func isFromOtherNamespace(backup backupapi.Backup) bool { return backup.Grant != "" }
 
 // formatTime uses the local zone and a form that --at accepts.
 func formatTime(t time.Time) string { return t.Local().Format(time.DateTime) }

@@ -53,8 +53,8 @@ func (c Cluster) Restore(ctx context.Context, o Restore) (string, error) {
 	}
 	c.notef("Backup %s was taken at %s, and holds %s in %s.", backup.ID, formatTime(backup.Taken), formatBytes(backup.Bytes),
 		formatCount(backup.Files, "file"))
-	if isFromEarlierNamespace(backup) {
-		c.notef("It is from an earlier namespace with the same name. The users of the present namespace will get its data.")
+	if isFromOtherNamespace(backup) {
+		c.notef("It is from another namespace with the same name. The users of the present namespace will get its data.")
 	}
 	if o.Selection == (Selection{}) {
 		c.noteNamesake(listed, backup)
@@ -76,7 +76,9 @@ func (c Cluster) Restore(ctx context.Context, o Restore) (string, error) {
 // noteNamesake points to the backups of another volume under the claim's name. A claim that was deleted by mistake is often
 // created again, and then its newest backup is of an empty volume. After a recovery, the present claim can be the older one.
 func (c Cluster) noteNamesake(listed backupapi.Claim, chosen backupapi.Backup) {
-	at := slices.IndexFunc(listed.Backups, func(b backupapi.Backup) bool { return b.Volume != chosen.Volume && b.Taken.Before(chosen.Taken) })
+	at := slices.IndexFunc(listed.Backups, func(b backupapi.Backup) bool {
+		return b.Volume != chosen.Volume && b.Taken.Before(chosen.Taken) && !isFromOtherNamespace(b)
+	})
 	if at < 0 {
 		return
 	}
