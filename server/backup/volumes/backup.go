@@ -306,6 +306,7 @@ func (t *term) describe(members group, sessions map[string]*nodeSession, result 
 			ClaimUID:   member.claim.UID,
 			Spec:       specFor(member.claim),
 			Retain:     member.pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain,
+			Restored:   volumebackup.LastRestore(member.claim).Backup != "",
 			Repository: session.repository,
 			Snapshot:   saved.Snapshot,
 			Dump:       saved.Dump,

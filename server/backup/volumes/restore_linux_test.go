@@ -61,6 +61,9 @@ func TestAClaimIsNotBackedUpUntilItIsRestored(t *testing.T) {
 		t.Errorf("the claim was restored from %+v, want %+v", from, requestFor(second))
 	}
 	w.expectState("copy", volumebackup.Protected, "")
+	if copied, _ := w.contents().LastGood("copy"); !copied.Volume.Restored || first.Volumes[0].Restored {
+		t.Errorf("the catalog has %+v for the restored claim, and %+v for its source", copied.Volume, first.Volumes[0])
+	}
 }
 
 func TestDeletingTheClaimCancelsItsRestore(t *testing.T) {

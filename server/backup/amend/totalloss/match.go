@@ -79,16 +79,18 @@ type matcher struct {
 	view     fsm.View
 	byVolume map[string][]catalog.Entry
 	byClaim  map[types.UID][]catalog.Entry
+	// successors has the backups of restored claims that are newer than the state, by the claim's name.
+	successors map[types.NamespacedName][]catalog.Entry
 }
 
 // Match chooses a backup for each claim of the state.
 func Match(view fsm.View, sources Sources) Plan {
-	m := matcher{Sources: sources, view: view, byVolume: map[string][]catalog.Entry{}, byClaim: map[types.UID][]catalog.Entry{}}
+	m := matcher{Sources: sources, view: view, byVolume: map[string][]catalog.Entry{}, byClaim: map[types.UID][]catalog.Entry{},
+		successors: map[types.NamespacedName][]catalog.Entry{}}
 	for _, volume := range sources.Catalog.Volumes() {
 		for _, entry := range sources.Catalog.Of(volume) {
 			if sources.At.IsZero() || !entry.Backup.Taken.After(sources.At) {
-				m.byVolume[volume] = append(m.byVolume[volume], entry)
-				m.byClaim[entry.Volume.ClaimUID] = append(m.byClaim[entry.Volume.ClaimUID], entry)
+				m.add(entry)
 			}
 		}
 	}
@@ -103,6 +105,15 @@ func Match(view fsm.View, sources Sources) Plan {
 	}
 	plan.Others = m.others(plan.Claims)
 	return plan
+}
+
+func (m matcher) add(entry catalog.Entry) {
+	m.byVolume[entry.Volume.Name] = append(m.byVolume[entry.Volume.Name], entry)
+	m.byClaim[entry.Volume.ClaimUID] = append(m.byClaim[entry.Volume.ClaimUID], entry)
+	if entry.Volume.Restored && entry.Backup.Taken.After(m.Saved) {
+		name := types.NamespacedName{Namespace: entry.Backup.Namespace, Name: entry.Volume.Claim}
+		m.successors[name] = append(m.successors[name], entry)
+	}
 }
 
 func (m matcher) match(c *corev1.PersistentVolumeClaim) Claim {
@@ -142,9 +153,13 @@ func (m matcher) match(c *corev1.PersistentVolumeClaim) Claim {
 
 // ownBackup returns the best backup of the claim's volume, or of any other volume that the claim has had. It ignores a backup
 // from another namespace, which has adopted the volume and may have put its own data there.
+//
+// A later claim of the same name counts only if it was restored. Otherwise it may be the empty one that a StatefulSet creates
+// after a deletion by mistake.
 func (m matcher) ownBackup(c *corev1.PersistentVolumeClaim) (catalog.Entry, bool) {
 	namespace, exists := m.view.Get(fsm.Key{Resource: "namespaces", Name: c.Namespace})
-	candidates := slices.Concat(m.byVolume[volumeutil.VolumeName(c)], m.byClaim[c.UID])
+	successors := m.successors[types.NamespacedName{Namespace: c.Namespace, Name: c.Name}]
+	candidates := slices.Concat(m.byVolume[volumeutil.VolumeName(c)], m.byClaim[c.UID], successors)
 	candidates = slices.DeleteFunc(candidates, func(e catalog.Entry) bool {
 		return !exists || e.Backup.NamespaceUID != namespace.Value.GetUID()
 	})

@@ -60,6 +60,11 @@ func TestWhichBackupAClaimGets(t *testing.T) {
 		b.Volumes[0].ClaimUID = "again"
 		return b
 	}
+	restoredAgain := func(hour int) catalog.Backup {
+		b := recreated(hour)
+		b.Volumes[0].Restored = true
+		return b
+	}
 	own := func(hour int) catalog.Backup { return backup(hour, "pvc-db", "db") }
 	db := state{bound("db", "local"), local("db")}
 	for _, test := range []struct {
@@ -92,6 +97,8 @@ func TestWhichBackupAClaimGets(t *testing.T) {
 		{"a copy of a restored claim's manifest", restoredAs("original"), backups{source}, 0, "db=lost +source=1"},
 		{"a claim that the state lacks", nil, backups{own(2), own(7)}, 0, "+db=7"},
 		{"a claim that was created again", db, backups{own(2), recreated(7)}, 0, "db=2 +db=7"},
+		{"a claim that was restored under its name", db, backups{own(2), restoredAgain(7)}, 0, "db=7"},
+		{"a restored claim that the state's has replaced", db, backups{own(2), restoredAgain(3)}, 0, "db=2 +db=3"},
 		{"an earlier claim of the same name", db, backups{own(2), recreated(1)}, 0, "db=2"},
 	} {
 		_, plan := restore(t, test.state, test.backups, test.at)

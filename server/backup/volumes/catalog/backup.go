@@ -46,7 +46,9 @@ type Volume struct {
 	// Spec has the class, size and modes of the claim, so that it can be created again.
 	Spec corev1.PersistentVolumeClaimSpec `json:"spec"`
 	// Retain says that the volume had the reclaim policy Retain.
-	Retain     bool   `json:"retain,omitempty"`
+	Retain bool `json:"retain,omitempty"`
+	// Restored says that the claim had been filled from a backup.
+	Restored   bool   `json:"restored,omitempty"`
 	Repository string `json:"repository"`
 	Snapshot   string `json:"snapshot"`
 	// Dump says that the snapshot holds the output of a command, and not the volume's files.
