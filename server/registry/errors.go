@@ -3,13 +3,18 @@ package registry
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/server/registry/blobs"
 	"github.com/holt-project/holt/server/registry/replica"
 )
+
+// discardTimeout is how long the body of a rejected request is read.
+const discardTimeout = 5 * time.Second
 
 // ociError is an error in the format of the OCI distribution specification.
 type ociError struct {
@@ -58,4 +63,17 @@ func (c *call) fail(err error) {
 	response := asOCIError(err)
 	c.w.Header().Del(headerDigest)
 	_ = c.json(response.status, "application/json", map[string]any{"errors": []*ociError{response}}) // never fails
+}
+
+// discardBody sends the response, and reads the rest of an upload until the client has noticed. If the client has asked for
+// "Connection: close", net/http would close the connection with unread data, and the client would only see a reset.
+func (c *call) discardBody() {
+	if c.ProtoMajor != 1 || c.ContentLength == 0 {
+		return
+	}
+	// After any error, the client is gone or has had its time.
+	control := http.NewResponseController(c.w)
+	if control.Flush() == nil && control.SetReadDeadline(time.Now().Add(discardTimeout)) == nil {
+		_, _ = io.Copy(io.Discard, c.Body)
+	}
 }

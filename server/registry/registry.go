@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -58,6 +59,7 @@ func (g *Registry) Serve(w http.ResponseWriter, r *http.Request, user auth.User)
 	c := &call{Request: r, w: w, user: user}
 	if err := g.serve(c); err != nil {
 		c.fail(err)
+		c.discardBody()
 	}
 }
 
@@ -88,9 +90,15 @@ func (c *call) location(rest string) string { return images.Path + c.ref.Reposit
 
 // json writes a response. It always returns nil, so that a handler can end with it.
 func (c *call) json(status int, mediaType string, v any) error {
+	body, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	body = append(body, '\n')
 	c.w.Header().Set("Content-Type", mediaType)
+	c.w.Header().Set("Content-Length", strconv.Itoa(len(body))) // so that the response is complete before the handler returns
 	c.w.WriteHeader(status)
-	_ = json.NewEncoder(c.w).Encode(v) // fails only if the client has left
+	_, _ = c.w.Write(body) // fails only if the client has left
 	return nil
 }
 

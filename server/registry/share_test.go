@@ -1,9 +1,12 @@
 package registry
 
 import (
+	"bufio"
 	"bytes"
 	"context"
+	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -83,4 +86,29 @@ func TestANamespaceLeavesRoomForTheImagesOfAnother(t *testing.T) {
 		time.Sleep(blobs.Lease) // the first blob is unused, so it makes room
 		r.push("greedy", 100, http.StatusCreated, "")
 	})
+}
+
+// A connection that is closed with unread data is reset, and the client then reports that instead of the response.
+func TestARejectedUploadIsNotReset(t *testing.T) {
+	r := newSharedRegistry(t, "shop")
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		r.Serve(w, request, auth.User{Name: "u"})
+	}))
+	defer server.Close()
+	conn, err := net.Dial("tcp", server.Listener.Addr().String())
+	testkit.Must(t, err)
+	defer conn.Close()
+
+	const size = 20 << 20
+	_, err = fmt.Fprintf(conn, "POST %sshop/app/blobs/uploads/?digest=%s HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: %d\r\n\r\n",
+		images.Path, digest.FromString("any"), size)
+	testkit.Must(t, err)
+	_, err = conn.Write(make([]byte, size))
+	testkit.Must(t, err)
+	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	testkit.Must(t, err)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusInsufficientStorage {
+		t.Errorf("got %s", response.Status)
+	}
 }
