@@ -3,7 +3,6 @@ package compose
 import (
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -50,7 +49,7 @@ func (s *service) bindHostPath(at key, v types.ServiceVolumeConfig) {
 	dir := nodePath(v)
 	allowed := s.t.hostPaths[dir]
 	allowed.isUsed = true
-	node := s.pinnedNode()
+	node := s.w.node
 	switch {
 	case allowed.node == "" && node == "" && s.Deploy.Mode != "global":
 		at.reject("%s is on one node, but the service may run on any: pass --host-path NODE:%[1]s, "+
@@ -63,15 +62,4 @@ func (s *service) bindHostPath(at key, v types.ServiceVolumeConfig) {
 	s.writesHostPath = s.writesHostPath || !v.ReadOnly
 	source := &corev1.HostPathVolumeSource{Path: dir, Type: new(corev1.HostPathDirectory)}
 	s.mount(at, corev1.VolumeSource{HostPath: source}, corev1.VolumeMount{MountPath: v.Target, ReadOnly: v.ReadOnly})
-}
-
-// pinnedNode returns the node that the service's constraints name, or "".
-func (s *service) pinnedNode() string {
-	at := slices.IndexFunc(s.nodeRequirements, func(r corev1.NodeSelectorRequirement) bool {
-		return r.Key == corev1.LabelHostname && r.Operator == corev1.NodeSelectorOpIn
-	})
-	if at < 0 {
-		return ""
-	}
-	return s.nodeRequirements[at].Values[0]
 }

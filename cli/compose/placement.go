@@ -25,10 +25,23 @@ func (s *service) placement() {
 
 func (s *service) requireNode(r corev1.NodeSelectorRequirement) {
 	s.nodeRequirements = append(s.nodeRequirements, r)
-	s.w.node = s.pinnedNode()
 	terms := []corev1.NodeSelectorTerm{{MatchExpressions: s.nodeRequirements}}
 	s.pod.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
 		RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{NodeSelectorTerms: terms}}}
+	s.w.node = PinnedNode(s.pod)
+}
+
+// PinnedNode returns the node to which the pods of a translated service are pinned, or "".
+func PinnedNode(pod *corev1.PodSpec) string {
+	affinity := valueOf(valueOf(pod.Affinity).NodeAffinity)
+	for _, term := range valueOf(affinity.RequiredDuringSchedulingIgnoredDuringExecution).NodeSelectorTerms {
+		for _, r := range term.MatchExpressions {
+			if r.Key == corev1.LabelHostname && r.Operator == corev1.NodeSelectorOpIn && len(r.Values) == 1 {
+				return r.Values[0]
+			}
+		}
+	}
+	return ""
 }
 
 func architecture(name string) string {

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,7 +23,7 @@ import (
 // outdatedProxy is a proxy with pods that are older than a pod of one of its backends.
 type outdatedProxy struct {
 	live object
-	pods []object
+	pods []*corev1.Pod
 	// readyCount is the number of its ready pods, including those that are not outdated.
 	readyCount int
 	// stopped names the backends that are stopped. nginx does not start while one of its backends has no address.
@@ -62,7 +63,11 @@ func (r *run) refreshProxies(ctx context.Context, stage []object) error {
 // it recreates those instead.
 func (r *run) restartProxy(ctx context.Context, proxy outdatedProxy) error {
 	name := apply.Name(proxy.live)
-	if len(r.unkeptVolumes(ctx, replacement{live: proxy.live})) > 0 {
+	unkept, err := r.unkeptVolumes(ctx, replacement{live: proxy.live})
+	if err != nil && !errors.Is(err, errOldServer) {
+		r.warnOfUnreadImage(proxy.live, err)
+	}
+	if len(unkept) > 0 {
 		return fmt.Errorf("%s must restart to find its backends, but that would delete the data in a VOLUME of its image: run holt deploy", name)
 	}
 	if len(proxy.stopped) > 0 && !rolledOut(proxy.live) {
@@ -86,7 +91,9 @@ func (r *run) restartProxy(ctx context.Context, proxy outdatedProxy) error {
 // recreatePods deletes a proxy's outdated pods, and waits until their ReplicaSet has brought them back.
 func (r *run) recreatePods(ctx context.Context, proxy outdatedProxy) error {
 	for _, pod := range proxy.pods {
-		if err := r.cluster.Delete(ctx, pod, metav1.DeletePropagationBackground); err != nil {
+		u := newObject(podKind, pod.Namespace, pod.Name)
+		u.SetUID(pod.UID)
+		if err := r.cluster.Delete(ctx, u, metav1.DeletePropagationBackground); err != nil {
 			return err
 		}
 	}
@@ -101,16 +108,12 @@ func (r *run) recreatePods(ctx context.Context, proxy outdatedProxy) error {
 }
 
 // readyPods returns the ready pods of the Compose services, by workload.
-func (r *run) readyPods(ctx context.Context) (map[string][]object, error) {
-	pods, err := r.cluster.List(ctx, podKind, compose.ServiceLabel, r.record.namespace)
-	ready := map[string][]object{}
-	for _, u := range pods {
-		if pod := typed[corev1.Pod](u.Object); podutil.Active(pod) && podutil.Ready(pod) {
-			workload := pod.Labels[compose.ServiceLabel]
-			ready[workload] = append(ready[workload], u)
-		}
+func (r *run) readyPods(ctx context.Context) (map[string][]*corev1.Pod, error) {
+	pods, err := r.activePods(ctx, r.record.namespace, compose.ServiceLabel)
+	for workload, active := range pods {
+		pods[workload] = slices.DeleteFunc(active, func(pod *corev1.Pod) bool { return !podutil.Ready(pod) })
 	}
-	return ready, err
+	return pods, err
 }
 
 // asInFiles returns the version of a live object that this run applies, or else the live one.
@@ -148,7 +151,7 @@ func (r *run) outdatedProxies(ctx context.Context) (outdated []outdatedProxy, er
 			}
 		}
 		serving := ready[proxy.GetName()]
-		older := slices.DeleteFunc(slices.Clone(serving), func(pod object) bool { return !newest.After(pod.GetCreationTimestamp().Time) })
+		older := slices.DeleteFunc(slices.Clone(serving), func(pod *corev1.Pod) bool { return !newest.After(pod.GetCreationTimestamp().Time) })
 		if len(older) > 0 {
 			outdated = append(outdated, outdatedProxy{live: proxy, pods: older, readyCount: len(serving), stopped: stoppedAmong(workloads, backends)})
 		}
@@ -172,7 +175,7 @@ func (r *run) backendsOf(live object, workloads []object) (names []string) {
 	if !isInFiles {
 		list = live.GetAnnotations()[compose.BackendsAnnotation]
 	}
-	if isInFiles || live.GetAnnotations()[compose.StageAnnotation] != "" {
+	if isInFiles || !predatesStages(live) {
 		return strings.FieldsFunc(list, func(c rune) bool { return c == ',' })
 	}
 	for _, other := range workloads {

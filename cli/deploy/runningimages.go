@@ -38,7 +38,7 @@ func (r *run) activePods(ctx context.Context, namespace, selector string) (map[s
 func (r *run) volumesOf(ctx context.Context, pods []*corev1.Pod) ([]string, error) {
 	volumes := sets.New[string]()
 	asked := sets.New[string]()
-	var failures []error
+	var firstErr error
 	for _, pod := range pods {
 		main := pod.Spec.Containers[0]
 		at := slices.IndexFunc(pod.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool { return s.Name == main.Name && s.ImageID != "" })
@@ -53,9 +53,15 @@ func (r *run) volumesOf(ctx context.Context, pods []*corev1.Pod) ([]string, erro
 		}
 		settings, err := r.lookUpImage(ctx, q)
 		volumes.Insert(settings.Volumes...)
-		failures = append(failures, err)
+		if firstErr == nil {
+			firstErr = err
+		}
 	}
-	return sets.List(volumes), errors.Join(failures...)
+	return sets.List(volumes), firstErr
+}
+
+func (r *run) warnOfUnreadImage(live object, err error) {
+	r.say("Warning: Holt cannot tell whether %s has data in a VOLUME without a PVC, because its image cannot be read: %v", apply.Name(live), err)
 }
 
 // checkPlannedVolumes fails if a service runs an image with a VOLUME that the plan did not know, and that therefore has no PVC.
@@ -72,7 +78,11 @@ func (r *run) checkPlannedVolumes(ctx context.Context) error {
 		if live == nil {
 			continue
 		}
-		for _, dir := range r.unkeptVolumes(ctx, replacement{live: live}) {
+		unkept, err := r.unkeptVolumes(ctx, replacement{live: live})
+		if err != nil && !errors.Is(err, errOldServer) { // the plan has warned about an old server
+			r.warnOfUnreadImage(live, err)
+		}
+		for _, dir := range unkept {
 			if !slices.Contains(planned, dir) {
 				return fmt.Errorf("%s is running, but would lose the data in %s, because its node's version of the image has a VOLUME there "+
 					"that the plan did not see: deploy again with --discard-image-volumes before you use it", apply.Name(u), dir)

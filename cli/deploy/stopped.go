@@ -33,11 +33,14 @@ func isStopped(live object) bool {
 	return isMarked
 }
 
-// isComposeService also recognizes the Deployments of v0.3.0, which have no stage.
+// predatesStages reports whether the workload of a Compose service was deployed by v0.3.0, which recorded no stages.
+func predatesStages(u object) bool { return u.GetAnnotations()[compose.StageAnnotation] == "" }
+
+// isComposeService also recognizes the Deployments of v0.3.0.
 func isComposeService(u object) bool {
 	containers := mapsIn(podSpec(u)["containers"])
 	hasOwnLabel := u.GetLabels()[compose.ServiceLabel] == u.GetName() && len(containers) == 1 && containers[0]["name"] == u.GetName()
-	return u.GetAnnotations()[compose.StageAnnotation] != "" || hasOwnLabel && podSpec(u)["enableServiceLinks"] == false
+	return !predatesStages(u) || hasOwnLabel && podSpec(u)["enableServiceLinks"] == false
 }
 
 // stopPatch returns the merge patch that stops a workload.

@@ -49,6 +49,7 @@ func readStorage(ctx context.Context, api *client.Client, namespace string) (com
 // checkVolumes points out the data that a workload would no longer see, and asks before any is deleted.
 func (r *run) checkVolumes(ctx context.Context) error {
 	r.warnOfUnmountedClaims()
+	r.warnOfLeftHostPaths()
 	replacements := withoutSuccessors(r.toPrune())
 	for _, u := range r.objects() {
 		live := r.live[keyOf(u)]
@@ -77,27 +78,36 @@ func withoutSuccessors(workloads []object) (all []replacement) {
 func (r *run) confirmDiscard(ctx context.Context, replacements []replacement) error {
 	var atRisk []string
 	for _, change := range replacements {
-		for _, dir := range r.unkeptVolumes(ctx, change) {
-			atRisk = append(atRisk, apply.Name(change.live))
+		unkept, err := r.unkeptVolumes(ctx, change)
+		for _, dir := range unkept {
 			r.printRescue(change, dir)
+		}
+		if err != nil {
+			r.warnOfUnreadImage(change.live, err)
+		}
+		// Later versions give each VOLUME a PVC. An old server can read no image at all, and must stay usable without the flag.
+		isUnknownRisk := err != nil && !errors.Is(err, errOldServer) && predatesStages(change.live)
+		if len(unkept) > 0 || isUnknownRisk {
+			atRisk = append(atRisk, apply.Name(change.live))
 		}
 	}
 	switch {
 	case len(atRisk) == 0 || r.DryRun:
 		return nil
 	case r.ConfirmDiscard == nil:
-		return errors.New("this would delete data of " + strings.Join(slices.Compact(atRisk), ", ") +
+		return errors.New("this may delete data of " + strings.Join(atRisk, ", ") +
 			", so nothing was changed: save the data if you need it, and then add --discard-image-volumes")
 	}
 	return r.ConfirmDiscard()
 }
 
 // unkeptVolumes returns the VOLUMEs of a running Compose service that have no mount, unless the user knows that their data is lost.
-func (r *run) unkeptVolumes(ctx context.Context, change replacement) []string {
+// With an error, the list may be incomplete.
+func (r *run) unkeptVolumes(ctx context.Context, change replacement) ([]string, error) {
 	live := change.live
 	hasPods := statusCount(live, "replicas")+statusCount(live, "currentNumberScheduled") > 0
-	if !is(live, deploymentKind, daemonSetKind) || !isComposeService(live) || !hasPods {
-		return nil
+	if !is(live, deploymentKind, daemonSetKind) || !isComposeService(live) || !hasPods || acceptsDiscard(change.next) {
+		return nil, nil
 	}
 	var volumes []string
 	pods, err := r.activePods(ctx, live.GetNamespace(), selectorOf(live))
@@ -111,11 +121,18 @@ func (r *run) unkeptVolumes(ctx context.Context, change replacement) []string {
 			}
 		}
 	}
-	discards := func(u object) bool { return u != nil && u.GetAnnotations()[compose.DiscardsAnnotation] != "" }
-	return slices.DeleteFunc(volumes, func(dir string) bool {
-		isAccepted := discards(change.next) || discards(live) && mountAt(change.next, dir) == nil
+	volumes = slices.DeleteFunc(volumes, func(dir string) bool {
+		isAccepted := acceptsDiscard(live) && mountAt(change.next, dir) == nil
 		return compose.IsTransient(dir) || mountAt(live, dir) != nil || isAccepted
 	})
+	if acceptsDiscard(live) {
+		return volumes, nil
+	}
+	return volumes, err
+}
+
+func acceptsDiscard(u object) bool {
+	return u != nil && u.GetAnnotations()[compose.DiscardsAnnotation] != ""
 }
 
 // mountAt returns the mount of a workload's first container that covers a directory. It returns nil if u is nil.
