@@ -78,7 +78,7 @@ func newProjectStatus() *cobra.Command {
 		Short: "Show the project's services, volumes, URLs and problems",
 		Long: `Show the project's services, volumes, URLs and problems.
 
-A service's state is one of the levels of holt status, or "stopped" or "finished".`,
+A service's state is one of the levels of holt status, or "stopping", "stopped" or "finished".`,
 		Example: "  holt project status\n  holt project status --name shop -o json",
 		Args:    arguments(),
 	}

@@ -81,6 +81,8 @@ type run struct {
 	// tasks are the Deployments that may turn out to run only once, and finished marks those that have.
 	tasks    map[key]object
 	finished map[key]bool
+	// rerunReasons says why an unchanged Job or task runs again.
+	rerunReasons map[key]string
 	// backends has compose.BackendsAnnotation for all objects in the files, including those that a partial deploy leaves out.
 	backends map[key]string
 	// claims has the PVCs of those objects, by name. plannedVolumes has the VOLUMEs that the plan has found in their images.
@@ -116,6 +118,7 @@ func newRun(p *Project, o Options) *run {
 		tasks:    map[key]object{},
 		finished: map[key]bool{},
 	}
+	r.rerunReasons = map[key]string{}
 	r.plannedVolumes = map[string][]string{}
 	r.cluster.Adopt = adoptedManagers
 	return r
@@ -158,6 +161,7 @@ func (r *run) carryOut(ctx context.Context) error {
 	if err := r.confirm(); err != nil {
 		return err
 	}
+	changesNothing := r.changed.Len() == 0 && len(r.toPrune()) == 0
 	err := r.applyNamespaces(ctx)
 	if err == nil {
 		// Pruning comes last, so that a failed deploy leaves the objects of the old version in place.
@@ -171,7 +175,7 @@ func (r *run) carryOut(ctx context.Context) error {
 		r.suggestRollback()
 		return err
 	}
-	r.printResult()
+	r.printResult(changesNothing)
 	// printURLs prints its own errors, which do not fail the deploy.
 	r.printURLs(ctx)
 	return nil
@@ -184,10 +188,13 @@ func (r *run) confirm() error {
 	return r.Confirm()
 }
 
-func (r *run) printResult() {
+func (r *run) printResult(changedNothing bool) {
 	switch {
 	case len(r.held) > 0:
 		r.say("The project %s is applied, but not fully rolled out in %s.", r.project.name, strings.Join(r.held, ", "))
+	case r.target != nil && changedNothing:
+		r.say("No service has changed, because the project %s differed from that deploy at most in its Jobs and tasks. "+
+			"Another rollback goes back one more.", r.project.name)
 	case r.target != nil:
 		r.say("The project %s is rolled back. Your files are unchanged, so the next deploy applies them again.", r.project.name)
 	case r.selected != nil:

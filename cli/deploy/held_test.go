@@ -63,7 +63,7 @@ func TestAHeldRolloutIsNotCalledDeployed(t *testing.T) {
 		switch {
 		case o.ready:
 			r.noteIfHeld(live)
-			r.printResult()
+			r.printResult(false)
 		case o.failed:
 			out.WriteString(o.why.Findings[0].Command)
 		default:

@@ -44,13 +44,16 @@ func (r *run) compare(ctx context.Context) error {
 		k := keyOf(u)
 		reruns := false
 		if is(u, jobKind) && rolledOut(live) {
-			if reruns, err = r.mustRerun(ctx, live); err != nil {
+			if reruns, err = r.decideRerun(ctx, live); err != nil {
 				return err
 			}
 		}
 		switch {
 		case reruns || r.mustReplace(ctx, u, live):
 			r.replaced[k] = live
+			if isSuperseded(live) {
+				r.rerunReasons[k] = "another version has run since"
+			}
 		case live.GetDeletionTimestamp() != nil:
 			return fmt.Errorf("%s is being deleted: deploy again when it is gone", k)
 		case is(u, apply.Namespace):
@@ -138,7 +141,7 @@ func (r *run) showPlan(ctx context.Context) error {
 	if err := display.Plan(r.Out, &report); err != nil {
 		return err
 	}
-	if err := runSteps(ctx, r.announceRestarts, r.announceStoppedJobs); err != nil {
+	if err := runSteps(ctx, r.announceRestarts, r.announceReruns, r.announcePostponedReruns, r.announceStoppedJobs); err != nil {
 		return err
 	}
 	// A pod that stays pending in the plan fails only a dry run. In the real cluster it may still get a node, because

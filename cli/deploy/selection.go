@@ -135,7 +135,9 @@ func servesAny(u object, workloads sets.Set[string]) bool {
 		return own == "" || workloads.Has(own)
 	case is(u, ingressKind):
 		return slices.ContainsFunc(typed[networkingv1.Ingress](u.Object).Spec.Rules, func(rule networkingv1.IngressRule) bool {
-			return slices.ContainsFunc(rule.HTTP.Paths, func(p networkingv1.HTTPIngressPath) bool { return isServiceOf(p.Backend.Service.Name, "site") })
+			return rule.HTTP != nil && slices.ContainsFunc(rule.HTTP.Paths, func(p networkingv1.HTTPIngressPath) bool {
+				return p.Backend.Service != nil && isServiceOf(p.Backend.Service.Name, "site")
+			})
 		})
 	}
 	return false

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
@@ -37,11 +38,13 @@ type Status struct {
 type ServiceStatus struct {
 	Name   string `json:"name"`
 	Object string `json:"object"`
-	// State is a level of holt status, or else stopped, finished or unknown.
+	// State is a level of holt status, or else stopping, stopped, finished or unknown.
 	State string `json:"state"`
 	// Detail says how many pods are ready.
 	Detail string `json:"detail"`
 	Image  string `json:"image"`
+	// Digest is empty unless the image is pinned.
+	Digest string `json:"digest,omitempty"`
 }
 
 // Problem is the main problem of one object.
@@ -65,6 +68,12 @@ func (d Deployed) Status(ctx context.Context) (Status, error) {
 	}
 	slices.SortFunc(members, func(a, b object) int { return strings.Compare(a.GetName(), b.GetName()) })
 	isRunning := slices.ContainsFunc(members, func(u object) bool { return isStoppable(u) && !isStopped(u) })
+	stopped := sets.New[string]()
+	for _, live := range members {
+		if isRunning && isComposeService(live) && isStopped(live) {
+			stopped.Insert(live.GetName())
+		}
+	}
 	for _, live := range members {
 		switch {
 		case is(live, jobKind) && slices.ContainsFunc(members, func(other object) bool { return isLaterRun(other, live) }):
@@ -74,7 +83,9 @@ func (d Deployed) Status(ctx context.Context) (Status, error) {
 			s.Volumes = append(s.Volumes, live.GetName())
 		case isPublic(live):
 			s.URLs = append(s.URLs, r.urlsOf(ctx, live)...)
-			if isRunning {
+			if servesAny(live, stopped) {
+				s.Problems = append(s.Problems, Problem{Object: apply.Name(live), Reason: "a service behind it is stopped", Next: "run holt project start"})
+			} else if isRunning {
 				r.examineFor(ctx, live, &s)
 			}
 		}
@@ -93,19 +104,33 @@ func isLaterRun(u, job object) bool {
 }
 
 func (r *run) serviceStatus(ctx context.Context, live object, project *Status) ServiceStatus {
-	image, _, _ := strings.Cut(typed[corev1.PodSpec](podSpec(live)).Containers[0].Image, "@")
-	s := ServiceStatus{Name: serviceName(live), Object: apply.Name(live), Image: image}
+	image, digest, _ := strings.Cut(typed[corev1.PodSpec](podSpec(live)).Containers[0].Image, "@")
+	s := ServiceStatus{Name: serviceName(live), Object: apply.Name(live), Image: image, Digest: digest}
 	switch {
 	case hasFinished(live), is(live, jobKind) && rolledOut(live):
 		s.State = "finished"
 	case isStoppable(live) && isStopped(live):
-		s.State = "stopped"
+		s.State = r.stoppedState(ctx, live)
 	default:
 		d := r.examineFor(ctx, live, project)
 		s.State = cmp.Or(string(d.Level), "unknown")
 		s.Detail = d.State
 	}
 	return s
+}
+
+func (r *run) stoppedState(ctx context.Context, live object) string {
+	if is(live, cronJobKind) {
+		return "stopped"
+	}
+	pod, err := r.remainingPod(ctx, live)
+	switch {
+	case err != nil:
+		return "unknown"
+	case pod != nil:
+		return "stopping"
+	}
+	return "stopped"
 }
 
 // examineFor diagnoses an object, and adds its main problem to the status.
@@ -138,7 +163,11 @@ func (s Status) Print(out io.Writer) error {
 		fmt.Fprint(w, "\nSERVICE\tSTATE\tDETAIL\tIMAGE\n")
 	}
 	for _, service := range s.Services {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", service.Name, service.State, cmp.Or(terminal.Plain(service.Detail), "-"), terminal.Plain(service.Image))
+		image := service.Image
+		if service.Digest != "" {
+			image = fmt.Sprintf("%s@%.19s", image, service.Digest) // the algorithm and 12 digits
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", service.Name, service.State, cmp.Or(terminal.Plain(service.Detail), "-"), terminal.Plain(image))
 	}
 	if len(s.Volumes) > 0 {
 		fmt.Fprintf(w, "\nVolumes: %s\n", strings.Join(s.Volumes, ", "))

@@ -81,23 +81,28 @@ func selectorOf(live object) string {
 	return metav1.FormatLabelSelector(typed[metav1.LabelSelector](field[map[string]any](live, "spec.selector")))
 }
 
+// remainingPod returns a pod of a stopped workload that has not exited yet, or nil.
+func (r *run) remainingPod(ctx context.Context, live object) (object, error) {
+	pods, err := r.cluster.List(ctx, podKind, selectorOf(live), live.GetNamespace())
+	for _, u := range pods {
+		owner := metav1.GetControllerOf(u)
+		isOwn := owner != nil && owner.Kind != jobKind.Kind && strings.HasPrefix(owner.Name+"-", live.GetName()+"-")
+		if isOwn && !podrules.HasEnded(typed[corev1.Pod](u.Object)) {
+			return u, nil
+		}
+	}
+	return nil, err
+}
+
 func (r *run) awaitNoPods(ctx context.Context, live object) error {
 	began := time.Now()
 	for {
-		pods, err := r.cluster.List(ctx, podKind, selectorOf(live), live.GetNamespace())
-		if err != nil {
-			return err
-		}
-		running := slices.IndexFunc(pods, func(u object) bool {
-			owner := metav1.GetControllerOf(u)
-			isOwn := owner != nil && owner.Kind != jobKind.Kind && strings.HasPrefix(owner.Name+"-", live.GetName()+"-")
-			return isOwn && !podrules.HasEnded(typed[corev1.Pod](u.Object))
-		})
+		pod, err := r.remainingPod(ctx, live)
 		switch {
-		case running < 0:
-			return nil
+		case pod == nil:
+			return err
 		case time.Since(began) > r.Timeout:
-			return fmt.Errorf("%s has not stopped within the --timeout: run %s", apply.Name(live), r.command("why", pods[running]))
+			return fmt.Errorf("%s has not stopped within the --timeout: run %s", apply.Name(live), r.command("why", pod))
 		case !sleep.For(ctx, pollInterval):
 			return ctx.Err()
 		}

@@ -36,7 +36,7 @@ func (r *run) noteIfTask(ctx context.Context, u, live object) error {
 	switch {
 	case !is(u, deploymentKind) || !composepod.MayFinish(typed[corev1.PodTemplateSpec](podTemplate(u)).Annotations):
 	case hasFinished(live) && live.GetAnnotations()[finishedAnnotation] == templateHash(u):
-		reruns, err := r.mustRerun(ctx, live)
+		reruns, err := r.decideRerun(ctx, live)
 		if reruns {
 			r.tasks[keyOf(u)] = u
 		}

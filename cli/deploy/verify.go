@@ -70,7 +70,7 @@ func (r *run) verifyAll(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", apply.Name(u), err)
 		}
-		if isWorkload(u) && !isPaused(u) && !rolledOut(live) {
+		if isWorkload(u) && !isPaused(u) && !r.finished[keyOf(u)] && !rolledOut(live) {
 			unready = append(unready, u)
 		}
 	}
