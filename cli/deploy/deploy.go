@@ -169,6 +169,7 @@ func (r *run) carryOut(ctx context.Context) error {
 			r.checkPlannedVolumes, r.prune, r.saveRelease)
 	}
 	if err != nil && ctx.Err() != nil {
+		r.warnOfUnwatchedTasks()
 		return errors.New("the deploy was interrupted, but its rollouts continue: run the command again to finish it")
 	}
 	if err != nil {
@@ -193,8 +194,8 @@ func (r *run) printResult(changedNothing bool) {
 	case len(r.held) > 0:
 		r.say("The project %s is applied, but not fully rolled out in %s.", r.project.name, strings.Join(r.held, ", "))
 	case r.target != nil && changedNothing:
-		r.say("No service has changed, because the project %s differed from that deploy at most in its Jobs and tasks. "+
-			"Another rollback goes back one more.", r.project.name)
+		r.say("No service has changed, because the project %s differed from that deploy only in what a rollback leaves alone, "+
+			"such as Jobs and PVCs. Another rollback goes back one more.", r.project.name)
 	case r.target != nil:
 		r.say("The project %s is rolled back. Your files are unchanged, so the next deploy applies them again.", r.project.name)
 	case r.selected != nil:

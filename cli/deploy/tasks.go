@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/contract/composepod"
 )
 
@@ -99,6 +100,16 @@ func (r *run) stopFinishedTasks(ctx context.Context) error {
 		r.finished[k] = true
 	}
 	return nil
+}
+
+// warnOfUnwatchedTasks follows an interruption, after which nothing notices that a task has finished.
+func (r *run) warnOfUnwatchedTasks() {
+	for _, u := range r.objects() {
+		k := keyOf(u)
+		if r.tasks[k] != nil && r.stored[k] != nil && !r.finished[k] {
+			r.say("Warning: if %s is a task, it is restarted whenever it exits, until you deploy again.", apply.Name(u))
+		}
+	}
 }
 
 func (r *run) markFinished(ctx context.Context, u object) error {

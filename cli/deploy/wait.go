@@ -72,7 +72,7 @@ func (r *run) await(ctx context.Context, objects []object, observe func(context.
 		}
 		pending = slices.DeleteFunc(pending, func(w *waiter) bool { return r.report(w, time.Since(began)) })
 		isHopeless := slices.ContainsFunc(pending, func(w *waiter) bool { return w.hopeless(lastStart, r.Patience) })
-		if len(pending) == 0 || isHopeless && !slices.ContainsFunc(pending, r.isStartingBackend) {
+		if len(pending) == 0 || isHopeless && !slices.ContainsFunc(pending, r.mustSeeThrough) {
 			return pending, nil
 		}
 		if time.Since(began) > r.Timeout {
@@ -86,10 +86,11 @@ func (r *run) await(ctx context.Context, objects []object, observe func(context.
 	}
 }
 
-// isStartingBackend reports whether a wait must continue for an object even though another has failed. Its rollout would finish
-// anyway, and then nothing would restart its proxies.
-func (r *run) isStartingBackend(w *waiter) bool {
-	return w.starting() && !w.last.failed && len(r.proxiesOf(w.object)) > 0
+// mustSeeThrough reports whether a wait must continue for an object even though another has failed. A backend's rollout would finish
+// anyway, and then nothing would restart its proxies. A task would exit unnoticed, and be restarted again and again.
+func (r *run) mustSeeThrough(w *waiter) bool {
+	needsUs := len(r.proxiesOf(w.object)) > 0 || r.tasks[keyOf(w.object)] != nil
+	return w.starting() && !w.last.failed && needsUs
 }
 
 func (w *waiter) update(o observation) {
@@ -144,11 +145,11 @@ func culprits(pending []*waiter) []*waiter {
 func (r *run) report(w *waiter, waited time.Duration) bool {
 	if w.last.ready && time.Since(w.readySince) >= w.last.steady {
 		r.say("%s %s", apply.Name(w.object), cmp.Or(w.last.state, "is "+goal(w.object)))
-		if w.last.evidence != "" && r.changed.Has(keyOf(w.object).String()) {
+		if w.last.evidence != "" && r.target == nil && r.changed.Has(keyOf(w.object).String()) {
 			r.say("    its trial: %s", w.last.evidence)
 		}
 		for _, f := range w.last.why.Findings {
-			r.say("    warning: %s: %s", f.Reason(), f.Next)
+			r.say("    warning: %s: %s", strings.TrimSuffix(f.Reason(), "."), f.Next)
 		}
 		return true
 	}

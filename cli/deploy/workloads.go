@@ -133,7 +133,8 @@ func (r *run) observe(ctx context.Context, inFiles object, w workload) (o observ
 	if w.guardState() == guard.Trying {
 		o.progress = fmt.Sprintf("is trying revision %d on one pod", revisionNumber(w.revisions[0]))
 	}
-	if state := w.guardState(); state == guard.Passed || state == guard.Undecided {
+	hadTrial := w.guardState() == guard.Passed || w.guardState() == guard.Undecided
+	if hadTrial && r.record.ready[keyOf(w.live).String()] != w.revisions[0].GetName() {
 		o.evidence = w.revisions[0].GetAnnotations()[guard.EvidenceAnnotation]
 	}
 	o.updated = int64(len(w.pods))
