@@ -113,10 +113,12 @@ func IsHost(a netip.Addr) bool {
 }
 
 // NodeAddrs returns a Node's first internal address of each family.
-func NodeAddrs(n *corev1.Node) Addrs {
+func NodeAddrs(n *corev1.Node) Addrs { return addrsOfType(n, corev1.NodeInternalIP) }
+
+func addrsOfType(n *corev1.Node, kind corev1.NodeAddressType) Addrs {
 	var addrs Addrs
 	for _, entry := range n.Status.Addresses {
-		if entry.Type != corev1.NodeInternalIP {
+		if entry.Type != kind {
 			continue
 		}
 		// A malformed address is skipped.
