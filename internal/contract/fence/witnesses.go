@@ -13,6 +13,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
@@ -32,13 +33,16 @@ type Confirm func(ctx context.Context, witness, claim string) bool
 
 // ChooseWitnesses returns the witnesses for a node. It prefers nodes that are not lost, and changes little when nodes come
 // or go. The only node of a cluster has no witnesses and needs none. It reports false if all other nodes are too old.
+// Questions travel by gossip, so an outside node neither has witnesses nor is one.
 func ChooseWitnesses(name string, nodes []*corev1.Node) (Witnesses, bool) {
 	var present, lost Witnesses
 	alone := true
 	for _, n := range nodes {
 		alone = alone && n.Name == name
 		switch {
-		case n.Name == name || n.Annotations[Annotation] != Version:
+		case n.Name == name && nodenet.IsOutside(n):
+			return nil, false
+		case n.Name == name || n.Annotations[Annotation] != Version || nodenet.IsOutside(n):
 		case Lost(n):
 			lost = append(lost, n.Name)
 		default:

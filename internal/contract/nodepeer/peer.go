@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -18,7 +19,8 @@ const (
 )
 
 // annotations are the annotations that agents read from other Nodes.
-var annotations = []string{fence.Annotation, "holt.dev/gossip-port", "holt.dev/overlay", "holt.dev/proxy-tunnel", "holt.dev/wireguard"}
+var annotations = []string{fence.Annotation, "holt.dev/gossip-port", "holt.dev/overlay", "holt.dev/proxy-tunnel", nodenet.ForcedAnnotation,
+	nodenet.OfferAnnotation, nodenet.EncryptionAnnotation, nodenet.OutsideAnnotation, nodenet.MTUAnnotation}
 
 // Peer is the view of one Node. Its JSON is that of a Node, without the empty fields that a Node always has.
 type Peer struct {
