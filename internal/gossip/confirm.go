@@ -62,7 +62,7 @@ func (p *Pool) send(address string, d datagram) {
 	}
 }
 
-// datagrams receives memberlist's user messages. It adds nothing to what members gossip.
+// datagrams receives memberlist's user messages.
 type datagrams Pool
 
 // NotifyMsg handles another member's question or answer. It drops a datagram that cannot be parsed.
@@ -83,7 +83,6 @@ func (m *datagrams) NotifyMsg(data []byte) {
 	}
 }
 
-func (*datagrams) NodeMeta(int) []byte             { return nil }
 func (*datagrams) GetBroadcasts(int, int) [][]byte { return nil }
 func (*datagrams) LocalState(bool) []byte          { return nil }
 func (*datagrams) MergeRemoteState([]byte, bool)   {}

@@ -48,6 +48,8 @@ type Config struct {
 	Port    int
 	// Keys have 32 bytes each. The first key encrypts, and all keys decrypt.
 	Keys [][]byte
+	// Note is a short text that the other members can read. Older releases have none.
+	Note string
 
 	transport memberlist.Transport // nil for real sockets
 }
@@ -64,12 +66,14 @@ type Pool struct {
 
 	name, address string // of this member
 	isTrue        atomic.Pointer[func(claim string) bool]
+	ownNote       atomic.Pointer[string]
 	questions     sync.Map // the channel of each open Confirm, by its ID
 
 	mu      sync.Mutex
 	alive   map[string]string // addresses by name; a copy, because the library changes its own list while it is read
 	liveAt  map[string]int    // how many live members have each address
 	last    map[string]string // the last address of every member that has been alive
+	notes   map[string]string // of the live members that have one
 	changed chan struct{}     // closed and replaced at every change
 }
 
@@ -81,8 +85,10 @@ func Start(c Config, log *slog.Logger) (*Pool, error) {
 		alive:   map[string]string{},
 		last:    map[string]string{},
 		liveAt:  map[string]int{},
+		notes:   map[string]string{},
 		changed: make(chan struct{}),
 	}
+	p.ownNote.Store(&c.Note)
 	if err := p.SetKeys(c.Keys); err != nil {
 		return nil, err
 	}
@@ -266,7 +272,7 @@ func (p *Pool) Close() error { return p.list.Shutdown() }
 func (p *Pool) Leave() error { return p.list.Leave(joinTimeout) }
 
 // set records that the member is alive at the address, or dead if the address is empty.
-func (p *Pool) set(name, address string) {
+func (p *Pool) set(name, address, note string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if before, ok := p.alive[name]; ok {
@@ -282,6 +288,10 @@ func (p *Pool) set(name, address string) {
 	} else {
 		delete(p.alive, name)
 	}
+	delete(p.notes, name)
+	if note != "" {
+		p.notes[name] = note
+	}
 	close(p.changed)
 	p.changed = make(chan struct{})
 }
@@ -289,9 +299,11 @@ func (p *Pool) set(name, address string) {
 // events receives memberlist's callbacks. memberlist holds its node lock while it calls them.
 type events Pool
 
-func (e *events) NotifyJoin(n *memberlist.Node)   { (*Pool)(e).set(n.Name, n.Address()) }
-func (e *events) NotifyLeave(n *memberlist.Node)  { (*Pool)(e).set(n.Name, "") }
-func (e *events) NotifyUpdate(n *memberlist.Node) { (*Pool)(e).set(n.Name, n.Address()) }
+func (e *events) NotifyJoin(n *memberlist.Node)  { (*Pool)(e).set(n.Name, n.Address(), string(n.Meta)) }
+func (e *events) NotifyLeave(n *memberlist.Node) { (*Pool)(e).set(n.Name, "", "") }
+func (e *events) NotifyUpdate(n *memberlist.Node) {
+	(*Pool)(e).set(n.Name, n.Address(), string(n.Meta))
+}
 
 // logWriter logs memberlist's output at debug level.
 type logWriter struct{ log *slog.Logger }
