@@ -84,6 +84,7 @@ func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, stor
 				Servers:   []netip.Addr{cfg.Bind, cfg.VirtualIP},
 				AllKnow:   func(ctx context.Context) error { return raft.AllKnow(ctx, consensus.PodRanges) },
 			}.Step,
+			admission.PodEncryption,
 			admission.SiteSizes,
 			admission.Sites(),
 			externalhosts.Admission,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/dualstack"
@@ -41,6 +42,12 @@ type Config struct {
 	Port uint16
 	// VirtualIP is an address of the API that one live server holds. The zero value means that there is none.
 	VirtualIP netip.Addr
+	// ExternalIP is the machine's public address, on another interface or behind 1:1 NAT. It may be the zero value. If the machine
+	// has that address, the API and the console listen on it only with ExternalAPI.
+	ExternalIP  netip.Addr
+	ExternalAPI bool
+	// PodEncryption is recorded when the cluster is created. Empty means auto.
+	PodEncryption nodenet.Encryption
 	// TLSSANs are additional DNS names and IP addresses for the server's certificate.
 	TLSSANs []string
 	// GossipPort is the same on all servers.
@@ -220,6 +227,9 @@ func (c *Config) subject() pki.Subject {
 	s := membership.ServerSubject(c.Name, c.Bind, c.serviceAddress(KubernetesAddress))
 	if c.VirtualIP.IsValid() {
 		s.IPs = append(s.IPs, c.VirtualIP.AsSlice())
+	}
+	if c.ExternalIP.IsValid() && c.ExternalIP != c.Bind {
+		s.IPs = append(s.IPs, c.ExternalIP.AsSlice())
 	}
 	for _, name := range c.TLSSANs {
 		if ip, err := netip.ParseAddr(name); err == nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/holt-project/holt/internal/connlimit"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/transport/fairness"
 	"github.com/holt-project/holt/server/transport/listener"
 )
@@ -17,7 +18,11 @@ func (m *member) certificateHolder(state tls.ConnectionState) (listener.Client, 
 	if err != nil || user.Name == auth.Anonymous {
 		return listener.Client{}, false
 	}
-	return listener.Client{Owner: fairness.TenantName(user), Forwards: user.In(auth.ServersGroup)}, true
+	client := listener.Client{Owner: fairness.TenantName(user), Forwards: user.In(auth.ServersGroup)}
+	if node, isNode := user.NodeName(); isNode && membership.IsAgent(state.PeerCertificates[0]) {
+		client.Node = node
+	}
+	return client, true
 }
 
 // identifyConnections authenticates requests, and tells the port's connection limit whose connection each one arrived on.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth/tokens"
 	"github.com/holt-project/holt/server/controllers"
@@ -57,6 +56,7 @@ import (
 	"github.com/holt-project/holt/server/objects/clusterkeys"
 	"github.com/holt-project/holt/server/scheduler"
 	"github.com/holt-project/holt/server/sites"
+	"github.com/holt-project/holt/server/transport/peers"
 )
 
 // The leader runs the controllers of these five lists. A new controller goes into the first list that fits:
@@ -74,11 +74,12 @@ import (
 // nodeControllers handle lost nodes. Their writes skip admission webhooks and policies, because a webhook may be running on
 // the very node that was lost.
 func nodeControllers(ctx context.Context, cfg *Config, detector *nodehealth.Detector, fencing *nodelifecycle.Agreement,
-	confirm fence.Confirm) []controllers.Controller {
+	agents peers.AgentPool) []controllers.Controller {
 	return []controllers.Controller{
 		nodehealth.New(detector, cfg.GossipPort, time.Now()),
+		nodehealth.NewAPIWatch(agents),
 		fencing.Controller(),
-		nodelifecycle.New(ctx, detector, confirm, cfg.UnreachableSeconds),
+		nodelifecycle.New(ctx, detector, agents.Confirm, cfg.UnreachableSeconds),
 		attachdetach.New(),
 		replicatedvolume.New(),
 	}

@@ -56,7 +56,7 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		fencing := nodelifecycle.NewAgreement()
 		wg.Go(func() { detector.Run(ctx) })
 		wg.Go(func() { fencing.Run(ctx, fencingSupport(m.raft)) })
-		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, fencing, c.agentPool.Confirm)...)
+		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, fencing, c.agentPool)...)
 		run(newWriter(chain), workloadControllers(m.kinds)...)
 		run(newWriter(chain), otherControllers(ctx, cfg, m.kinds, issuer, chain.Dynamic, c, meters.Scheduler())...)
 		run(newWriter(chain.Builtin()), externalhosts.New(externalhosts.Config{SitesOff: site.Off,

@@ -87,7 +87,7 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 		Disk: raft, Encode: reg.ByStore("secrets").Encode, Transport: peers.Transport(identity.ClientTLS),
 		Forwarder: newForwarder(raft, identity), Log: cfg.Log})
 	pool, err := gossip.Start(gossip.Config{Name: gossip.MemberName(pki.RoleServer, cfg.Name), Address: cfg.Bind.String(),
-		Port: int(cfg.GossipPort), Keys: creds.gossipKeys}, cfg.Log)
+		Port: int(cfg.GossipPort), Keys: creds.gossipKeys, Note: cfg.externalNote()}, cfg.Log)
 	if err != nil {
 		err = fmt.Errorf("%w; if an agent on this machine is using the port, add %s to the agent's --join and restart the agent", err, cfg.url())
 		return nil, errors.Join(err, raft.Close(context.Background()), port.Close())

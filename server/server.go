@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holt-project/holt/internal/agenttunnel"
 	"github.com/holt-project/holt/internal/holtapi/alertsapi"
 	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/join"
@@ -112,6 +113,9 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	if err != nil {
 		return err
 	}
+	if err := openExternalIP(cfg, m.port); err != nil {
+		return err
+	}
 	virtualIP, err := openVirtualIP(cfg, m.port)
 	if err != nil {
 		return err
@@ -169,6 +173,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	defer web.CancelRequests()
 	web.Accepts = m.certificateHolder
 	web.ConnState = c.agentPool.Track
+	web.Tunnels = c.agents.Tunnels
 
 	boot := bootstrap.New(bootstrap.Config{
 		Kinds:        m.kinds,
@@ -179,6 +184,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		Sites:        !cfg.NoSites,
 		NoHistory:    cfg.NoHistory,
 		Console:      cfg.Console.Port != 0,
+		Encryption:   cfg.PodEncryption,
 		ServiceCIDRs: cfg.serviceCIDRs(),
 		ServiceIP:    cfg.serviceAddress(KubernetesAddress),
 		Port:         int32(cfg.Port),
@@ -294,8 +300,9 @@ type clients struct {
 }
 
 func newClients(m *member, log *slog.Logger) *clients {
-	agentPool := peers.NewAgentPool(m.gossip, m.raft)
-	agents := &peers.Agents{Transport: peers.Transport(m.identity.PeerTLS)}
+	tunnels := &agenttunnel.Hub{}
+	agentPool := peers.NewAgentPool(m.gossip, m.raft, tunnels)
+	agents := &peers.Agents{Transport: peers.Transport(m.identity.PeerTLS), Tunnels: tunnels, TLS: m.identity.PeerTLS}
 	services := serviceclient.New(m.store.View, agents)
 	apiServers := aggregator.New(m.store, m.kinds, services, log)
 	return &clients{

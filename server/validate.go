@@ -41,7 +41,7 @@ func (c *Config) validate() error {
 	if c.SnapshotDir == "" {
 		c.SnapshotDir = c.path("snapshots")
 	}
-	errs = errors.Join(errs, c.validateRanges(), c.validateGroup(), c.validateAudit(), c.validateClientAddresses(),
+	errs = errors.Join(errs, c.validateRanges(), c.validateGroup(), c.validateAudit(), c.validateClientAddresses(), c.validateNetwork(),
 		c.validateLoadBalancers(), c.validateBackups(), c.Console.Validate())
 	c.Join = slices.Clone(c.Join)
 	for i, s := range c.Join {

@@ -96,6 +96,8 @@ func (v visit) node(n *corev1.Node) {
 			v.advise(c.Message, "look for the cause on the machine", "holt check   # on "+n.Name)
 		case c.Type == noderules.Condition:
 			v.fail("cannot apply its network rules: "+c.Message, nextRetry, v.kubectl("describe"))
+		default:
+			v.networkCondition(c)
 		}
 	}
 	v.diskReport(n)

@@ -51,6 +51,7 @@ func (v visit) service(s *corev1.Service) {
 	}
 	if s.Spec.Type == corev1.ServiceTypeLoadBalancer {
 		v.loadBalancer(s)
+		v.unannouncedAddresses(s)
 	}
 	if owner := metav1.GetControllerOfNoCopy(s); owner != nil && owner.Kind == "Gateway" && len(s.Spec.Selector) == 0 {
 		v.unchecked("the Gateway %s, which gets its address from this Service", owner.Name)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/jointoken"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
@@ -55,6 +56,8 @@ type Config struct {
 	// Sites adds the IngressClass and the Gateway API CRDs to a new cluster.
 	Sites        bool
 	ServiceCIDRs dualstack.Prefixes
+	// Encryption is the setting of a new cluster.
+	Encryption nodenet.Encryption
 	// NoHistory tells the nodes to keep no logs of deleted pods.
 	NoHistory bool
 	// ServiceIP is the address of the API's Service. Port is the port of the servers behind it.
@@ -191,7 +194,7 @@ func (b *Bootstrapper) newClusterObjects(view fsm.View, secrets *Secrets) ([]fsm
 	// This function runs until ForgetSecrets, even after a restart. Only the first proposal may turn the trash on, because
 	// deleting the setting is how an administrator turns it off.
 	if _, bootstrapped := view.Get(b.objects.key(clusterSecret)); !bootstrapped {
-		objs = append(objs, volumedata.TrashSetting(volumedata.DefaultKeep))
+		objs = append(objs, volumedata.TrashSetting(volumedata.DefaultKeep), b.cfg.Encryption.Setting())
 	}
 	objs = append(objs, kinds.NewClusterDefaults()...)
 	// The record must exist before any Ingress, or that Ingress's hosts would be kept.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -14,9 +15,11 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/podlogs"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/transport/peers"
 )
@@ -32,12 +35,13 @@ var EndpointsKey = fsm.Key{Resource: "endpointslices.discovery.k8s.io", Namespac
 func (b *Bootstrapper) KeepEndpoints(ctx context.Context, self string, pool *gossip.Pool) {
 	alive := peers.ServerAlive(pool)
 	e := apiEndpoints{
-		objects:   b.objects,
-		family:    dualstack.Family(b.cfg.ServiceIP),
-		port:      b.cfg.Port,
-		members:   b.cfg.Raft.Members,
-		alive:     func(name string) bool { return name == self || alive(name) },
-		noHistory: b.cfg.NoHistory,
+		objects:    b.objects,
+		family:     dualstack.Family(b.cfg.ServiceIP),
+		port:       b.cfg.Port,
+		members:    b.cfg.Raft.Members,
+		alive:      func(name string) bool { return name == self || alive(name) },
+		noHistory:  b.cfg.NoHistory,
+		externalIP: func(name string) string { return pool.Note(gossip.MemberName(pki.RoleServer, name)) },
 	}
 	for ctx.Err() == nil {
 		changed := pool.Changed()
@@ -63,6 +67,8 @@ type apiEndpoints struct {
 	members   func() []consensus.Member
 	alive     func(server string) bool
 	noHistory bool
+	// externalIP returns the address at which a live server answers from outside, or "".
+	externalIP func(server string) string
 }
 
 func (e apiEndpoints) write(ctx context.Context) error {
@@ -73,13 +79,18 @@ func (e apiEndpoints) write(ctx context.Context) error {
 		sameEndpoints := equality.Semantic.DeepEqual(next.Endpoints, desired.Endpoints)
 		samePorts := equality.Semantic.DeepEqual(next.Ports, desired.Ports)
 		sameLabel := next.Labels[podlogs.OffLabel] == desired.Labels[podlogs.OffLabel]
-		if sameEndpoints && samePorts && sameLabel {
+		sameExternal := next.Annotations[nodenet.ServersAnnotation] == desired.Annotations[nodenet.ServersAnnotation]
+		if sameEndpoints && samePorts && sameLabel && sameExternal {
 			return nil
 		}
 		next.Endpoints = desired.Endpoints
 		next.Ports = desired.Ports
 		delete(next.Labels, podlogs.OffLabel)
 		next.Labels = labels.Merge(next.Labels, desired.Labels)
+		delete(next.Annotations, nodenet.ServersAnnotation)
+		for key, value := range desired.Annotations {
+			metav1.SetMetaDataAnnotation(&next.ObjectMeta, key, value)
+		}
 		desired = next
 	}
 	op, err := e.objects.putOp(old, desired)
@@ -109,6 +120,21 @@ func (e apiEndpoints) desiredSlice() *discoveryv1.EndpointSlice {
 				Addresses: []string{peers.Host(m.Address)}, Conditions: discoveryv1.EndpointConditions{Ready: &ready}})
 		}
 	}
+	if servers := e.externalServers(); len(servers) > 0 {
+		slice.Annotations = map[string]string{nodenet.ServersAnnotation: servers.String()}
+	}
 	slices.SortFunc(slice.Endpoints, func(a, b discoveryv1.Endpoint) int { return cmp.Compare(a.Addresses[0], b.Addresses[0]) })
 	return slice
+}
+
+func (e apiEndpoints) externalServers() nodenet.ExternalServers {
+	servers := nodenet.ExternalServers{}
+	for _, m := range e.members() {
+		cluster, clusterErr := netip.ParseAddr(peers.Host(m.Address))
+		external, externalErr := netip.ParseAddr(e.externalIP(m.Name))
+		if clusterErr == nil && externalErr == nil && external != cluster {
+			servers[cluster] = external
+		}
+	}
+	return servers
 }

@@ -4,6 +4,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/server/cluster/membership"
@@ -22,6 +23,7 @@ var ClusterIdentity = []fsm.Selection{
 	{Resource: "configmaps", Namespace: membership.Namespace, Name: "holt-removed-", Prefix: true},
 	{Resource: "configmaps", Namespace: membership.Namespace, Name: protected.ConsoleOpen.Name}, // a restore opens no port
 	{Resource: "configmaps", Namespace: volumedata.TrashNamespace, Name: volumedata.TrashName},  // and never turns the trash off
+	{Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: nodenet.ConfigMap},        // nor encryption
 	// A restore does not change which alerts have been sent.
 	{Resource: "secrets", Namespace: membership.Namespace, Name: protected.AlertLedgerPrefix, Prefix: true},
 	{Resource: "services", Namespace: metav1.NamespaceDefault, Name: apiService},

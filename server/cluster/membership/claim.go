@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
@@ -39,7 +40,7 @@ func (h *Handler) claim(v fsm.View, trust pki.Trust, req join.Request, from neti
 	other := nodesAt(v, address, req.Name)
 	if len(other) > 0 && from != address {
 		return "", rejection{http.StatusConflict, fmt.Sprintf("%s is the address of the node %s, but the request came from %s: "+
-			"if that node's machine is gone for good, run: kubectl delete node %[2]s", address, other[0], from)}
+			"give this machine another address or, if that node's machine is gone for good, run: kubectl delete node %[2]s", address, other[0], from)}
 	}
 	if machine == "" {
 		machine = pki.NewMachineID(trust.ClusterID())
@@ -54,7 +55,7 @@ func earlierMachine(v fsm.View, trust pki.Trust, req join.Request) (machine stri
 		return "", false
 	}
 	cert, err := req.Proof.Verify(trust, req.CSR)
-	if err != nil || !isAgent(cert) {
+	if err != nil || !IsAgent(cert) {
 		return "", false
 	}
 	sameName := cert.Subject.CommonName == usernames.NodePrefix+req.Name
@@ -78,10 +79,12 @@ func isTaken(v fsm.View, name, clusterID string) bool {
 	return node.Status.NodeInfo.KubeletVersion != ""
 }
 
-// nodesAt returns the names of the Nodes that have the address, other than the Node called except.
+// nodesAt returns the names of the Nodes that have the address, other than the Node called except. Outside nodes do not count,
+// because two homes may use the same addresses, and servers know such a node by its name.
 func nodesAt(v fsm.View, address netip.Addr, except string) (names []string) {
 	for o := range v.List("nodes", "") {
-		if o.Name != except && slices.Contains(dualstack.NodeAddrs(o.Value.(*corev1.Node)), address) {
+		node := o.Value.(*corev1.Node)
+		if o.Name != except && !nodenet.IsOutside(node) && slices.Contains(dualstack.NodeAddrs(node), address) {
 			names = append(names, o.Name)
 		}
 	}

@@ -76,7 +76,7 @@ func (h *Handler) signForProof(ctx context.Context, req join.Request) ([]byte, e
 func checkRenewable(v fsm.View, trust pki.Trust, cert *x509.Certificate) error {
 	user := auth.FromCertificate(cert)
 	name, isNode := user.NodeName()
-	if !isNode || !isAgent(cert) || user.Privileged() {
+	if !isNode || !IsAgent(cert) || user.Privileged() {
 		return rejection{http.StatusForbidden, "only an agent can renew an expired certificate"}
 	}
 	stored, hasNode := v.Get(fsm.Key{Resource: "nodes", Name: name})
@@ -103,6 +103,6 @@ func isSameMachine(node *corev1.Node, cert *x509.Certificate) bool {
 	if machine != "" {
 		return true
 	}
-	address, _ := netip.AddrFromSlice(cert.IPAddresses[0]) // isAgent has checked that there is an address
+	address, _ := netip.AddrFromSlice(cert.IPAddresses[0]) // IsAgent has checked that there is an address
 	return slices.Contains(dualstack.NodeAddrs(node), address.Unmap())
 }

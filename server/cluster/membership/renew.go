@@ -16,10 +16,10 @@ import (
 	"github.com/holt-project/holt/server/transport/admin"
 )
 
-// isAgent reports whether the certificate was issued to a joining agent. A node certificate from a
+// IsAgent reports whether the certificate was issued to a joining agent. A node certificate from a
 // CertificateSigningRequest does not count, because any user with the right RBAC role can approve one. Such a certificate
 // has no IP address.
-func isAgent(cert *x509.Certificate) bool {
+func IsAgent(cert *x509.Certificate) bool {
 	return auth.FromCertificate(cert).In(auth.NodesGroup) && len(cert.IPAddresses) > 0 &&
 		slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
 }
@@ -27,7 +27,7 @@ func isAgent(cert *x509.Certificate) bool {
 // fromAgent checks the connection's certificate instead of the request's user, because RBAC can let a user impersonate a
 // node.
 func fromAgent(r *http.Request) bool {
-	return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && isAgent(r.TLS.PeerCertificates[0])
+	return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && IsAgent(r.TLS.PeerCertificates[0])
 }
 
 // Keys gives an agent the cluster's current CAs and gossip keys.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/consensus"
@@ -78,11 +79,11 @@ func Handler(cfg Config) http.Handler {
 			return
 		}
 		// If either lookup fails, nothing is forwarded, and the response below has the errors.
-		address, err := cfg.address(r.PathValue("role"), r.PathValue("name"))
+		address, route, err := cfg.locate(r.PathValue("role"), r.PathValue("name"), transport)
 		cluster, keysErr := clusterkeys.Load(cfg.Store.View())
 		err = errors.Join(err, keysErr)
 		if err == nil {
-			err = forward(w, r, transport, address, upgrade.Proof(cluster.Gossip[0]), required)
+			err = forward(w, r, route, address, upgrade.Proof(cluster.Gossip[0]), required)
 		}
 		if errors.Is(err, upgrade.ErrRefused) {
 			admin.WriteStatus(w, http.StatusConflict, err.Error())
@@ -105,21 +106,25 @@ func Handler(cfg Config) http.Handler {
 	})
 }
 
-func (cfg Config) address(role, name string) (string, error) {
+// locate returns the address of a process, and the transport that reaches it. That is direct, except for an outside node.
+func (cfg Config) locate(role, name string, direct http.RoundTripper) (string, http.RoundTripper, error) {
 	for _, m := range cfg.Raft.Members() {
 		if role == "servers" && m.Name == name {
-			return m.Address, nil
+			return m.Address, direct, nil
 		}
 	}
 	node, ok := cfg.Store.View().Get(fsm.Key{Resource: "nodes", Name: name})
 	if !ok || role != "nodes" {
-		return "", fmt.Errorf("%q is not one of the cluster's %s", name, role)
+		return "", nil, fmt.Errorf("%q is not one of the cluster's %s", name, role)
 	}
-	agent, _, err := cfg.Agents.Agent(node.Value.(*corev1.Node))
+	agent, transport, err := cfg.Agents.Agent(node.Value.(*corev1.Node))
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
-	return agent.Host, nil
+	if nodenet.IsOutside(node.Value.(*corev1.Node)) {
+		return agent.Host, transport, nil
+	}
+	return agent.Host, direct, nil
 }
 
 // upload is a verified binary whose Close interrupts the read from the client. After an early rejection the client stops

@@ -34,12 +34,12 @@ var (
 // Config describes the port of one server.
 type Config struct {
 	Options
-	// VirtualIP may be the zero value.
-	Bind, VirtualIP netip.Addr
-	Store           *fsm.Store
-	Logins          *login.Logins
-	Issuers         *oidc.Authenticator
-	Log             *slog.Logger
+	// The port listens on these addresses. VirtualIP and ExternalIP may be the zero value.
+	Bind, VirtualIP, ExternalIP netip.Addr
+	Store                       *fsm.Store
+	Logins                      *login.Logins
+	Issuers                     *oidc.Authenticator
+	Log                         *slog.Logger
 }
 
 // Port is the console of one server.
@@ -132,6 +132,11 @@ func (p *Port) listen() (stop func(), err error) {
 	}
 	if p.cfg.VirtualIP.IsValid() {
 		if err := l.AlsoOn(netip.AddrPortFrom(p.cfg.VirtualIP, p.cfg.Port)); err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
+	}
+	if p.cfg.ExternalIP.IsValid() {
+		if err := l.AlsoOnOwn(netip.AddrPortFrom(p.cfg.ExternalIP, p.cfg.Port)); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	lb "github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/controllers/portclaim"
 	"github.com/holt-project/holt/server/kinds"
@@ -91,10 +92,13 @@ func (p portPool) rival(port lb.Port, self portclaim.Claim) string {
 func (p portPool) addresses(svc *corev1.Service, holds bool) []netip.Addr {
 	var addresses []netip.Addr
 	if kinds.HealthChecked(&svc.Spec) {
-		addresses = nodeAddresses(nodesWithBackends(p.view, svc), svc.Spec.IPFamilies)
+		addresses = nodeAddresses(nodesWithBackends(p.view, svc), svc.Spec.IPFamilies, nodenet.PublishedAddrs)
 	}
 	if len(addresses) == 0 {
-		addresses = nodeAddresses(p.view.List("nodes", ""), svc.Spec.IPFamilies)
+		addresses = nodeAddresses(p.view.List("nodes", ""), svc.Spec.IPFamilies, nodenet.PublishedAddrs)
+	}
+	if len(addresses) == 0 { // all nodes are behind NAT, so only their own networks can be served
+		addresses = nodeAddresses(p.view.List("nodes", ""), svc.Spec.IPFamilies, dualstack.NodeAddrs)
 	}
 	if len(addresses) == 0 && holds {
 		return statusAddresses(svc)
@@ -120,12 +124,12 @@ func nodesWithBackends(v fsm.View, svc *corev1.Service) iter.Seq[*fsm.Object] {
 	return slices.Values(nodes)
 }
 
-func nodeAddresses(nodes iter.Seq[*fsm.Object], families []corev1.IPFamily) (addresses []netip.Addr) {
+func nodeAddresses(nodes iter.Seq[*fsm.Object], families []corev1.IPFamily, addressesOf func(*corev1.Node) dualstack.Addrs) (addresses []netip.Addr) {
 	for _, family := range families {
 		limit := len(addresses) + maxNodes
 		for o := range nodes {
 			node := o.Value.(*corev1.Node)
-			if a := ofFamily(dualstack.NodeAddrs(node), family); a.IsValid() && lb.Usable(node) {
+			if a := ofFamily(addressesOf(node), family); a.IsValid() && lb.Usable(node) && !slices.Contains(addresses, a) {
 				addresses = append(addresses, a)
 			}
 			if len(addresses) == limit {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 )
@@ -164,18 +165,23 @@ func (h planner) reportGossip(p *controllers.Plan, node *corev1.Node, now time.T
 	if reported {
 		next.Status.Conditions = slices.DeleteFunc(next.Status.Conditions, aboutGossip)
 	} else {
-		next.Status.Conditions = append(next.Status.Conditions, h.gossipBlocked(metav1.NewTime(now.Truncate(time.Second))))
+		next.Status.Conditions = append(next.Status.Conditions, h.gossipBlocked(node, metav1.NewTime(now.Truncate(time.Second))))
 	}
 	p.UpdateStatus("nodes", next)
 	return true
 }
 
-func (h planner) gossipBlocked(at metav1.Time) corev1.NodeCondition {
-	return corev1.NodeCondition{
+func (h planner) gossipBlocked(node *corev1.Node, at metav1.Time) corev1.NodeCondition {
+	c := corev1.NodeCondition{
 		Type: gossipUnavailable, Status: corev1.ConditionTrue, Reason: "GossipBlocked", LastTransitionTime: at, LastHeartbeatTime: at,
 		Message: fmt.Sprintf("The agent can reach the API server, but gossip traffic does not get through. Open TCP and UDP port %d "+
 			"between all machines. Also open port %d on machines that run both a server and an agent.", h.gossipPort, h.gossipPort+1),
 	}
+	if nodenet.IsOutside(node) {
+		c.Reason = "NoTunnel"
+		c.Message = "The agent can reach a server, but has no tunnel to the leader. Give every server an address that this node can reach."
+	}
+	return c
 }
 
 // markLost sets Ready to Unknown. If the agent has reached the API since gossip missed it, a condition lists the ports.
@@ -184,7 +190,7 @@ func (h planner) markLost(p *controllers.Plan, node *corev1.Node, reachesAPI boo
 	at := metav1.NewTime(now.Truncate(time.Second))
 	setUnknown(next, at)
 	if reachesAPI && !slices.ContainsFunc(node.Status.Conditions, aboutGossip) {
-		next.Status.Conditions = append(next.Status.Conditions, h.gossipBlocked(at))
+		next.Status.Conditions = append(next.Status.Conditions, h.gossipBlocked(node, at))
 	}
 	p.UpdateStatus("nodes", next)
 	p.Report("nodes", node, corev1.EventTypeNormal, "NodeNotReady", "Node "+node.Name+" status is now: NodeNotReady")

@@ -98,7 +98,8 @@ func desiredTaints(node *corev1.Node, ready corev1.ConditionStatus) map[corev1.T
 			want[t] = node.Spec.Unschedulable
 		default:
 			want[t] = slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
-				return c.Type == pressures[t.Key] && c.Status == corev1.ConditionTrue
+				isCutOff := t.Key == corev1.TaintNodeNetworkUnavailable && aboutAPI(c)
+				return (c.Type == pressures[t.Key] || isCutOff) && c.Status == corev1.ConditionTrue
 			})
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/controllers"
@@ -33,7 +34,7 @@ func New(first ...netip.Prefix) controllers.Controller {
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 			resource: func(fsm.View, *fsm.Object) []fsm.Key { return all },
 			kinds.PodRangesKey.Resource: func(_ fsm.View, o *fsm.Object) []fsm.Key {
-				if o.Key != kinds.PodRangesKey {
+				if o.Key != kinds.PodRangesKey && o.Key != kinds.NetworkKey {
 					return nil
 				}
 				return all
@@ -46,12 +47,13 @@ func New(first ...netip.Prefix) controllers.Controller {
 func plan(v fsm.View, first dualstack.Prefixes) (p controllers.Plan) {
 	ranges := kinds.PodRanges(v, first)
 	added := ranges[len(first):].String()
+	settings := map[string]string{podranges.Annotation: added, nodenet.EncryptionAnnotation: string(kinds.PodEncryption(v))}
 	var unassigned []*corev1.Node
 	for o := range v.List(resource, "") {
 		if node := o.Value.(*corev1.Node); node.Spec.PodCIDR == "" {
 			unassigned = append(unassigned, node)
-		} else if node.Annotations[podranges.Annotation] != added {
-			p.Update(resource, withRanges(node, added))
+		} else if !hasSettings(node, settings) {
+			p.Update(resource, withSettings(node, settings))
 		}
 	}
 	if len(unassigned) == 0 {
@@ -79,7 +81,7 @@ func plan(v fsm.View, first dualstack.Prefixes) (p controllers.Plan) {
 			warn(node, fmt.Sprintf("The node has no pod subnet because %v: %s", err, advice))
 			continue
 		}
-		next := withRanges(node, added)
+		next := withSettings(node, settings)
 		next.Spec.PodCIDR = subnets[0]
 		next.Spec.PodCIDRs = subnets
 		p.Update(resource, next)
@@ -97,12 +99,24 @@ func OlderAgent(v fsm.View) string {
 	return ""
 }
 
-// withRanges returns a copy of a Node whose annotation lists the added ranges.
-func withRanges(node *corev1.Node, added string) *corev1.Node {
+// hasSettings reports whether a Node has these annotations. An empty value stands for none.
+func hasSettings(node *corev1.Node, settings map[string]string) bool {
+	for key, value := range settings {
+		if node.Annotations[key] != value {
+			return false
+		}
+	}
+	return true
+}
+
+// withSettings returns a copy of a Node for which hasSettings is true.
+func withSettings(node *corev1.Node, settings map[string]string) *corev1.Node {
 	node = node.DeepCopy()
-	delete(node.Annotations, podranges.Annotation)
-	if added != "" {
-		metav1.SetMetaDataAnnotation(&node.ObjectMeta, podranges.Annotation, added)
+	for key, value := range settings {
+		delete(node.Annotations, key)
+		if value != "" {
+			metav1.SetMetaDataAnnotation(&node.ObjectMeta, key, value)
+		}
 	}
 	return node
 }

@@ -64,7 +64,7 @@ func (in Input) checks() []check {
 		return append([]check{checkLeader, checkNamespaces}, ofObjects...)
 	}
 	return slices.Concat(
-		[]check{separately(checkServers), checkNodes, checkPodRanges, checkWebhooks, checkAPIServices, checkNamespaces},
+		[]check{separately(checkServers), checkNodes, checkPodRanges, checkEncryption, checkWebhooks, checkAPIServices, checkNamespaces},
 		ofObjects,
 		[]check{countTrash, checkKeptHosts, checkCertificates, separately(checkBackups), checkVolumeBackups, checkKeys})
 }

@@ -8,6 +8,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 	"github.com/holt-project/holt/server/kinds"
@@ -66,9 +67,13 @@ func point(earned bool) int64 {
 // candidates yields the nodes that Holt may choose for a new copy. class may be nil.
 func (r *Room) candidates(spec *copies.Spec, class *storagev1.StorageClass) iter.Seq[*corev1.Node] {
 	return func(yield func(*corev1.Node) bool) {
+		// DRBD connects the cluster addresses of two nodes, and that of an outside node cannot be dialed.
+		if primary := Node(r.view, spec.Mirror.Primary); primary != nil && nodenet.IsOutside(primary) {
+			return
+		}
 		for o := range r.view.List("nodes", "") {
 			node := o.Value.(*corev1.Node)
-			if spec.On(node.Name) != nil || !Available(node) {
+			if spec.On(node.Name) != nil || !Available(node) || nodenet.IsOutside(node) {
 				continue
 			}
 			if class != nil && !Allows(class, node) {

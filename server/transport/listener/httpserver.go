@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holt-project/holt/internal/agenttunnel"
 	"github.com/holt-project/holt/internal/connlimit"
 	"github.com/holt-project/holt/internal/httpserver"
 	"github.com/holt-project/holt/internal/pki"
@@ -42,6 +43,8 @@ type Client struct {
 	Owner string
 	// Forwards is true for another server, whose connection carries the requests of many users.
 	Forwards bool
+	// Node is the name of an agent's node, and empty for other clients.
+	Node string
 }
 
 // HTTPServer is the API's HTTP server with a graceful shutdown. Set its fields before calling Serve.
@@ -51,6 +54,8 @@ type HTTPServer struct {
 	Accepts func(tls.ConnectionState) (Client, bool)
 	// ConnState is like that of http.Server.
 	ConnState func(net.Conn, http.ConnState)
+	// Tunnels gets the tunnels of agents. If it is nil, they are closed.
+	Tunnels *agenttunnel.Hub
 	// CancelRequests ends the requests that are under way.
 	CancelRequests context.CancelFunc
 
@@ -124,30 +129,57 @@ func (w *HTTPServer) Serve(l net.Listener) error {
 		if err != nil {
 			return err
 		}
-		queues[w.admit(conn)].put(conn)
+		switch protocolOf(conn) {
+		case agenttunnel.AddressProtocol:
+			wg.Go(func() { agenttunnel.TellAddress(conn) })
+		case agenttunnel.Protocol:
+			wg.Go(func() { w.serveTunnel(conn) })
+		default:
+			queues[w.admit(conn)].put(conn)
+		}
 	}
 }
 
-// admit returns the server for a connection, and identifies the connection if it has a valid certificate. Every other
-// connection gets net/http, so that a client without credentials cannot reach a flaw in package httpserver.
-func (w *HTTPServer) admit(conn net.Conn) *http.Server {
+func protocolOf(conn net.Conn) string {
+	if secure, isTLS := conn.(*tls.Conn); isTLS {
+		return secure.ConnectionState().NegotiatedProtocol
+	}
+	return ""
+}
+
+// serveTunnel keeps an agent's tunnel until Shutdown. It closes the connection of any other client.
+func (w *HTTPServer) serveTunnel(conn net.Conn) {
+	client, accepted := w.identify(conn)
+	if !accepted || client.Node == "" || w.Tunnels == nil {
+		conn.Close()
+		return
+	}
+	w.Tunnels.Serve(w.accepting, client.Node, conn)
+}
+
+// identify returns the client of a connection that has a valid certificate, and counts the connection toward that client's share.
+func (w *HTTPServer) identify(conn net.Conn) (Client, bool) {
 	secure, isTLS := conn.(*tls.Conn)
 	if !isTLS || w.Accepts == nil {
-		return w.standard
+		return Client{}, false
 	}
 	state := secure.ConnectionState()
 	if len(state.VerifiedChains) == 0 || !pki.ValidAt(state.VerifiedChains[0][0], time.Now()) {
-		return w.standard
+		return Client{}, false
 	}
 	client, accepted := w.Accepts(state)
-	if !accepted {
-		return w.standard
-	}
-	if counted, ok := connlimit.Of(conn); ok {
+	if counted, ok := connlimit.Of(conn); ok && accepted {
 		counted.Identify(client.Owner)
 	}
+	return client, accepted
+}
+
+// admit returns the server for a connection. One without a valid certificate gets net/http, so that a client without credentials
+// cannot reach a flaw in package httpserver.
+func (w *HTTPServer) admit(conn net.Conn) *http.Server {
+	client, accepted := w.identify(conn)
 	switch {
-	case state.NegotiatedProtocol != "h2":
+	case !accepted, protocolOf(conn) != "h2":
 		return w.standard
 	case client.Forwards:
 		return w.forwarding

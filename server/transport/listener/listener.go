@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/holt-project/holt/internal/agenttunnel"
 	"github.com/holt-project/holt/internal/connlimit"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -21,7 +22,7 @@ import (
 const Protocol = "holt-raft/1"
 
 // Protocols are the protocols that the server's TLS configuration must offer.
-var Protocols = []string{"h2", "http/1.1", Protocol}
+var Protocols = []string{"h2", "http/1.1", Protocol, agenttunnel.Protocol, agenttunnel.AddressProtocol}
 
 const (
 	// handshakeTimeout is that of kube-apiserver, and longer than the 10 s of kubectl. A client of TLS 1.3 sends its request
@@ -111,6 +112,19 @@ func (l *Listener) AlsoOn(address netip.AddrPort) error {
 	l.virtual = tcp.(*net.TCPListener)
 	// Closing stops accept. An error from Close does not matter during shutdown.
 	context.AfterFunc(l.lifetime, func() { _ = tcp.Close() })
+	l.wg.Go(func() { l.accept(tcp) })
+	return nil
+}
+
+// AlsoOnOwn accepts connections at another address of the machine too. Call it before Refuse. If it fails, the caller must still
+// close l.
+func (l *Listener) AlsoOnOwn(address netip.AddrPort) error {
+	tcp, err := net.Listen("tcp", address.String())
+	if err != nil {
+		return err
+	}
+	closeOthers := l.closePort
+	l.closePort = sync.OnceValue(func() error { return errors.Join(closeOthers(), tcp.Close()) })
 	l.wg.Go(func() { l.accept(tcp) })
 	return nil
 }

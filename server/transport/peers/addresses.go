@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -22,7 +23,7 @@ func ServerURLs(members []consensus.Member) []string {
 	return urls
 }
 
-// GossipAddresses returns the gossip addresses of all Raft members and of all agents that have a Node.
+// GossipAddresses returns the gossip addresses of all Raft members and of all agents that have a Node and gossip.
 func GossipAddresses(members []consensus.Member, v fsm.View, gossipPort uint16) []string {
 	var peers []string
 	port := strconv.Itoa(int(gossipPort))
@@ -31,6 +32,9 @@ func GossipAddresses(members []consensus.Member, v fsm.View, gossipPort uint16) 
 	}
 	for o := range v.List("nodes", "") {
 		node := o.Value.(*corev1.Node)
+		if nodenet.IsOutside(node) {
+			continue
+		}
 		for _, a := range node.Status.Addresses {
 			if a.Type == corev1.NodeInternalIP {
 				peers = append(peers, net.JoinHostPort(a.Address, cmp.Or(node.Annotations[gossip.PortAnnotation], port)))

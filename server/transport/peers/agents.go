@@ -9,11 +9,14 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/agenttunnel"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/sites/feed"
 )
@@ -29,13 +32,24 @@ func Transport(config func() *tls.Config) *client.Following {
 }
 
 // Agents reaches the agents of nodes.
-type Agents struct{ Transport http.RoundTripper }
+type Agents struct {
+	Transport http.RoundTripper
+	// Tunnels and TLS reach outside nodes.
+	Tunnels *agenttunnel.Hub
+	TLS     func() *tls.Config
+
+	tunneled sync.Map // the transport of each outside node, by name
+}
 
 // Agent returns the base URL of the node's agent, and the transport for requests to it.
 func (a *Agents) Agent(node *corev1.Node) (*url.URL, http.RoundTripper, error) {
 	port := node.Status.DaemonEndpoints.KubeletEndpoint.Port
 	if port == 0 {
 		port = ports.Kubelet
+	}
+	if nodenet.IsOutside(node) {
+		host := net.JoinHostPort(node.Name, strconv.Itoa(int(port))) // only for messages
+		return &url.URL{Scheme: "https", Host: host}, a.tunnelTo(node.Name), nil
 	}
 	for _, addr := range node.Status.Addresses {
 		if addr.Type == corev1.NodeInternalIP {
@@ -44,6 +58,14 @@ func (a *Agents) Agent(node *corev1.Node) (*url.URL, http.RoundTripper, error) {
 		}
 	}
 	return nil, nil, fmt.Errorf("node %s has no internal address", node.Name)
+}
+
+func (a *Agents) tunnelTo(node string) http.RoundTripper {
+	transport, ok := a.tunneled.Load(node)
+	if !ok {
+		transport, _ = a.tunneled.LoadOrStore(node, throughTunnel(a.Tunnels, a.TLS, node))
+	}
+	return transport.(http.RoundTripper)
 }
 
 // AwaitSites returns once the node serves the sites of the revision.

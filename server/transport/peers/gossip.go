@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holt-project/holt/internal/agenttunnel"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/auth"
@@ -39,27 +41,35 @@ type AgentPool struct {
 	pool     *gossip.Pool
 	contacts *listener.Contacts
 	raft     *consensus.Server
+	tunnels  *agenttunnel.Hub
 }
 
 // NewAgentPool returns the pool. From then on, this server answers the leader's questions about which agents it has heard
 // from.
-func NewAgentPool(pool *gossip.Pool, raft *consensus.Server) AgentPool {
+func NewAgentPool(pool *gossip.Pool, raft *consensus.Server, tunnels *agenttunnel.Hub) AgentPool {
 	contacts := listener.NewContacts(func(c *x509.Certificate) (string, bool) { return auth.FromCertificate(c).NodeName() })
 	pool.Answer(func(claim string) bool {
 		node, ok := strings.CutPrefix(claim, heardClaim)
 		return ok && contacts.Heard(node, heardWithin)
 	})
-	return AgentPool{pool, contacts, raft}
+	return AgentPool{pool, contacts, raft, tunnels}
 }
 
 // Track follows the agents' connections to this server. It is the ConnState of the API's HTTP server.
 func (p AgentPool) Track(conn net.Conn, state http.ConnState) { p.contacts.Track(conn, state) }
 
-// Agents lists the agents that gossip considers alive.
-func (p AgentPool) Agents() []string { return p.pool.Names(pki.RoleAgent) }
+// Agents lists the agents that gossip considers alive, and those of outside nodes whose tunnels to this server are alive.
+func (p AgentPool) Agents() []string {
+	return append(p.pool.Names(pki.RoleAgent), p.tunnels.Nodes()...)
+}
 
-// Ping reports whether the node's agent answers a ping of gossip.
-func (p AgentPool) Ping(node string) bool { return p.pool.Ping(gossip.MemberName(pki.RoleAgent, node)) }
+// Ping reports whether the node's agent answers the pings of its tunnel, or a ping of gossip.
+func (p AgentPool) Ping(node string) bool {
+	return p.tunnels.Alive(node) || p.pool.Ping(gossip.MemberName(pki.RoleAgent, node))
+}
+
+// WithoutAPI lists the agents that say in gossip that they reach no server.
+func (p AgentPool) WithoutAPI() []string { return p.pool.WithNote(pki.RoleAgent, nodenet.NoAPINote) }
 
 // Changed returns a channel that is closed at the next change in gossip.
 func (p AgentPool) Changed() <-chan struct{} { return p.pool.Changed() }

@@ -1,13 +1,14 @@
 package sitefeed
 
 import (
-	"net/netip"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/feed"
 )
@@ -55,9 +56,9 @@ func Serving(v fsm.View) []*corev1.Node {
 }
 
 // Addresses returns sorted addresses of nodes that listen on all the ports, for a status. A leaving node is left out
-// while it still serves, unless all nodes are leaving.
+// while it still serves, unless all nodes are leaving. So is a node behind NAT, unless there is no other.
 func Addresses(v fsm.View, ports ...uint16) []string {
-	var addresses, lastResort []string
+	var addresses, leaving, behindNAT []string
 	for _, n := range Selected(v) {
 		report := feed.ReportOf(n)
 		open := report.Ports
@@ -65,8 +66,10 @@ func Addresses(v fsm.View, ports ...uint16) []string {
 		missesPort := slices.ContainsFunc(ports, func(p uint16) bool { return !slices.Contains(open, p) })
 		switch {
 		case excluded, len(open) == 0, missesPort:
+		case len(NodeAddresses(n)) == 0:
+			behindNAT = append(behindNAT, dualstack.NodeAddrs(n).Strings()...)
 		case report.Leaving, n.Spec.Unschedulable, n.DeletionTimestamp != nil:
-			lastResort = append(lastResort, NodeAddresses(n)...)
+			leaving = append(leaving, NodeAddresses(n)...)
 		default:
 			addresses = append(addresses, NodeAddresses(n)...)
 		}
@@ -75,26 +78,20 @@ func Addresses(v fsm.View, ports ...uint16) []string {
 		}
 	}
 	if len(addresses) == 0 {
-		addresses = lastResort
+		addresses = leaving
+	}
+	if len(addresses) == 0 {
+		addresses = behindNAT
 	}
 	addresses = addresses[:min(len(addresses), maxAddresses)]
 	slices.Sort(addresses)
 	return slices.Compact(addresses)
 }
 
-// NodeAddresses returns a node's external addresses, or else its internal addresses.
-func NodeAddresses(n *corev1.Node) []string {
-	var addresses []string
-	for _, kind := range []corev1.NodeAddressType{corev1.NodeExternalIP, corev1.NodeInternalIP} {
-		for _, a := range n.Status.Addresses {
-			// One node's malformed address must not make every status invalid.
-			if ip, err := netip.ParseAddr(a.Address); a.Type == kind && err == nil {
-				addresses = append(addresses, ip.Unmap().WithZone("").String())
-			}
-		}
-		if len(addresses) > 0 {
-			break
-		}
+// NodeAddresses returns the addresses at which clients reach a node. It skips those that would make a status invalid.
+func NodeAddresses(n *corev1.Node) (addresses []string) {
+	for _, ip := range nodenet.PublishedAddrs(n) {
+		addresses = append(addresses, ip.Unmap().WithZone("").String())
 	}
 	return addresses
 }

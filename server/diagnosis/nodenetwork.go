@@ -1,0 +1,63 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
+)
+
+var (
+	allowWireGuard = fmt.Sprintf("allow UDP port %d between these machines, in their firewalls and at the provider", ports.WireGuard)
+	pathAdvice     = map[nodenet.Fault]string{
+		nodenet.SmallPathMTU:     "set that --mtu on the agents of both nodes, or let the network between them carry larger packets",
+		nodenet.WireGuardBlocked: allowWireGuard + "; behind 1:1 NAT, check --node-external-ip",
+		nodenet.OverlayBlocked: fmt.Sprintf("allow UDP port %d between these machines, and ICMP echo from the pod range; "+
+			"if there is NAT between them, start the agent behind it with --outside always", ports.VXLAN),
+		nodenet.RouteBlocked: "allow all traffic from the pod range in both machines' firewalls, or start both agents with --overlay always",
+		nodenet.NoRoute:      "check the routes between these machines, and the agent's log",
+		nodenet.NoRelay:      "add a node with a public address, or forward the WireGuard port to one of the two and set its --wireguard-endpoint",
+	}
+)
+
+// networkCondition reports a condition about the network between machines. It ignores any other.
+func (v visit) networkCondition(c corev1.NodeCondition) {
+	switch c.Type {
+	case nodenet.APIUnreachable:
+		v.fail("cannot reach any server's API, so it gets no new pods, and the status of its pods is out of date",
+			"allow the servers' API port from this machine; if it is open, look for a path that drops large packets", "holt check   # on "+v.key.Name)
+	case nodenet.PodsUnreachable:
+		v.fail(c.Message, cmp.Or(pathAdvice[nodenet.Fault(c.Reason)], pathAdvice[nodenet.NoRoute]), v.kubectl("describe"))
+	case nodenet.EncryptionPending:
+		v.warn(c.Message, allowWireGuard, v.kubectl("describe"))
+	}
+}
+
+// unannouncedAddresses warns of a load balancer's address that lies in no node's network, so that nobody hears its announcements.
+func (v visit) unannouncedAddresses(s *corev1.Service) {
+	announced := loadbalancer.Announced(s)
+	if len(announced) == 0 || !v.may("nodes", "", "") {
+		return
+	}
+	hasNodes := false
+	for o := range v.View.List("nodes", "") {
+		hasNodes = true
+		node := o.Value.(*corev1.Node)
+		announced = slices.DeleteFunc(announced, func(a netip.Addr) bool { return nodenet.MayAnnounce(node, a) })
+		if len(announced) == 0 {
+			return
+		}
+	}
+	if hasNodes {
+		v.warn(fmt.Sprintf("its address %s is in no node's network, so clients reach it only if a router sends it to a node", announced[0]),
+			"use a range in the nodes' network, or serve it on the nodes' own addresses",
+			whyapi.InNamespace(fmt.Sprintf("kubectl annotate service/%s --overwrite %s=%s", s.Name, loadbalancer.RangeAnnotation, loadbalancer.NodesRange), s.Namespace))
+	}
+}
