@@ -48,8 +48,17 @@ type Config struct {
 	Overlay      Overlay
 	// Inherit keeps the earlier agent's table and service ranges until TakeOver, so traffic still reaches its listeners.
 	Inherit bool
+	// MTU, unless zero, limits the size of the packets to other nodes.
+	MTU int
 	// WireGuardKey is the private key for traffic to other nodes. The zero key turns encryption off.
 	WireGuardKey wireguard.Key
+	// WireGuardOnDemand is set without the flag --wireguard. The key is then used only for the peers that need it.
+	WireGuardOnDemand bool
+	// Outside is set for an outside node. PublicEndpoint is where outside nodes reach this node's WireGuard, if they can.
+	Outside        bool
+	PublicEndpoint netip.AddrPort
+	// PathsChanged is called when the result of PathProblems may have changed. It must not block, and may be nil.
+	PathsChanged func()
 	// AddressesChanged is called when the result of Addresses may have changed. It must not block, and may be nil.
 	AddressesChanged func()
 	// Warn records an Event on the Node about a problem that an administrator has to fix. It may be nil.
@@ -62,7 +71,9 @@ type stack struct {
 	subnet, services netip.Prefix
 }
 
-func (c Config) encrypts() bool { return c.WireGuardKey != wireguard.Key{} }
+func (c Config) hasKey() bool { return c.WireGuardKey != wireguard.Key{} }
+
+func (c Config) alwaysEncrypts() bool { return c.hasKey() && !c.WireGuardOnDemand }
 
 func (c Config) stacks() []stack {
 	var stacks []stack

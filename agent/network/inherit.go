@@ -27,7 +27,7 @@ func ensureFixed(n *Network, rs routes) (changed bool, err error) {
 	if n.filter.inherited.Load() {
 		return false, nil
 	}
-	return rs.reconcile(isFixed, fixedRoutes(n.cfg, n.ServiceRanges(), n.PodRanges()))
+	return rs.reconcile(isFixed, fixedRoutes(n.cfg, n.ServiceRanges(), n.PodRanges(), n.peering.encryption.inUse.Load()))
 }
 
 // keepsInherited reports whether the previous agent's table is still in use. Another program may have deleted it.

@@ -163,18 +163,10 @@ func paired(node netlink.Link, pod *netlink.Handle) bool {
 		end.Attrs().Index == node.Attrs().ParentIndex && end.Attrs().ParentIndex == node.Attrs().Index
 }
 
-// mtu returns the uplink's MTU, less the headers of VXLAN or WireGuard if they may be used.
+// mtu returns the node's path MTU, less the headers of VXLAN or WireGuard if they may be used.
 func (l *links) mtu() (int, error) {
-	const ethernet = 1500
-	up, err := l.node.uplink(l.node.ips[0])
-	if err != nil {
-		return 0, err
-	}
-	headers := max(l.overlay.headers(), l.encryption.headers())
-	if up.Attrs().Name == "lo" {
-		return ethernet - headers, nil
-	}
-	return up.Attrs().MTU - headers, nil
+	mtu, err := l.node.pathMTU()
+	return mtu - max(l.overlay.headers(), l.encryption.headers()), err
 }
 
 // remove deletes a pod's link, if it exists. The kernel replies only after an RCU grace period, and a netlink socket

@@ -28,6 +28,7 @@ type Network struct {
 	podRanges     atomic.Pointer[dualstack.Prefixes]
 	serviceRanges atomic.Pointer[dualstack.Prefixes]
 	failure       atomic.Pointer[error]
+	pathProblems  atomic.Pointer[PathProblems]
 
 	mu         sync.Mutex // one change of links and routes at a time; guards what follows
 	leases     []*leases  // in the order of the families
@@ -88,16 +89,21 @@ func newNetwork(cfg Config, node *node, log *slog.Logger) *Network {
 	if cfg.AddressesChanged == nil {
 		cfg.AddressesChanged = func() {}
 	}
+	if cfg.PathsChanged == nil {
+		cfg.PathsChanged = func() {}
+	}
+	node.maxMTU = cfg.MTU
 	if cfg.Warn == nil {
 		cfg.Warn = func(string, string) {}
 	}
 	overlay := &overlay{node: node, use: cfg.Overlay, stacks: cfg.stacks()}
 	encryption := &encryption{cfg: cfg, node: node, warned: map[string]bool{}}
-	if cfg.encrypts() {
+	if cfg.hasKey() {
 		encryption.device = &wireguard.Device{PrivateKey: cfg.WireGuardKey, Links: node.nl, Enter: node.enter, Log: log}
 	}
 	wakeups := &wakeups{signal: make(chan struct{}, 1)}
 	tables := &tables{node: node, wake: wakeups.forTables}
+	filter := newFilter(cfg, tables)
 	n := &Network{
 		cfg:     cfg,
 		log:     log,
@@ -105,13 +111,15 @@ func newNetwork(cfg Config, node *node, log *slog.Logger) *Network {
 		overlay: overlay,
 		wakeups: wakeups,
 		tables:  tables,
-		filter:  newFilter(cfg, tables),
+		filter:  filter,
 		links:   &links{node: node, overlay: overlay, encryption: encryption, attaching: map[string]bool{}},
 		peering: &peering{
 			cfg:        cfg,
 			node:       node,
 			overlay:    overlay,
 			encryption: encryption,
+			filter:     filter,
+			changeover: changeover{wake: make(chan struct{}, 1)},
 			probers:    map[int]*prober{},
 			routed:     map[netip.Addr]bool{},
 		},
@@ -120,6 +128,7 @@ func newNetwork(cfg Config, node *node, log *slog.Logger) *Network {
 		n.firewalls = append(n.firewalls, newFirewalls(s, cfg.Warn, log))
 		n.peering.probers[familyOf(s.nodeIP)] = &prober{peers: map[netip.Addr]*probeState{}}
 	}
+	n.pathProblems.Store(&PathProblems{})
 	n.podRanges.Store(&cfg.ClusterCIDRs)
 	n.serviceRanges.Store(&cfg.ServiceCIDRs)
 	n.KeepTable(tableName, n.filter.ensure)
@@ -142,7 +151,7 @@ func (n *Network) setup() error {
 			return err
 		}
 	}
-	if _, err := n.peering.encryption.ensure(); err != nil {
+	if err := n.peering.encryption.start(); err != nil {
 		return err
 	}
 	read, err := n.tables.conn()
@@ -154,6 +163,12 @@ func (n *Network) setup() error {
 	if _, err := n.ensureRouting(); err != nil {
 		return err
 	}
+	senders, err := n.overlay.previousPeers()
+	if err != nil {
+		return err
+	}
+	n.filter.sets.replaceNodes(n.cfg.NodeIPs[0], senders)
+	n.filter.sets.forgetChanges()
 	return n.filter.setLayout(func(*layout) {})
 }
 

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -19,6 +20,7 @@ import (
 // node is the node's network namespace and the handles that are used to configure it.
 type node struct {
 	ips       dualstack.Addrs  // the node's addresses
+	maxMTU    int              // zero if only the uplink limits the packets
 	ns        netns.NsHandle   // owned
 	nl        *netlink.Handle  // bound to ns; owned
 	netfilter *rawnetlink.Conn // bound to ns; owned
@@ -101,6 +103,22 @@ func (n *node) uplink(ip netip.Addr) (netlink.Link, error) {
 	}
 	return nil, fmt.Errorf("no network interface has the node's address %s; set the node's address to one that this machine has", ip)
 }
+
+// pathMTU returns the size of the largest packet that the node sends to other nodes.
+func (n *node) pathMTU() (int, error) {
+	const ethernet = 1500
+	up, err := n.uplink(n.ips[0])
+	if err != nil {
+		return 0, err
+	}
+	mtu := up.Attrs().MTU
+	if up.Attrs().Name == "lo" {
+		mtu = ethernet
+	}
+	return n.limitMTU(mtu), nil
+}
+
+func (n *node) limitMTU(mtu int) int { return min(mtu, cmp.Or(n.maxMTU, mtu)) }
 
 func ipnet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}

@@ -3,11 +3,14 @@ package network
 import (
 	"cmp"
 	"slices"
+	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/network/wireguard"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // PeersOf returns the registered Nodes as peers for SetPeers, sorted by name.
@@ -17,8 +20,19 @@ func PeersOf(nodes []*corev1.Node) []Peer {
 		ips := dualstack.NodeAddrs(n)
 		subnets := dualstack.PodSubnets(n)
 		if len(ips) > 0 && len(subnets) > 0 {
-			peers = append(peers, Peer{Node: n.Name, NodeIPs: ips, PodCIDRs: subnets,
-				Overlay: Overlay(n.Annotations[OverlayAnnotation]), WireGuard: n.Annotations[wireguard.Annotation]})
+			mtu, _ := strconv.Atoi(n.Annotations[nodenet.MTUAnnotation]) // an older agent has none
+			peers = append(peers, Peer{
+				Node:       n.Name,
+				NodeIPs:    ips,
+				PodCIDRs:   subnets,
+				Overlay:    Overlay(n.Annotations[OverlayAnnotation]),
+				WireGuard:  n.Annotations[wireguard.Annotation],
+				Offer:      n.Annotations[nodenet.OfferAnnotation],
+				ExternalIP: dualstack.ExternalAddrs(n).For(ips[0]),
+				Outside:    nodenet.IsOutside(n),
+				MTU:        mtu,
+				IsDown:     !podrules.NodeReady(n),
+			})
 		}
 	}
 	slices.SortFunc(peers, func(x, y Peer) int { return cmp.Compare(x.Node, y.Node) })

@@ -112,7 +112,10 @@ func (o *overlay) ensure() (netlink.Link, error) {
 		}
 	}
 	// Write only what differs, because every write causes a notification and therefore another pass of Run.
-	if link.Attrs().Flags&net.FlagUp == 0 {
+	if mtu := o.mtu(up); link.Attrs().MTU != mtu {
+		err = o.node.nl.LinkSetMTU(link, mtu)
+	}
+	if err == nil && link.Attrs().Flags&net.FlagUp == 0 {
 		err = o.node.nl.LinkSetUp(link)
 	}
 	if err == nil {
@@ -124,16 +127,21 @@ func (o *overlay) ensure() (netlink.Link, error) {
 	return link, nil
 }
 
+func (o *overlay) mtu(up netlink.Link) int {
+	const largest = 65535 // the loopback interface has one more
+	return o.node.limitMTU(min(up.Attrs().MTU, largest)) - o.overhead()
+}
+
 func (o *overlay) create(up netlink.Link) (netlink.Link, error) {
 	if err := o.remove(); err != nil {
 		return nil, err
 	}
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = overlayLink
-	attrs.MTU = up.Attrs().MTU - o.overhead()
+	attrs.MTU = o.mtu(up)
 	attrs.HardwareAddr = overlayMAC(o.node.ips[0])
 	if attrs.MTU < minMTUIPv6 && slices.ContainsFunc(o.node.ips, netip.Addr.Is6) {
-		return nil, fmt.Errorf("IPv6 over VXLAN needs an MTU of at least %d; raise the MTU of %s", minMTUIPv6+o.overhead(), up.Attrs().Name)
+		return nil, fmt.Errorf("IPv6 over VXLAN needs an MTU of at least %d; raise --mtu or the MTU of %s", minMTUIPv6+o.overhead(), up.Attrs().Name)
 	}
 	vx := &netlink.Vxlan{
 		LinkAttrs: attrs, VxlanId: overlayID, VtepDevIndex: up.Attrs().Index,

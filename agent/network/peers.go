@@ -1,15 +1,18 @@
 package network
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -21,16 +24,36 @@ type Peer struct {
 	// Overlay is the peer's setting, from OverlayAnnotation. It is empty for an older agent, which uses the overlay
 	// only across routers.
 	Overlay Overlay
-	// WireGuard is the value of wireguard.Annotation. It is empty for a peer without WireGuard.
+	// WireGuard is the value of wireguard.Annotation. It is empty for a peer without --wireguard.
 	WireGuard string
+	// Offer is the value of nodenet.OfferAnnotation. It is empty for an older agent, and MTU is then zero.
+	Offer string
+	MTU   int
+	// ExternalIP may be the zero value.
+	ExternalIP      netip.Addr
+	Outside, IsDown bool
+}
+
+func (p *Peer) identity() (wireguard.Identity, error) {
+	return wireguard.ParseIdentity(cmp.Or(p.WireGuard, p.Offer))
+}
+
+// publicEndpoint returns the zero value if outside nodes cannot dial the peer.
+func (p *Peer) publicEndpoint() netip.AddrPort {
+	id, err := p.identity()
+	if err != nil {
+		return netip.AddrPort{}
+	}
+	return wireguard.PublicEndpoint(id.Endpoint, p.ExternalIP)
 }
 
 // remoteSubnet is a peer's pod subnet in one family. Each has its own path, since a network may treat the families differently.
 type remoteSubnet struct {
-	peer   *Peer
-	prefix netip.Prefix
-	nodeIP netip.Addr // the peer's address in this family
-	local  stack
+	// owner has the subnet, and peer gets its packets. They differ if peer is a relay.
+	owner, peer *Peer
+	prefix      netip.Prefix
+	nodeIP      netip.Addr // the peer's address in this family
+	local       stack
 }
 
 // SetPeers updates the routes to other nodes' pods, and writes only what differs. It skips this node itself. A peer with
@@ -41,31 +64,43 @@ func (n *Network) SetPeers(peers []Peer) error {
 	taken := map[netip.Prefix]string{}
 	stacks := n.cfg.stacks()
 	pods := n.PodRanges()
+	encryption := n.peering.encryption
+	relay := chooseRelay(slices.Clone(peers)) // the subnets keep a pointer to it
 	for _, p := range peers {
 		if p.Node == n.cfg.Node {
 			continue
 		}
 		for _, local := range stacks {
-			s := remoteSubnet{peer: &p, prefix: p.PodCIDRs.For(local.nodeIP), nodeIP: p.NodeIPs.For(local.nodeIP), local: local}
-			if err := s.validate(stacks[0], pods, taken); err != nil {
+			s := remoteSubnet{owner: &p, peer: &p, prefix: p.PodCIDRs.For(local.nodeIP), nodeIP: p.NodeIPs.For(local.nodeIP), local: local}
+			if err := s.validate(stacks[0], pods, taken, encryption.isOutsidePair(&p)); err != nil {
 				errs = append(errs, fmt.Errorf("network: node %s: %w", p.Node, err))
 				break
 			}
 			taken[s.prefix] = p.Node
+			if relay != nil && encryption.needsRelay(&p) {
+				s = s.through(relay)
+			}
 			valid = append(valid, s)
 		}
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.peering.routes.have == nil || !reflect.DeepEqual(valid, n.peering.subnets) {
+		wasEncrypting := encryption.inUse.Load()
 		errs = append(errs, n.peering.set(valid))
+		if encryption.inUse.Load() != wasEncrypting && n.peering.routes.have != nil {
+			_, err := ensureFixed(n, n.peering.routes) // for leakGuard
+			errs = append(errs, err)
+		}
 	}
 	return errors.Join(errs...)
 }
 
-// validate rejects a subnet whose route could divert traffic that is meant for another node, pod or Service.
-func (s remoteSubnet) validate(primary stack, pods dualstack.Prefixes, taken map[netip.Prefix]string) error {
+// validate rejects a subnet whose route could divert traffic that is meant for another node, pod or Service. The peer's
+// address does not matter in an outside pair, whose two nodes may well have the same one.
+func (s remoteSubnet) validate(primary stack, pods dualstack.Prefixes, taken map[netip.Prefix]string, isOutsidePair bool) error {
 	own := s.local
+	isUsable := dualstack.IsHost(s.nodeIP) && s.nodeIP != own.nodeIP && !pods.Contains(s.nodeIP) && !own.services.Contains(s.nodeIP)
 	switch {
 	case !s.prefix.IsValid() || !pods.Covers(s.prefix) || s.prefix != s.prefix.Masked():
 		return fmt.Errorf("its pod subnet %q is not in the cluster's pod ranges %s", s.prefix, pods)
@@ -75,7 +110,7 @@ func (s remoteSubnet) validate(primary stack, pods dualstack.Prefixes, taken map
 		return fmt.Errorf("it has no %s address; upgrade its agent", dualstack.Family(own.nodeIP))
 	case s.peer.NodeIPs[0].Is4() != primary.nodeIP.Is4():
 		return fmt.Errorf("its primary address is not an %s address", dualstack.Family(primary.nodeIP))
-	case !dualstack.IsHost(s.nodeIP) || s.nodeIP == own.nodeIP || pods.Contains(s.nodeIP) || own.services.Contains(s.nodeIP):
+	case !isUsable && !isOutsidePair:
 		return fmt.Errorf("its address %q is not a valid address for another node", s.nodeIP)
 	case taken[s.prefix] != "":
 		return fmt.Errorf("its pod subnet %s already belongs to node %s", s.prefix, taken[s.prefix])
@@ -99,10 +134,14 @@ type peering struct {
 	node       *node
 	overlay    *overlay
 	encryption *encryption
+	filter     *filter
 	probers    map[int]*prober // by family; the map does not change
 
 	subnets []remoteSubnet
 	known   bool // until the peers are known, the routes of the previous agent stay
+	// byPath has the subnets as the last ensure has sorted them.
+	byPath     map[path][]remoteSubnet
+	changeover changeover
 
 	// These caches let one peer change without a route dump, and without lookups for all other peers. Run refreshes them
 	// when the kernel's state changes.
@@ -154,8 +193,22 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	var errs []error
 	byPath := map[path][]remoteSubnet{}
 	probed := map[int][]remoteSubnet{}
+	var pending []remoteSubnet
+	hasHandshake := pg.encryption.handshakes()
 	for _, s := range pg.subnets {
-		way, probe, err := pg.choose(s)
+		needed := pg.encryption.needOf(s.peer)
+		changesOver := needed == afterHandshake && rs.hasPlainRoute(s)
+		switch {
+		case changesOver && !hasHandshake(s.peer):
+			pending = append(pending, s)
+		case needed != notNeeded:
+			if changesOver {
+				pg.changeover.lingerUntil = time.Now().Add(overlayLinger)
+			}
+			byPath[encryptedPath] = append(byPath[encryptedPath], s)
+			continue
+		}
+		way, probe, err := pg.choosePlain(s)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("node %s: %w", s.peer.Node, err))
 		}
@@ -165,7 +218,11 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 			probed[family] = append(probed[family], s)
 		}
 	}
-	changed, err = pg.setRoutes(rs, byPath)
+	pg.byPath = byPath
+	isLingering := pg.changeover.isLingering()
+	errs = append(errs, pg.filter.admitNodes(overlaySenders(byPath, isLingering)))
+	changed, err = pg.setRoutes(rs, byPath, pending, isLingering)
+	pg.changeover.note(pending, isLingering)
 	for family, prober := range pg.probers {
 		prober.setPeers(probed[family]) // only after setRoutes, because a peer's probe needs the return route
 	}
@@ -176,12 +233,22 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	return changed, errors.Join(append(errs, err)...)
 }
 
-// choose returns the path to a subnet, and whether probes decide it. Both ends of a pair come to the same choice, because
-// a node without the VXLAN device cannot receive from the overlay.
-func (pg *peering) choose(s remoteSubnet) (_ path, probe bool, _ error) {
-	if pg.encryption.covers(s.peer) {
-		return encryptedPath, false, nil
+// overlaySenders returns the addresses from which the overlay takes packets. A peer with a direct route is among them, because it
+// may change to the overlay first.
+func overlaySenders(byPath map[path][]remoteSubnet, isLingering bool) (addrs []netip.Addr) {
+	subnets := slices.Concat(byPath[directPath], byPath[overlayPath])
+	if isLingering {
+		subnets = append(subnets, byPath[encryptedPath]...)
 	}
+	for _, s := range subnets {
+		addrs = append(addrs, s.peer.NodeIPs[0])
+	}
+	return addrs
+}
+
+// choosePlain returns the unencrypted path to a subnet, and whether probes decide it. Both ends of a pair come to the same choice, because
+// a node without the VXLAN device cannot receive from the overlay.
+func (pg *peering) choosePlain(s remoteSubnet) (_ path, probe bool, _ error) {
 	settings := []Overlay{pg.cfg.Overlay, s.peer.Overlay}
 	routed, err := pg.isBehindRouter(s.nodeIP)
 	if err != nil && s.nodeIP != s.peer.NodeIPs[0] {
@@ -227,7 +294,7 @@ func (pg *peering) isBehindRouter(a netip.Addr) (bool, error) {
 
 // setRoutes installs the routes for each kind of path. If one kind fails, it still installs the others, and returns all
 // errors together.
-func (pg *peering) setRoutes(rs routes, byPath map[path][]remoteSubnet) (changed bool, err error) {
+func (pg *peering) setRoutes(rs routes, byPath map[path][]remoteSubnet, pending []remoteSubnet, keepOverlay bool) (changed bool, err error) {
 	wanted, overlayErr := pg.overlay.routes(byPath[overlayPath])
 	removable := isToPeer
 	if overlayErr != nil && len(wanted) == 0 {
@@ -236,12 +303,12 @@ func (pg *peering) setRoutes(rs routes, byPath map[path][]remoteSubnet) (changed
 	}
 	for _, s := range byPath[directPath] {
 		wanted = append(wanted, netlink.Route{
-			Table: unix.RT_TABLE_MAIN, Dst: ipnet(s.prefix), Gw: s.nodeIP.AsSlice(), Src: s.local.nodeIP.AsSlice(),
+			Table: unix.RT_TABLE_MAIN, Dst: ipnet(s.prefix), Gw: s.nodeIP.AsSlice(), Src: s.local.nodeIP.AsSlice(), MTU: pg.cfg.MTU,
 		})
 	}
-	encrypted, encryptionErr := pg.encryption.routes(byPath[encryptedPath], pg.isBehindRouter)
+	encrypted, encryptionErr := pg.encryption.routes(byPath[encryptedPath], pending, pg.isBehindRouter)
 	changed, err = rs.reconcile(removable, append(wanted, encrypted...))
-	if len(byPath[overlayPath]) == 0 {
+	if len(byPath[overlayPath]) == 0 && !keepOverlay {
 		overlayErr = pg.overlay.remove()
 	}
 	return changed, errors.Join(overlayErr, encryptionErr, err)

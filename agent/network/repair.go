@@ -47,6 +47,8 @@ func (n *Network) Run(ctx context.Context) error {
 	if err := n.node.enter(func() error { return n.startWatchers(ctx, &tasks) }); err != nil {
 		return fmt.Errorf("network: %w", err)
 	}
+	tasks.Go(func() { n.finishChangeovers(ctx) })
+	tasks.Go(func() { n.checkPaths(ctx) })
 	resync := time.NewTicker(resyncInterval)
 	defer resync.Stop()
 
@@ -195,6 +197,10 @@ func (n *Network) reroute(family netip.Addr, node string, filtered bool) {
 	} else {
 		n.log.Info("the underlying network delivers pod traffic to this peer; leaving the overlay and routing directly", "peer", node, "family", dualstack.Family(family))
 	}
+	n.choosePathsAgain()
+}
+
+func (n *Network) choosePathsAgain() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.peering.set(n.peering.subnets) != nil {

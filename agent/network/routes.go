@@ -30,7 +30,7 @@ func keyOf(r netlink.Route) routeKey {
 }
 
 // fixedRoutes returns the routes that depend on neither pods nor peers.
-func fixedRoutes(cfg Config, serviceRanges, podRanges []netip.Prefix) []netlink.Route {
+func fixedRoutes(cfg Config, serviceRanges, podRanges []netip.Prefix, encrypts bool) []netlink.Route {
 	local := func(table int, dst netip.Prefix) netlink.Route {
 		return netlink.Route{LinkIndex: loopbackIndex, Dst: ipnet(dst), Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST, Table: table}
 	}
@@ -50,7 +50,7 @@ func fixedRoutes(cfg Config, serviceRanges, podRanges []netip.Prefix) []netlink.
 		fixed = append(fixed, own, local(localTable, everything(s.nodeIP)), unused)
 	}
 	for _, r := range podRanges {
-		if cfg.encrypts() {
+		if encrypts {
 			fixed = append(fixed, leakGuard(r))
 		}
 	}
@@ -102,7 +102,7 @@ func (rs routes) reconcile(removable func(netlink.Route) bool, wanted []netlink.
 		keep[keyOf(w)] = true
 		r, exists := rs.have[keyOf(w)]
 		sameLink := w.LinkIndex == 0 || w.LinkIndex == r.LinkIndex
-		if exists && sameLink && r.Gw.Equal(w.Gw) && r.Src.Equal(w.Src) {
+		if exists && sameLink && r.Gw.Equal(w.Gw) && r.Src.Equal(w.Src) && r.MTU == w.MTU {
 			continue
 		}
 		w.Protocol = routeProtocol

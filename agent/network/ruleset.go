@@ -101,11 +101,13 @@ func (l *layout) addRaw(rs *ruleset) {
 	} else {
 		ipv6.add("the cluster has no IPv6", drop)
 	}
+	overlayGuard := rs.chain("from_overlay")
 	in := rs.base("raw_prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw)
 	out := rs.base("raw_output", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw)
 	fromPod := firewall.MatchInterface(expr.MetaKeyIIFNAME, linkPrefix+"*")
 	in.add("IPv6 of pods", firewall.MatchFamily(netip.IPv6Unspecified()), fromPod, ipv6.jump())
 	in.add("forged sources", fromPod, dropWithoutReversePath())
+	l.addOverlayGuard(overlayGuard, in, fromPod)
 	// A service range is local, so Docker's NAT would send its port 443 to any container that publishes 443. Untracked
 	// packets skip NAT. SCTP stays tracked, because SCTP Services rely on NAT.
 	notrack := append(matchProtocol(isNot, unix.IPPROTO_SCTP), &expr.Notrack{})

@@ -16,6 +16,7 @@ const (
 	allowedSet    = "allowed"    // a restricted destination and a range of sources
 	reservedSet   = "reserved"   // addresses that are never forwarded
 	heldSet       = "held"       // destinations whose handshakes wait for the proxy
+	nodesSet      = "nodes"      // the addresses from which the overlay takes packets
 )
 
 // elementsPerMessage keeps a list of elements, up to 100 bytes each, below the 64 KiB of a netlink attribute.
@@ -61,6 +62,7 @@ func newSets(families []netip.Addr) (all sets) {
 		}
 		add(allowedSet, nftables.MustConcatSetType(address, nftables.TypeInetProto, nftables.TypeInetService, address))
 		add(reservedSet, address)
+		add(nodesSet, address)
 	}
 	return all
 }

@@ -24,10 +24,13 @@ const (
 
 	// keepalive is shorter than 30 s, the minimum time for which a NAT remembers a UDP flow.
 	keepalive = 25 * time.Second
+	// sessionLifetime is how long WireGuard uses the keys of a handshake.
+	sessionLifetime = 3 * time.Minute
 )
 
 // Peer is another node.
 type Peer struct {
+	// Identity has no endpoint if only the peer can begin a connection.
 	Identity
 	// Subnets are the only addresses that the peer may send from.
 	Subnets []netip.Prefix
@@ -38,7 +41,7 @@ type Peer struct {
 // backend is an implementation of WireGuard.
 type backend interface {
 	configure(wgtypes.Config) error
-	// peers returns the peers that an earlier process has left.
+	// peers returns at least the key and the last handshake of each peer, including those that an earlier process has left.
 	peers() ([]wgtypes.Peer, error)
 	close()
 }
@@ -51,9 +54,10 @@ type Device struct {
 	Enter func(func() error) error
 	Log   *slog.Logger
 
-	backend backend
-	index   int
-	peers   map[Key]Peer
+	backend  backend
+	inKernel bool
+	index    int
+	peers    map[Key]Peer
 	// connected holds the peers that a previous process left with a working endpoint, which SetPeers must not overwrite.
 	connected map[Key]bool
 }
@@ -113,6 +117,7 @@ func (d *Device) open(mtu int) (netlink.Link, error) {
 		return nil, err
 	}
 	d.index = link.Attrs().Index
+	d.inKernel = inKernel
 	d.peers = map[Key]Peer{}
 	d.connected = map[Key]bool{}
 	existing, err := d.backend.peers()
@@ -120,7 +125,6 @@ func (d *Device) open(mtu int) (netlink.Link, error) {
 		return nil, fmt.Errorf("list the peers: %w", err)
 	}
 	for _, p := range existing {
-		const sessionLifetime = 3 * time.Minute
 		d.peers[p.PublicKey] = Peer{}
 		d.connected[p.PublicKey] = time.Since(p.LastHandshakeTime) < sessionLifetime
 	}
@@ -158,7 +162,7 @@ func (d *Device) SetPeers(peers []Peer) error {
 
 func (p Peer) config(keepEndpoint bool) wgtypes.PeerConfig {
 	c := wgtypes.PeerConfig{PublicKey: p.PublicKey, ReplaceAllowedIPs: true, PersistentKeepaliveInterval: new(time.Duration)}
-	if !keepEndpoint {
+	if !keepEndpoint && p.Endpoint.IsValid() {
 		c.Endpoint = net.UDPAddrFromAddrPort(p.Endpoint)
 	}
 	if p.Keepalive {
@@ -168,6 +172,25 @@ func (p Peer) config(keepEndpoint bool) wgtypes.PeerConfig {
 		c.AllowedIPs = append(c.AllowedIPs, net.IPNet{IP: s.Addr().AsSlice(), Mask: net.CIDRMask(s.Bits(), s.Addr().BitLen())})
 	}
 	return c
+}
+
+// InKernel reports whether the link that Ensure has returned is the kernel's WireGuard.
+func (d *Device) InKernel() bool { return d.inKernel }
+
+// Connected returns the peers that have completed a recent handshake. There are none while the device is closed.
+func (d *Device) Connected() (map[Key]bool, error) {
+	if d.backend == nil {
+		return nil, nil
+	}
+	peers, err := d.backend.peers()
+	if err != nil {
+		return nil, fmt.Errorf("list WireGuard's peers: %w", err)
+	}
+	connected := map[Key]bool{}
+	for _, p := range peers {
+		connected[p.PublicKey] = time.Since(p.LastHandshakeTime) < sessionLifetime
+	}
+	return connected, nil
 }
 
 // Close releases the backend. The link and its routes stay in place.

@@ -11,12 +11,14 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// Annotation is the Node annotation that holds the node's Identity.
-const Annotation = "holt.dev/wireguard"
+// Annotation is the Node annotation that holds the Identity of a node with --wireguard.
+const Annotation = nodenet.ForcedAnnotation
 
 // Key is a private or a public key.
 type Key = wgtypes.Key
@@ -60,6 +62,17 @@ func ParseEndpoint(text string) (netip.AddrPort, error) {
 			text, ports.WireGuard)
 	}
 	return netip.AddrPortFrom(endpoint.Addr().Unmap(), endpoint.Port()), nil
+}
+
+// PublicEndpoint returns where nodes in other networks reach a node, or the zero value if they cannot. external may be the zero value.
+func PublicEndpoint(published netip.AddrPort, external netip.Addr) netip.AddrPort {
+	switch {
+	case dualstack.IsPublic(published.Addr()):
+		return published
+	case external.IsGlobalUnicast():
+		return netip.AddrPortFrom(external, ports.WireGuard)
+	}
+	return netip.AddrPort{}
 }
 
 // LoadKey reads the private key from a file in the format of wg genkey. It creates a missing file.

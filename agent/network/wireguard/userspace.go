@@ -1,9 +1,12 @@
 package wireguard
 
 import (
+	"encoding/hex"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/conn"
@@ -67,7 +70,10 @@ func (u *userspace) configure(c wgtypes.Config) error {
 			b.WriteString("remove=true\n")
 			continue
 		}
-		fmt.Fprintf(&b, "endpoint=%s\npersistent_keepalive_interval=%.0f\nreplace_allowed_ips=true\n", p.Endpoint, p.PersistentKeepaliveInterval.Seconds())
+		if p.Endpoint != nil {
+			fmt.Fprintf(&b, "endpoint=%s\n", p.Endpoint)
+		}
+		fmt.Fprintf(&b, "persistent_keepalive_interval=%.0f\nreplace_allowed_ips=true\n", p.PersistentKeepaliveInterval.Seconds())
 		for _, subnet := range p.AllowedIPs {
 			fmt.Fprintf(&b, "allowed_ip=%s\n", &subnet)
 		}
@@ -87,6 +93,28 @@ func (u *userspace) configure(c wgtypes.Config) error {
 	return u.device.Up()
 }
 
-func (*userspace) peers() ([]wgtypes.Peer, error) { return nil, nil }
+// peers reads the same protocol, in which the lines about a peer follow its key.
+func (u *userspace) peers() (peers []wgtypes.Peer, err error) {
+	state, err := u.device.IpcGet()
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(state) {
+		switch name, value, _ := strings.Cut(strings.TrimSpace(line), "="); name {
+		case "public_key":
+			var peer wgtypes.Peer
+			_, err = hex.Decode(peer.PublicKey[:], []byte(value))
+			peers = append(peers, peer)
+		case "last_handshake_time_sec":
+			var seconds int64
+			seconds, err = strconv.ParseInt(value, 10, 64)
+			peers[len(peers)-1].LastHandshakeTime = time.Unix(seconds, 0)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return peers, nil
+}
 
 func (u *userspace) close() { u.device.Close() }
