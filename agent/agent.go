@@ -67,7 +67,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	// Key rotations only take registered nodes into account, so this starts after the registration.
 	t.start(func(ctx context.Context) { self.identity.KeepKeys(ctx, self.api) })
 
-	cluster := newCluster(cfg, self.api)
+	cluster := newCluster(cfg, self.api, self.outside)
 	desired := newDesired(cfg, cluster)
 	policies, setNetwork, err := newPolicies(t.ctx, cfg, self, registered.subnets, cluster, desired)
 	if err != nil {
@@ -92,6 +92,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	if err != nil {
 		return err
 	}
+	registered.config.Measure = traffic.measure
 	registered.config.Advertise = drivers.devices.Plugins.Advertise
 	workloads, err := newWorkloads(cfg, self, pool, cluster, desired, images, traffic, drivers)
 	if err != nil {
@@ -113,6 +114,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	})
 	workloads.health.start(t)
 	t.startVital("kubelet port", kubelet.serve)
+	keepTunnels(t, cfg, self, kubelet)
 	traffic.start(t, cluster, desired, sites.Ready())
 	traffic.feedPodRanges(t, cluster, self.identity.Grant.Cluster.ClusterCIDRs(), cfg.data(savedNode))
 	followServers(t, cfg, self, pool, cluster.feed)

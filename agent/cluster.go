@@ -20,6 +20,7 @@ import (
 	"github.com/holt-project/holt/agent/volume/transfer"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/nodepeer"
 	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/dualstack"
@@ -69,7 +70,7 @@ type wakeups struct {
 }
 
 // newCluster creates the caches. They stay empty until start is called.
-func newCluster(cfg *Config, api *client.Client) *cluster {
+func newCluster(cfg *Config, api *client.Client, isOutside bool) *cluster {
 	wake := wakeups{
 		pods:       newSignal(),
 		mirrors:    newSignal(),
@@ -106,7 +107,12 @@ func newCluster(cfg *Config, api *client.Client) *cluster {
 	c.feed = servicefeed.New(c.services.Synced(), c.slices.Synced())
 	allowed := dualstack.ValidPrefixes(cfg.AllowedExternalIPs...)
 	c.services.Observe(func(old, now *corev1.Service) { c.feed.SetService(old, servicefeed.WithAllowedIPs(now, allowed)) })
-	c.slices.Observe(c.feed.SetSlice)
+	c.slices.Observe(func(old, now *discoveryv1.EndpointSlice) {
+		if isOutside {
+			now = nodenet.SeenFromOutside(now)
+		}
+		c.feed.SetSlice(old, now)
+	})
 	return c
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -41,13 +42,20 @@ type Config struct {
 	// SecondaryNodeIP is the node's address in the other IP family of a dual-stack cluster. It defaults to an address on
 	// the same network interface as NodeIP.
 	SecondaryNodeIP netip.Addr
+	// ExternalIP is the machine's public address, on another interface or behind 1:1 NAT. SecondaryExternalIP is one of the other IP
+	// family. Both may be the zero value.
+	ExternalIP, SecondaryExternalIP netip.Addr
+	// Outside says whether the node is outside the servers' network: auto, always or never. Empty means auto.
+	Outside string
+	// MTU, unless zero, limits the size of the packets that carry pod traffic to other nodes.
+	MTU int
 	// Overlay says when other nodes' pods are reached over VXLAN. Empty means auto.
 	Overlay network.Overlay
 	// AllowedExternalIPs are the ranges in which Services' externalIPs are served.
 	AllowedExternalIPs []string
 	// WireGuard encrypts pod traffic to the nodes that have also enabled it.
 	WireGuard bool
-	// WireGuardEndpoint is the IP address, with an optional port, at which those nodes reach this one. Empty means NodeIP.
+	// WireGuardEndpoint is the IP address, with an optional port, at which other nodes reach its WireGuard. Empty means NodeIP.
 	WireGuardEndpoint string
 	// GossipPort is the same on all nodes.
 	GossipPort uint16
@@ -137,7 +145,7 @@ func (c *Config) validate() error {
 	_, sitesMemoryErr := c.sitesMemory()
 	c.Overlay = cmp.Or(c.Overlay, network.OverlayAuto)
 	errs = errors.Join(errs, evictionErr, reservedErr, sitesMemoryErr, c.Shutdown.Check(), c.Overlay.Validate(),
-		c.validateDirs(), validateWireGuard(c), validateExternalIPs(c.AllowedExternalIPs))
+		c.validateDirs(), validateWireGuard(c), c.validateNetwork(), validateExternalIPs(c.AllowedExternalIPs))
 	if len(c.Join) == 0 {
 		errs = errors.Join(errs, errors.New("--join must list at least one server, such as https://HOST:6443"))
 	}
@@ -161,13 +169,34 @@ func validateWireGuard(c *Config) error {
 	if c.WireGuardEndpoint == "" {
 		return nil
 	}
-	if !c.WireGuard {
-		return errors.New("--wireguard-endpoint needs --wireguard")
-	}
 	if _, err := wireguard.ParseEndpoint(c.WireGuardEndpoint); err != nil {
 		return fmt.Errorf("--wireguard-endpoint: %w", err)
 	}
 	return nil
+}
+
+// minMTU leaves a pod enough room behind the headers of a tunnel.
+const minMTU = 1280
+
+func (c *Config) validateNetwork() error {
+	var errs error
+	external := c.externalIPs()
+	isUnusable := func(ip netip.Addr) bool { return !ip.IsGlobalUnicast() || !dualstack.IsHost(ip) }
+	if slices.ContainsFunc(external, isUnusable) || len(external) == 2 && external[0].Is4() == external[1].Is4() {
+		errs = fmt.Errorf("--node-external-ip %s: pass the machine's public address, or one of each IP family", external)
+	}
+	c.Outside = cmp.Or(c.Outside, outsideAuto)
+	if c.Outside != outsideAuto && c.Outside != outsideAlways && c.Outside != outsideNever {
+		errs = errors.Join(errs, fmt.Errorf("--outside must be auto, always or never, not %q", c.Outside))
+	}
+	if c.MTU != 0 && (c.MTU < minMTU || c.MTU > math.MaxUint16) {
+		errs = errors.Join(errs, fmt.Errorf("--mtu %d: must be between %d and %d, or 0 for the MTU of the node's interface", c.MTU, minMTU, math.MaxUint16))
+	}
+	return errs
+}
+
+func (c *Config) externalIPs() dualstack.Addrs {
+	return slices.DeleteFunc(dualstack.Addrs{c.ExternalIP, c.SecondaryExternalIP}, func(ip netip.Addr) bool { return !ip.IsValid() })
 }
 
 func validateExternalIPs(ranges []string) error {

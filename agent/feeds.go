@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/serverlist"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
 )
@@ -171,6 +172,10 @@ func (tr *traffic) feedPeers(t *tasks, cluster *cluster) {
 	t.start(func(ctx context.Context) {
 		onChange(ctx, cluster.wake.peers, 0, func() {
 			tr.proxy.UpdateTopology()
+			// A Node gets the setting together with its subnet, so the setting of a Node without one is unknown.
+			if own := cluster.nodes.Get("", cluster.node); own != nil && own.Spec.PodCIDR != "" {
+				tr.network.SetEncryption(nodenet.Encryption(own.Annotations[nodenet.EncryptionAnnotation]))
+			}
 			// The error is only logged, because the network's repair loop writes any routes that are still missing.
 			if err := tr.network.SetPeers(network.PeersOf(cluster.nodes.List())); err != nil {
 				cluster.log.Error("failed to set the routes to other nodes", "error", err)

@@ -112,10 +112,14 @@ func (h *health) admit(pod *corev1.Pod) (reason, message string) {
 
 // status returns the conditions that the Node reports.
 func (h *health) status() node.Health {
+	paths := h.traffic.network.PathProblems()
 	return node.Health{
-		Pressures: h.eviction.Conditions(),
-		NotReady:  h.shutdown.NotReady(),
-		Slow:      h.slow.Message(h.cpu.Delays()),
-		Rules:     h.traffic.rulesFailure(),
+		Unreachable: paths.Unreachable,
+		Fault:       paths.Fault,
+		Unencrypted: paths.Unencrypted,
+		Pressures:   h.eviction.Conditions(),
+		NotReady:    h.shutdown.NotReady(),
+		Slow:        h.slow.Message(h.cpu.Delays()),
+		Rules:       h.traffic.rulesFailure(),
 	}
 }

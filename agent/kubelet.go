@@ -28,6 +28,7 @@ const maxKubeletConnections = 16 << 10
 type kubeletPort struct {
 	listener net.Listener
 	server   *http.Server
+	conns    *connlimit.Limiter
 }
 
 // listenKubelet opens the port. Open streams are closed when ctx ends.
@@ -53,7 +54,7 @@ func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desir
 	server.ConnContext = connlimit.WithConn
 	server.TLSConfig = self.identity.ServerTLS("h2", "http/1.1")
 	conns := connlimit.New(connlimit.Fit(maxKubeletConnections, 8), cfg.Log)
-	return kubeletPort{conns.Listener(listener), server}, nil
+	return kubeletPort{conns.Listener(listener), server, conns}, nil
 }
 
 // identifyCertificates counts each connection that has a verified certificate toward the share of the certificate's name.
@@ -81,6 +82,11 @@ func identifyScrapers(authorize tokenAuthorizer) tokenAuthorizer {
 
 // serve returns after shutdown.
 func (k kubeletPort) serve(context.Context) error { return k.server.ServeTLS(k.listener, "", "") }
+
+// serveTunnel returns when the tunnel has closed.
+func (k kubeletPort) serveTunnel(streams net.Listener) {
+	_ = k.server.ServeTLS(k.conns.Listener(streams), "", "") // the error only says that
+}
 
 func (k kubeletPort) shutdown() {
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)

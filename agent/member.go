@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"time"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -29,6 +30,11 @@ type member struct {
 	ips      dualstack.Addrs // the node's address in each IP family of the cluster
 	api      *client.Client
 	requests *requestMetrics
+	// outside is set for an outside node. storedServers are the servers that the last start or the join has left.
+	outside       bool
+	storedServers []string
+	// unanswered is raised when a request gets no response.
+	unanswered signal
 }
 
 // joinCluster loads the node's identity, or joins the cluster to get one. It needs a server only if the node has no
@@ -43,16 +49,25 @@ func joinCluster(ctx context.Context, cfg *Config) (member, error) {
 	if err != nil {
 		return member{}, err
 	}
-	api, err := id.NewClient(serverlist.Order(cfg.Name, cfg.NodeIP, id.Grant.Servers))
-	if err != nil {
+	self := member{identity: id, ips: ips, requests: newRequestMetrics(), unanswered: newSignal(), storedServers: id.Grant.Servers}
+	self.outside = isOutside(ctx, cfg, id)
+	if self.outside { // a grant has the servers' cluster addresses
+		self.storedServers = slices.DeleteFunc(slices.Clone(self.storedServers), serverlist.IsPrivate)
+	}
+	if self.api, err = id.NewClient(serverlist.Order(cfg.Name, cfg.NodeIP, self.storedServers)); err != nil {
 		return member{}, err
 	}
-	requests := newRequestMetrics()
-	api.Observe = requests.observe
-	return member{id, ips, api, requests}, nil
+	self.api.Observe = func(method, host string, code int, took time.Duration) {
+		self.requests.observe(method, host, code, took)
+		if code == 0 {
+			self.unanswered.raise()
+		}
+	}
+	return self, nil
 }
 
 // startGossip joins the gossip of the servers that the client knows. Closing t closes the pool, even if startGossip fails.
+// An outside node stays alone in its pool, because the other members could not answer it.
 func startGossip(t *tasks, cfg *Config, self member) (*gossip.Pool, error) {
 	pool, err := listenGossip(cfg, self.identity.GossipKeys(), slices.Concat(self.identity.Grant.Servers, cfg.Join))
 	if err != nil {
@@ -62,6 +77,10 @@ func startGossip(t *tasks, cfg *Config, self member) (*gossip.Pool, error) {
 	if err := self.identity.UseGossipKeys(pool.SetKeys); err != nil {
 		return nil, err
 	}
+	if self.outside {
+		return pool, nil
+	}
+	t.start(func(ctx context.Context) { watchAPI(ctx, self, pool) })
 	peers := func() (addresses []string) {
 		for _, host := range serverlist.Hosts(self.api.Servers()) {
 			addresses = append(addresses, net.JoinHostPort(host, strconv.Itoa(int(cfg.GossipPort))))
@@ -95,7 +114,7 @@ func followServers(t *tasks, cfg *Config, self member, pool *gossip.Pool, feed *
 	apiService := types.NamespacedName{Namespace: metav1.NamespaceDefault, Name: "kubernetes"}
 	t.start(func(ctx context.Context) { feed.Follow(ctx, func([]servicefeed.Entry) { changed.raise() }) })
 	t.start(func(ctx context.Context) {
-		serverlist.Follow(ctx, serverlist.Config{Node: cfg.Name, NodeIP: cfg.NodeIP, Stored: self.identity.Grant.Servers, Join: cfg.Join,
+		serverlist.Follow(ctx, serverlist.Config{Node: cfg.Name, NodeIP: cfg.NodeIP, Stored: self.storedServers, Join: cfg.Join,
 			Endpoints: func() []*discoveryv1.EndpointSlice { return feed.Get(apiService).Slices }, EndpointsChanged: changed,
 			Gossip: pool, Use: self.api.SetServers, Return: self.api.Return, Save: self.identity.SaveServers,
 		}, cfg.Log)

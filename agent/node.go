@@ -15,10 +15,12 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	fencing "github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
 )
 
@@ -31,7 +33,9 @@ type registration struct {
 	podCIDR      string             // the first subnet, as the Node has it
 	subnets      dualstack.Prefixes // of this node's pods
 	podRanges    dualstack.Prefixes // of all pods
-	wireGuardKey wireguard.Key      // zero without WireGuard
+	wireGuardKey wireguard.Key      // zero if it could not be saved
+	// publicEndpoint is where outside nodes reach that key, or the zero value.
+	publicEndpoint netip.AddrPort
 }
 
 // register creates or updates the Node. Without a server, it uses the Node that the previous agent saved.
@@ -40,12 +44,14 @@ func register(ctx context.Context, cfg *Config, self member, gossipPort string) 
 	if err != nil {
 		return registration{}, err
 	}
-	config := node.Config{Name: cfg.Name, IPs: self.ips, StreamPort: StreamPort, DataDir: cfg.DataDir, Version: cfg.Version,
+	config := node.Config{Name: cfg.Name, IPs: self.ips, ExternalIPs: cfg.externalIPs(), StreamPort: StreamPort, DataDir: cfg.DataDir, Version: cfg.Version,
 		Allocatable: cfg.allocatable,
 		Annotations: map[string]string{
 			localvolume.PathAnnotation:  cfg.data("volumes"),
 			fencing.Annotation:          fencing.Version,
-			wireguard.Annotation:        published.String(),
+			wireguard.Annotation:        valueIf(cfg.WireGuard, published.String()),
+			nodenet.OfferAnnotation:     published.String(),
+			nodenet.OutsideAnnotation:   valueIf(self.outside, "true"),
 			network.OverlayAnnotation:   string(cfg.Overlay),
 			pki.MachineAnnotation:       pki.MachineID(self.identity.Certificate()),
 			gossip.PortAnnotation:       gossipPort,
@@ -66,21 +72,35 @@ func register(ctx context.Context, cfg *Config, self member, gossipPort string) 
 		return registration{}, err
 	}
 	ranges := podranges.Of(n, self.identity.Grant.Cluster.ClusterCIDRs())
-	return registration{config, n.Spec.PodCIDR, dualstack.PodSubnets(n), ranges, key}, nil
+	publicEndpoint := wireguard.PublicEndpoint(published.Endpoint, cfg.externalIPs().For(self.ips[0]))
+	return registration{config, n.Spec.PodCIDR, dualstack.PodSubnets(n), ranges, key, publicEndpoint}, nil
 }
 
-// loadWireGuard returns the agent's private key, and the identity that its Node publishes. Both are zero without WireGuard.
-// After an error, neither result may be used.
-func loadWireGuard(cfg *Config, nodeIP netip.Addr) (key wireguard.Key, id wireguard.Identity, err error) {
-	if !cfg.WireGuard {
-		return key, id, nil
+func valueIf(condition bool, value string) string {
+	if !condition {
+		return ""
 	}
-	if key, err = wireguard.LoadKey(cfg.data("network", "wireguard.key")); err != nil {
-		return key, id, err
+	return value
+}
+
+// loadWireGuard returns the agent's private key, and the identity that its Node publishes. Without --wireguard, both are zero on a
+// loopback address and on a full disk, neither of which may keep the agent from starting.
+func loadWireGuard(cfg *Config, nodeIP netip.Addr) (wireguard.Key, wireguard.Identity, error) {
+	endpoint, err := wireguard.ParseEndpoint(cmp.Or(cfg.WireGuardEndpoint, nodeIP.String()))
+	isOptional := err != nil
+	var key wireguard.Key
+	if err == nil {
+		key, err = wireguard.LoadKey(cfg.data("network", "wireguard.key"))
+		isOptional = datadir.IsFull(err)
 	}
-	id.PublicKey = key.PublicKey()
-	id.Endpoint, err = wireguard.ParseEndpoint(cmp.Or(cfg.WireGuardEndpoint, nodeIP.String()))
-	return key, id, err
+	switch {
+	case err == nil:
+		return key, wireguard.Identity{PublicKey: key.PublicKey(), Endpoint: endpoint}, nil
+	case isOptional && !cfg.WireGuard:
+		cfg.Log.Warn("this node cannot encrypt pod traffic until the agent restarts", "error", err)
+		err = nil
+	}
+	return wireguard.Key{}, wireguard.Identity{}, err
 }
 
 // reportNode waits until the Nodes are listed, and calls Config.Ready. Then it keeps the Node's status up to date until ctx

@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
+	"strconv"
 	"time"
 
 	"github.com/holt-project/holt/agent/announcer"
@@ -17,8 +19,10 @@ import (
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/agent/sites/siteprocess"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/linux/memory"
+	"github.com/holt-project/holt/internal/linux/ownaddr"
 )
 
 // dnsSettingsWait is short, because older servers never send the settings.
@@ -42,7 +46,8 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 	defer handover.Close()
 	podNet, err := network.Setup(t.ctx, network.Config{Node: cfg.Name, NodeIPs: self.ips, PodCIDRs: r.subnets,
 		ClusterCIDRs: r.podRanges, ServiceCIDRs: granted.ServiceCIDRs(), StateDir: cfg.data("network"), Overlay: cfg.Overlay,
-		Inherit: handover != nil, WireGuardKey: r.wireGuardKey, AddressesChanged: cluster.wake.hostPorts.raise, Warn: cluster.warn,
+		Inherit: handover != nil, WireGuardKey: r.wireGuardKey, WireGuardOnDemand: !cfg.WireGuard, PublicEndpoint: r.publicEndpoint,
+		Outside: self.outside, MTU: cfg.MTU, PathsChanged: cluster.wake.nodeStatus.raise, AddressesChanged: cluster.wake.hostPorts.raise, Warn: cluster.warn,
 	}, cfg.Log)
 	if err != nil {
 		return nil, err
@@ -57,7 +62,8 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 	podNet.KeepTable("holt-sctp", nat.Ensure)
 	warnings := newClientWarnings(podNet, policies, cluster, desired, granted.Domain)
 	relay, err := proxy.Start(proxy.Config{
-		Node: cfg.Name, NodeIPs: self.ips, PodCIDRs: r.subnets, PodRanges: podNet.PodRanges, ServiceRanges: podNet.ServiceRanges,
+		Node: cfg.Name, NodeIPs: self.ips, ExternalIPs: cfg.externalIPs(), PodCIDRs: r.subnets,
+		PodRanges: podNet.PodRanges, ServiceRanges: podNet.ServiceRanges,
 		Nodes: cluster.nodes.List, Secrets: self.identity.GossipKeys(), Inherited: handover,
 		Answered: dns.NewFailures(warnings.lookupFailed).Observe, Clients: warnings,
 		Permits: policies.Permits, Changed: policies.SetDestination,
@@ -73,6 +79,19 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 	}
 	tr := &traffic{network: podNet, policies: policies, dns: names, proxy: relay, syncs: newSyncMetrics()}
 	return tr, self.identity.UseGossipKeys(setSecrets)
+}
+
+// measure returns the Node's annotations about the machine's network. It leaves out those that cannot be measured right now.
+func (tr *traffic) measure() map[string]string {
+	const maxNetworks = 64
+	annotations := map[string]string{}
+	if mtu, err := tr.network.PathMTU(); err == nil {
+		annotations[nodenet.MTUAnnotation] = strconv.Itoa(mtu)
+	}
+	if networks, err := ownaddr.Networks(); err == nil {
+		annotations[nodenet.NetworksAnnotation] = valueIf(len(networks) <= maxNetworks, cmp.Or(networks.String(), nodenet.NoNetworks))
+	}
+	return annotations
 }
 
 // newSites creates the server for Ingresses and Gateways. It takes the sockets that openTraffic has left in inherited.

@@ -2,6 +2,7 @@ package identity
 
 import (
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -171,7 +172,12 @@ func (c *Config) joinCluster(ctx context.Context, earlier *pki.Identity) (pki.Id
 		if errors.Is(err, join.ErrRefused) {
 			return id, g, err
 		}
-		c.Log.Info("no server answers yet; will retry joining", "error", err)
+		if wrongName, ok := errors.AsType[x509.HostnameError](err); ok {
+			c.Log.Error("the server's certificate lacks the address in --join; start the server with --node-external-ip, or with --tls-san "+
+				"for a DNS name; will retry joining", "address", wrongName.Host)
+		} else {
+			c.Log.Info("no server answers yet; will retry joining", "error", err)
+		}
 		if !sleep.For(ctx, joinRetry) {
 			return id, g, fmt.Errorf("join the cluster: %w", err)
 		}

@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/noderules"
 	"github.com/holt-project/holt/internal/linux/slowness"
 )
@@ -20,6 +21,9 @@ type Health struct {
 	Slow string
 	// Rules says which network rules or routes the kernel lacks; nil if it has all.
 	Rules error
+	// Unreachable says which node's pods cannot be reached, and Fault why. Unencrypted names a node whose handshake is overdue.
+	Unreachable, Unencrypted string
+	Fault                    nodenet.Fault
 }
 
 // pressures are the conditions in the kubelet's words, which people and programs search for.
@@ -47,6 +51,8 @@ func (h Health) setConditions(s *corev1.NodeStatus, now metav1.Time) {
 	}
 	setProblem(s, slowness.NodeCondition, "AgentWaitsForCPU", h.Slow, now)
 	setProblem(s, noderules.Condition, "RulesNotApplied", problemText(h.Rules), now)
+	setProblem(s, nodenet.PodsUnreachable, string(h.Fault), h.Unreachable, now)
+	setProblem(s, nodenet.EncryptionPending, "NoHandshake", h.Unencrypted, now)
 	if h.NotReady != "" {
 		set(s, corev1.NodeReady, corev1.ConditionFalse, "KubeletNotReady", h.NotReady, now)
 		return

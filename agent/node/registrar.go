@@ -34,13 +34,15 @@ const (
 
 // Config describes the node.
 type Config struct {
-	Name       string
-	IPs        []netip.Addr
-	StreamPort int32
-	DataDir    string
-	Version    string
+	Name             string
+	IPs, ExternalIPs []netip.Addr
+	StreamPort       int32
+	DataDir          string
+	Version          string
 	// Annotations are added to the Node's other annotations. An empty value removes its key.
 	Annotations map[string]string
+	// Measure returns further annotations, whose values can change. Nil means none.
+	Measure func() map[string]string
 	// Allocatable returns the part of a capacity that pods may use; nil means all of it.
 	Allocatable func(capacity corev1.ResourceList) corev1.ResourceList
 	// Health returns the node's health. Nil means that the node is always healthy.
@@ -196,7 +198,7 @@ func (r *Registrar) differs(n *corev1.Node, images []corev1.ContainerImage) bool
 		r.log.Warn("failed to determine the node's status", "error", err)
 		return false
 	}
-	return !equality.Semantic.DeepEqual(n.Status, next.Status)
+	return !equality.Semantic.DeepEqual(n.Status, next.Status) || !maps.Equal(n.Annotations, r.annotated(n.Annotations))
 }
 
 // report writes the status. If the Node was deleted while the agent runs, it is registered again.
@@ -231,6 +233,9 @@ func (r *Registrar) fill(n *corev1.Node, images []corev1.ContainerImage) error {
 	for _, ip := range r.cfg.IPs {
 		s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ip.String()})
 	}
+	for _, ip := range r.cfg.ExternalIPs {
+		s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeExternalIP, Address: ip.String()})
+	}
 	s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeHostName, Address: r.cfg.Name})
 	s.DaemonEndpoints.KubeletEndpoint.Port = r.cfg.StreamPort
 	// systemInfo leaves a field empty if it cannot read it.
@@ -261,8 +266,12 @@ func set(s *corev1.NodeStatus, t corev1.NodeConditionType, status corev1.Conditi
 }
 
 func (r *Registrar) annotated(have map[string]string) map[string]string {
-	all := merged(have, r.cfg.Annotations)
-	for key, value := range r.cfg.Annotations {
+	own := r.cfg.Annotations
+	if r.cfg.Measure != nil {
+		own = merged(own, r.cfg.Measure())
+	}
+	all := merged(have, own)
+	for key, value := range own {
 		if value == "" {
 			delete(all, key)
 		}

@@ -51,7 +51,9 @@ func (b *builder) build() {
 		}
 		if port := s.Spec.HealthCheckNodePort; port != 0 {
 			check := b.health.of(healthCheck(b.service.Name, len(localReady)))
-			b.add(route{to: destination{protocol: tcp}, serve: check}, allocatedRoute, b.cfg.NodeIPs.For(clusterIP), port)
+			for _, own := range b.cfg.ownAddresses(clusterIP) {
+				b.add(route{to: destination{protocol: tcp}, serve: check}, allocatedRoute, own, port)
+			}
 		}
 	}
 }
@@ -88,7 +90,9 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 		external.exposed = true
 		external.sources = []netip.Prefix{b.cfg.PodCIDRs.For(nodeIP), netip.PrefixFrom(nodeIP, nodeIP.BitLen())}
 	}
-	b.add(external, allocatedRoute, nodeIP, port.NodePort)
+	for _, own := range b.cfg.ownAddresses(clusterIP) {
+		b.add(external, allocatedRoute, own, port.NodePort)
+	}
 	if key.protocol != sctpNAT {
 		b.add(r, allocatedRoute, localhost.For(clusterIP), port.NodePort)
 	}
@@ -112,8 +116,23 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 				balanced.sources = []netip.Prefix{netip.PrefixFrom(netip.IPv6Unspecified(), 128)}
 			}
 		}
-		b.expose(balanced, loadBalancerRoute, ingress.IP, port.Port)
+		for _, address := range b.balancerAddresses(ingress, ip) {
+			b.expose(balanced, loadBalancerRoute, address.String(), port.Port)
+		}
 	}
+}
+
+// balancerAddresses returns the addresses at which this node serves one entry of a load balancer's status.
+func (b *builder) balancerAddresses(ingress corev1.LoadBalancerIngress, ip netip.Addr) []netip.Addr {
+	isOfANode := len(ingress.Ports) > 0 && loadbalancer.Owned(b.service.Service)
+	switch {
+	case !isOfANode:
+		return []netip.Addr{ip}
+	case b.cfg.isOwn(ip): // behind NAT, the packets arrive at the cluster address
+		return b.cfg.ownAddresses(ip)
+	}
+	// Another node has reported this address itself, so it must not make this node capture any traffic.
+	return nil
 }
 
 // expose adds a route at an address that a user or a controller has chosen.
@@ -122,7 +141,7 @@ func (b *builder) expose(r route, kind routeKind, addr string, port int32) {
 	if !ok || ip.Is6() != r.balancer.port.ipv6 {
 		return
 	}
-	if slices.Contains(b.cfg.NodeIPs, ip) || b.isFree(ip) {
+	if b.cfg.isOwn(ip) || b.isFree(ip) {
 		r.exposed = true
 		b.add(r, kind, ip, port)
 	}

@@ -27,6 +27,20 @@ func (c *Config) subnetOf(ip netip.Addr) netip.Prefix {
 // isClusterIP reports whether an address lies in one of the ranges of Services.
 func (c *Config) isClusterIP(ip netip.Addr) bool { return c.ServiceRanges().Contains(ip) }
 
+// isOwn reports whether an address is this node's cluster address or its external address.
+func (c *Config) isOwn(ip netip.Addr) bool {
+	return slices.Contains(c.NodeIPs, ip) || slices.Contains(c.ExternalIPs, ip)
+}
+
+// ownAddresses returns the addresses for which isOwn is true, in like's family.
+func (c *Config) ownAddresses(like netip.Addr) []netip.Addr {
+	nodeIP := c.NodeIPs.For(like)
+	if external := c.ExternalIPs.For(like); external.IsValid() && external != nodeIP {
+		return []netip.Addr{nodeIP, external}
+	}
+	return []netip.Addr{nodeIP}
+}
+
 // isInside reports whether a client is this node or one of its pods.
 func (c *Config) isInside(client netip.Addr) bool {
 	return c.PodCIDRs.Contains(client) || slices.Contains(c.NodeIPs, client)

@@ -40,7 +40,7 @@ func (p *Proxy) UpdateHostPorts(pods []*corev1.Pod, addrs map[string]dualstack.A
 			name := types.NamespacedName{Namespace: pod.Namespace, Name: "pod/" + pod.Name}
 			counted[name] = cmp.Or(counted[name], p.hostPortStats[name], p.statsFor(name))
 			kind := hostPortRoute
-			if ip := port.host.addr.Addr(); ip.IsGlobalUnicast() && !slices.Contains(p.cfg.NodeIPs, ip) {
+			if ip := port.host.addr.Addr(); ip.IsGlobalUnicast() && !p.cfg.isOwn(ip) {
 				kind = hostIPRoute
 			}
 			backend := []netip.AddrPort{netip.AddrPortFrom(addr, port.container)}

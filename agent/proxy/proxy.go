@@ -58,6 +58,8 @@ type DNS interface {
 type Config struct {
 	Node    string
 	NodeIPs dualstack.Addrs
+	// ExternalIPs are the node's public addresses, which may be behind 1:1 NAT. There may be none for a family.
+	ExternalIPs dualstack.Addrs
 	// PodCIDRs are this node's parts of the pod ranges.
 	PodCIDRs dualstack.Prefixes
 	// PodRanges and ServiceRanges return the ranges of all pods and of ClusterIPs. They are required, and must not block.

@@ -31,7 +31,7 @@ func (t *table) find(to destination) *route {
 	if r == nil {
 		tryWildcard = !t.cfg.isClusterIP(addr)
 	} else {
-		tryWildcard = r.kind > hostPortRoute && slices.Contains(t.cfg.NodeIPs, addr)
+		tryWildcard = r.kind > hostPortRoute && t.cfg.isOwn(addr)
 	}
 	if tryWildcard {
 		wildcard := destination{to.protocol, netip.AddrPortFrom(dualstack.Unspecified(addr), to.addr.Port())}

@@ -16,6 +16,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/pki"
 )
 
@@ -144,6 +145,12 @@ func Hosts(urls []string) []string {
 		}
 	}
 	return hosts
+}
+
+// IsPrivate reports whether the host of a URL is an IP address that is not public.
+func IsPrivate(base string) bool {
+	address, err := netip.ParseAddr(hostOf(base))
+	return err == nil && !dualstack.IsPublic(address)
 }
 
 // hostOf returns "" for an invalid URL.
