@@ -72,6 +72,14 @@ func (n *nodeFlags) addresses(flag, dataDir string, familyHint netip.Addr) (prim
 	return primary, secondary, err
 }
 
+// externalIPs parses --node-external-ip.
+func (n *nodeFlags) externalIPs() (primary, secondary netip.Addr, err error) {
+	if n.externalIP == "" {
+		return primary, secondary, nil
+	}
+	return parsePair("--node-external-ip", n.externalIP, netip.ParseAddr)
+}
+
 // externalAddresses has one address of each IP family that only a default route leads to.
 var externalAddresses = dualstack.Addrs{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}
 
@@ -116,6 +124,13 @@ func setServerAddresses(cmd *cobra.Command, n *nodeFlags, c *server.Config) (err
 	}
 	if second.IsValid() {
 		return errors.New("--bind takes only one address, which must be in the same IP family as the first range of --service-cidr")
+	}
+
+	if c.ExternalIP, second, err = n.externalIPs(); err != nil {
+		return err
+	}
+	if second.IsValid() {
+		return errors.New("a server's --node-external-ip takes only one address; set both in the file of --agent-config")
 	}
 
 	pods := server.DefaultClusterCIDR

@@ -37,6 +37,9 @@ exits or is killed, its pods keep running, and it picks them up again when it re
 			if c.NodeIP, c.SecondaryNodeIP, err = n.addresses("--node-ip", c.DataDir, netip.Addr{}); err != nil {
 				return err
 			}
+			if c.ExternalIP, c.SecondaryExternalIP, err = n.externalIPs(); err != nil {
+				return err
+			}
 			if c.Name, c.Token, err = n.resolve(); err != nil {
 				return err
 			}
@@ -78,7 +81,10 @@ exits or is killed, its pods keep running, and it picks them up again when it re
 			"behind a router, or if the network drops packets with pod addresses")
 	f.StringSliceVar(&c.AllowedExternalIPs, "allowed-external-ips", nil,
 		"address ranges that a Service's externalIPs must be in for this node to serve them")
-	f.BoolVar(&c.WireGuard, "wireguard", false, "encrypt pod traffic to other nodes that also have this flag")
+	f.StringVar(&c.Outside, "outside", "auto",
+		"whether the node is behind NAT, or otherwise outside the servers' network: always, never or auto; \"auto\" asks a server")
+	f.IntVar(&c.MTU, "mtu", 0, "size of the largest packet that the network between the nodes carries (default: the MTU of the node's interface)")
+	f.BoolVar(&c.WireGuard, "wireguard", false, "encrypt pod traffic to other nodes that also have this flag, whatever the cluster's setting is")
 	f.StringVar(&c.WireGuardEndpoint, "wireguard-endpoint", "",
 		"WireGuard endpoint (IP or IP:PORT) that other nodes connect to when this node is behind a NAT")
 	f.StringVar(&c.CgroupRoot, "cgroup-root", agent.DefaultCgroupRoot, "parent cgroup of all pods")

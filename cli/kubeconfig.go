@@ -37,7 +37,8 @@ The private key is generated on this machine, and the cluster signs its certific
 permissions of the roles that are bound to their name and groups, and --role binds one more. To invalidate all
 of a user's certificates, use holt revoke.
 
-The new kubeconfig points to the same servers as yours, unless you pass --address or --server.`,
+The new kubeconfig points to the same servers as yours, at their external addresses if the API answers
+there. To choose other addresses, pass --address or --server.`,
 		Example: `  # Let ann edit the namespace shop for 90 days.
   holt kubeconfig --user ann --role edit -n shop --ttl 90d --file ann.kubeconfig
 
@@ -124,14 +125,16 @@ func (o *kubeconfigOptions) issue(cmd *cobra.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if addresses.URLs == nil {
-		addresses = admin.Addresses()
-	}
 	c, err := admin.ConnectAll(ctx, "holt/"+version)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
+	if addresses.URLs == nil {
+		if addresses, err = admin.Addresses().External(ctx, c); err != nil {
+			return nil, err
+		}
+	}
 
 	if err := credentials.CheckNotRevoked(ctx, c, o.user.Name); err != nil {
 		return nil, err

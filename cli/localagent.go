@@ -80,6 +80,9 @@ func newLocalAgent(c server.Config, configFile, logLevel string) (*localAgent, e
 		{"gossip-port", strconv.Itoa(int(c.GossipPort))},
 		{"system-reserved", reservedBesideServer},
 	}
+	if c.ExternalIP.IsValid() {
+		defaults = append(defaults, struct{ flag, value string }{"node-external-ip", c.ExternalIP.String()})
+	}
 	for _, setting := range defaults {
 		if !cmd.Flags().Changed(setting.flag) {
 			a.args = append(a.args, "--"+setting.flag+"="+setting.value)

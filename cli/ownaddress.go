@@ -118,8 +118,11 @@ func (n *nodeFlags) runAt(ctx context.Context, flag, dataDir string, address net
 	a := ownAddress{Addr: address, flag: flag, explicit: n.address != ""}
 
 	// Check before work starts, because it would otherwise move the certificate to an address that the machine lacks.
-	hasCertificate := certifiedAddress(dataDir).IsValid()
-	if hasCertificate && dualstack.IsHost(a.Addr) && machineLacks(a.Addr) {
+	if dualstack.IsHost(a.Addr) && machineLacks(a.Addr) {
+		if !certifiedAddress(dataDir).IsValid() {
+			return fmt.Errorf("this machine does not have the address %s; correct %s, or, if the provider maps that address to the machine, "+
+				"pass it as --node-external-ip instead", a.Addr, flag)
+		}
 		return a.missingError()
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/internal/clusterrecord"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/terminal"
@@ -106,6 +107,9 @@ server then runs as usual. The command is safe to repeat, because the flag has n
 		"YAML file that configures the agent started by --agent; its keys are the flags of holt agent")
 	f.TextVar(&c.VirtualIP, "virtual-ip", netip.Addr{},
 		"unused `address` in the servers' network; a healthy server takes it over and serves the API on it")
+	f.BoolVar(&c.ExternalAPI, "external-api", false, "serve the API and the console on --node-external-ip too, if an interface has that address")
+	f.StringVar((*string)(&c.PodEncryption), "pod-encryption", string(nodenet.EncryptAuto),
+		"when to encrypt pod traffic with WireGuard: always, never or auto; \"auto\" does if a node uses a public address; only used when the cluster is created")
 	f.StringSliceVar(&c.TLSSANs, "tls-san", nil, "additional DNS names or addresses at which clients reach the API")
 	f.StringVar(&c.DataDir, "data-dir", server.DefaultDataDir, "directory for all of the server's data")
 	f.StringVar(&c.Keyring, "keyring", "", "file with the keys that encrypt data-dir (default: keyring.json in data-dir)")
@@ -228,6 +232,7 @@ func addAudit(cmd *cobra.Command, c *server.Config) {
 // nodeFlags are the flags that servers and agents have in common.
 type nodeFlags struct {
 	name, address, token, tokenFile, config, logLevel string
+	externalIP                                        string
 	join                                              []string
 	gossipPort                                        uint16
 	remoteUpgrade                                     bool
@@ -238,6 +243,8 @@ func (n *nodeFlags) add(cmd *cobra.Command, addressFlag, addressHelp string) {
 	f := cmd.Flags()
 	f.StringVar(&n.name, "name", "", "name of this node (default: the machine's hostname)")
 	f.StringVar(&n.address, addressFlag, "", addressHelp+" (default: the address of the default route)")
+	f.StringVar(&n.externalIP, "node-external-ip", "",
+		"the machine's public address, if that is on another interface or behind 1:1 NAT; an agent takes one of each IP family")
 	f.StringSliceVar(&n.join, "join", nil, "servers of the cluster to join, as https://HOST:6443")
 	f.StringVar(&n.token, "token", "", "join token, which is only needed until the node has joined")
 	f.StringVar(&n.tokenFile, "token-file", "", "file that contains the join token")

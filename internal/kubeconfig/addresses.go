@@ -1,13 +1,22 @@
 package kubeconfig
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/url"
+	"slices"
 	"strings"
 
+	discoveryv1 "k8s.io/api/discovery/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 )
@@ -25,6 +34,25 @@ type Addresses struct {
 
 // Addresses returns the addresses that ConnectAll uses.
 func (c *Context) Addresses() Addresses { return Addresses{c.servers, c.cluster.TLSServerName} }
+
+// External replaces the cluster address of each server whose API also answers at an external address. A user who may not read the
+// API's endpoints gets the addresses unchanged.
+func (a Addresses) External(ctx context.Context, c *client.Client) (Addresses, error) {
+	endpoints := &discoveryv1.EndpointSlice{}
+	err := c.Get(ctx, discoveryv1.SchemeGroupVersion.WithResource("endpointslices"), metav1.NamespaceDefault, "kubernetes", endpoints)
+	if err != nil && !apierrors.IsForbidden(err) && !apierrors.IsNotFound(err) {
+		return a, fmt.Errorf("look up the servers' external addresses: %w", err)
+	}
+	servers := nodenet.ExternalServersOf(endpoints)
+	a.URLs = slices.Clone(a.URLs)
+	for i, text := range a.URLs {
+		if u, err := url.Parse(text); err == nil && u.Port() != "" {
+			u.Host = net.JoinHostPort(servers.Replace(u.Hostname()), u.Port())
+			a.URLs[i] = u.String()
+		}
+	}
+	return a, nil
+}
 
 // ParseAddresses parses hosts with optional ports. The hosts do not have to be in the servers' certificates, so they may
 // belong to a NAT or a tunnel.
