@@ -17,9 +17,11 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules/podutil"
+	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	hpa "github.com/holt-project/holt/server/controllers/horizontalpodautoscaler"
 	"github.com/holt-project/holt/server/controllers/replicaset"
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 var app = map[string]string{"app": "web"}
@@ -182,6 +184,20 @@ func TestKeepsWithinTheTolerance(t *testing.T) {
 		w.load = 120
 		w.cycle()
 		w.size(3)
+	})
+}
+
+func TestIgnoresTheExtraPodOfAMove(t *testing.T) {
+	inWorld(t, 2, nil, func(w *world) {
+		old := ct.List[*corev1.Pod](w.Cluster)[0]
+		extra := controllers.PodFromTemplate(&ct.Get[*appsv1.ReplicaSet](w.Cluster, "web").Spec.Template, old.OwnerReferences[0], old.Namespace, "extra")
+		extra.Annotations = map[string]string{podmove.ReplacesAnnotation: string(old.UID)}
+		w.Create(extra)
+		w.settle()
+		time.Sleep(time.Minute)
+		w.load = 3 * 40 // each pod uses 80 % of the target, so three of them would call for three replicas
+		w.cycle()
+		w.size(2)
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/podmove"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -108,6 +109,8 @@ func (t *planner) propose() (replicas int32, metric string, err error) {
 	for o := range kinds.SelectedPods(t.view, t.hpa.Namespace, selector) {
 		t.pods = append(t.pods, o.Value.(*corev1.Pod))
 	}
+	// The extra pod of a move would raise the proposal for a metric that does not fall with more pods, such as memory.
+	t.pods, _ = podmove.Split(t.pods, t.scale.Spec.Replicas, t.now)
 	var firstFailure *metricError
 	invalid := 0
 	t.next.CurrentMetrics = nil

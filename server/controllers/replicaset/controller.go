@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 // burst bounds how many pods one plan creates, so that a mistake in a number does not flood the cluster at once.
@@ -77,6 +78,7 @@ func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 			r.rejected = append(r.rejected, pod)
 		}
 	}
+	r.ignoreReplacement()
 	if rs.DeletionTimestamp == nil {
 		r.dropRejected()
 		r.scale()
@@ -84,6 +86,15 @@ func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	r.writeStatus()
 	p.Rest = controllers.RestAfter(len(claimed))
 	return p
+}
+
+// ignoreReplacement leaves out the extra pod of a move to another node, which would otherwise be deleted as surplus.
+func (r *replicas) ignoreReplacement() {
+	counted, replacement := podmove.Split(r.active, *r.rs.Spec.Replicas, r.now)
+	if replacement != nil {
+		r.active = counted
+		r.plan.At(podmove.Expiry(replacement))
+	}
 }
 
 func (r *replicas) scale() {

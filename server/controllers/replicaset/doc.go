@@ -2,7 +2,8 @@
 //
 // A plan claims the pods, creates missing pods, deletes surplus pods in Kubernetes' order, and writes the status.
 // Terminating pods do not count, so their replacements start at once. Pods that nodes reject again and again are
-// replaced slowly. A ReplicationController is planned as an equivalent ReplicaSet.
+// replaced slowly. A ReplicationController is planned as an equivalent ReplicaSet. The extra pod of a move to another node
+// does not count until the old pod is deleted; see package podmove.
 //
 // The controllers hold no state.
 package replicaset
