@@ -13,19 +13,21 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/holt-project/holt/internal/contract/composepod"
 )
 
 const (
 	// ServiceLabel has the service's name on its workload and its pods.
-	ServiceLabel = "app.kubernetes.io/name"
+	ServiceLabel = composepod.ServiceLabel
 	// KeySecret is the Secret that keeps Project.Key in the project's namespace, under KeyField.
 	KeySecret = "holt-compose"
 	KeyField  = "key"
 
 	// StageAnnotation has a workload's place in the order of depends_on.
-	StageAnnotation = "holt.dev/stage"
+	StageAnnotation = composepod.StageAnnotation
 	// BackendsAnnotation lists the workloads whose addresses a proxy may have looked up only once, separated by commas.
-	BackendsAnnotation = "holt.dev/backends"
+	BackendsAnnotation = composepod.BackendsAnnotation
 	// NoEntrypointAnnotation marks a workload whose container's command is the service's command instead of its entrypoint.
 	NoEntrypointAnnotation = "holt.dev/no-entrypoint"
 	// DiscardsAnnotation marks a workload whose user has accepted, or has been told, that the VOLUMEs of its image are not kept.
