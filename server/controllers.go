@@ -39,6 +39,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
 	"github.com/holt-project/holt/server/controllers/podgc"
 	"github.com/holt-project/holt/server/controllers/policystatus"
+	"github.com/holt-project/holt/server/controllers/rebalance"
 	"github.com/holt-project/holt/server/controllers/replicaset"
 	"github.com/holt-project/holt/server/controllers/replicatedvolume"
 	"github.com/holt-project/holt/server/controllers/resourceclaim"
@@ -143,6 +144,7 @@ func otherControllers(ctx context.Context, cfg *Config, reg *kinds.Registry, iss
 		scheduler.NewWithWebhooks(func() bool {
 			return webhooks.MayCall(reg.ByStore("pods"), admission.Create, "binding")
 		}, scheduling),
+		rebalance.New(scheduler.MoveTargets),
 		cronjob.New(),
 		ttlafterfinished.New(),
 		horizontalpodautoscaler.New(reg, c.usage, c.customMetrics),

@@ -31,6 +31,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/bundle"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
+	"github.com/holt-project/holt/server/objects/podmove"
 	"github.com/holt-project/holt/server/objects/protected"
 	"github.com/holt-project/holt/server/objects/volumesnapshotapi"
 	"github.com/holt-project/holt/server/objects/writepath"
@@ -194,7 +195,8 @@ func (b *Bootstrapper) newClusterObjects(view fsm.View, secrets *Secrets) ([]fsm
 	// This function runs until ForgetSecrets, even after a restart. Only the first proposal may turn the trash on, because
 	// deleting the setting is how an administrator turns it off.
 	if _, bootstrapped := view.Get(b.objects.key(clusterSecret)); !bootstrapped {
-		objs = append(objs, volumedata.TrashSetting(volumedata.DefaultKeep), b.cfg.Encryption.Setting())
+		objs = append(objs, volumedata.TrashSetting(volumedata.DefaultKeep))
+		objs = append(objs, podmove.Setting(), b.cfg.Encryption.Setting()) // the same goes for rebalancing and encryption
 	}
 	objs = append(objs, kinds.NewClusterDefaults()...)
 	// The record must exist before any Ingress, or that Ingress's hosts would be kept.
