@@ -16,6 +16,10 @@ import (
 // lifetime is the number of seconds after which the kernel removes an address that is not renewed.
 const lifetime = 3
 
+// alternatives says what to do in a network that cannot move an address by ARP or NDP.
+const alternatives = "leave --virtual-ip out, and use either a DNS name for all servers with --tls-san, " +
+	"or your provider's floating IP with --floating-ip"
+
 // link is the interface that carries the server's own address and the virtual one.
 type link struct {
 	device   netlink.Link
@@ -43,10 +47,16 @@ func openLink(ip, own netip.Addr) (*link, error) {
 	if home == nil {
 		return nil, fmt.Errorf("this server's address %s is not assigned to any network interface", own)
 	}
+	ones, bits := home.Mask.Size()
+	if bits-ones <= 1 {
+		return nil, fmt.Errorf("this server's address %s is on a routed or point-to-point link, so the servers share no network "+
+			"in which an address can move: %s", home.IPNet, alternatives)
+	}
 	isBroadcast := home.Broadcast.Equal(ip.AsSlice())
 	isNetworkAddress := home.IP.Mask(home.Mask).Equal(ip.AsSlice())
 	if !home.Contains(ip.AsSlice()) || isBroadcast || isNetworkAddress {
-		return nil, fmt.Errorf("it must be an unused host address in this server's network, %s", home.IPNet)
+		return nil, fmt.Errorf("it must be an unused host address in this server's network, %s; if the servers share no network, %s",
+			home.IPNet, alternatives)
 	}
 	device, err := netlink.LinkByIndex(home.LinkIndex)
 	if err != nil {
@@ -54,7 +64,7 @@ func openLink(ip, own netip.Addr) (*link, error) {
 	}
 	ethernet, err := neighbor.LinkOf(device, ip)
 	if err != nil {
-		return nil, fmt.Errorf("%w: use a DNS name or a load balancer with --tls-san instead", err)
+		return nil, fmt.Errorf("%w: %s", err, alternatives)
 	}
 	routes, _ := netlink.RouteList(device, netlink.FAMILY_ALL) // an incomplete list only weakens this check
 	if slices.ContainsFunc(routes, func(r netlink.Route) bool { return r.Gw.Equal(ip.AsSlice()) }) {

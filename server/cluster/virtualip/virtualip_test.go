@@ -16,6 +16,9 @@ func TestAddressesThatCannotWork(t *testing.T) {
 	ns := nstest.New(t)
 	nstest.Join(t, ns, "eth0", netip.MustParsePrefix("192.0.2.1/24"), nstest.New(t), "eth0", netip.MustParsePrefix("192.0.2.2/24"))
 	ns.Shell(t, "ip route add default via 192.0.2.2")
+	ns.Shell(t, "ip address add 198.51.100.1/32 dev eth0")
+	ns.Shell(t, "ip address add 198.51.100.4/31 dev eth0")
+	ns.Shell(t, "ip address add 198.51.100.8 peer 198.51.100.9 dev eth0")
 	for _, c := range []struct{ ip, own, want string }{
 		{"192.0.2.1", "192.0.2.1", "already has that address"},
 		{"192.0.2.2", "192.0.2.1", "gateway"},
@@ -23,6 +26,9 @@ func TestAddressesThatCannotWork(t *testing.T) {
 		{"192.0.2.0", "192.0.2.1", "host address"},
 		{"192.0.2.255", "192.0.2.1", "host address"},
 		{"192.0.2.9", "192.0.2.2", "not assigned to any network interface"},
+		{"198.51.100.99", "198.51.100.1", "point-to-point link, so the servers share no network in which an address can move: " + alternatives},
+		{"198.51.100.5", "198.51.100.4", "point-to-point"},
+		{"198.51.100.99", "198.51.100.8", "point-to-point"},
 		{"127.0.0.9", "127.0.0.1", "--tls-san"},
 	} {
 		err := ns.Do(func() error {
