@@ -36,6 +36,9 @@ func (g *Group) Leader() (name, address string, self bool) { return g.members.le
 // knows.
 func (g *Group) Observe(ctx context.Context) []Observed { return g.members.observe(ctx, g.store) }
 
+// ReportFloatingIP sets the source of this server's Health.FloatingIP. Any goroutine may call report, which must not block.
+func (g *Group) ReportFloatingIP(report func() string) { g.members.floatingIP.Store(&report) }
+
 // Removable checks whether a server can be removed. It fails with ErrNotMember, with ErrLastVoter, or with ErrQuorumAtRisk
 // if too few of the other voters answer to form a majority. It works only on the leader.
 func (g *Group) Removable(ctx context.Context, name string) error {

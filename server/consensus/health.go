@@ -25,6 +25,8 @@ type Health struct {
 	Digest   string `json:"digest"`
 	// Capabilities is nil for a server of release v0.1.0. It must not be changed.
 	Capabilities *Capabilities `json:"capabilities,omitempty"`
+	// FloatingIP is the server's report to package floatingip on the leader. It is empty if the server has nothing to report.
+	FloatingIP string `json:"floatingIP,omitempty"`
 }
 
 // Observed is a member with its health. Health is nil if the member does not answer under its own ID.
@@ -35,12 +37,17 @@ type Observed struct {
 
 func (m *membership) ownHealth(store *fsm.Store) Health {
 	v := store.View()
+	floatingIP := ""
+	if report := m.floatingIP.Load(); report != nil {
+		floatingIP = (*report)()
+	}
 	return Health{
 		Last:         m.raft.LastIndex(),
 		Applied:      m.raft.AppliedIndex(),
 		Revision:     v.Revision(),
 		Digest:       v.Digest(),
 		Capabilities: m.capabilities,
+		FloatingIP:   floatingIP,
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -46,6 +47,8 @@ type membership struct {
 	trans        *transport
 	raft         *raft.Raft
 	capabilities *Capabilities // of this server
+	// floatingIP is the source of this server's Health.FloatingIP. It may be nil.
+	floatingIP atomic.Pointer[func() string]
 
 	changing chanMutex // held from reading the configuration until it has been changed
 	changed  signal    // raised after this server has changed the configuration

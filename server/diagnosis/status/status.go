@@ -34,6 +34,8 @@ type Config struct {
 	ImageUploader *imagebackup.Uploader
 	// AlertProblems lists the receivers of alerts that this server cannot reach. It may be nil.
 	AlertProblems func() []statusapi.OwnProblem
+	// FloatingIPProblems lists what keeps the floating IP from failing over. It may be nil.
+	FloatingIPProblems func() []statusapi.OwnProblem
 	// Holder competes for VirtualIP. It is nil without a virtual IP.
 	Holder    *virtualip.Address
 	VirtualIP netip.Addr
@@ -108,6 +110,9 @@ func (r *Reporter) Own() Status {
 		capacityProblems(r.cfg.Raft),
 		diskProblems(st.Disk),
 	)
+	if r.cfg.FloatingIPProblems != nil {
+		out.Problems = append(out.Problems, r.cfg.FloatingIPProblems()...)
+	}
 	if r.cfg.AlertProblems != nil {
 		out.Problems = append(out.Problems, r.cfg.AlertProblems()...)
 	}

@@ -30,6 +30,9 @@ const (
 // ConsoleOpen is the ConfigMap whose existence opens the console's port on all servers.
 var ConsoleOpen = fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: "holt-console-open"}
 
+// FloatingIP is the ConfigMap that names the server to which the floating IP should point.
+var FloatingIP = fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: "holt-floating-ip"}
+
 // volumeTrash is the ConfigMap without which the nodes erase a deleted volume at once.
 var volumeTrash = fsm.Key{Resource: "configmaps", Namespace: volumedata.TrashNamespace, Name: volumedata.TrashName}
 
@@ -66,7 +69,7 @@ func Hidden(k fsm.Key) bool {
 // Locked reports whether only administrators and servers may create, change or delete the object.
 func Locked(k fsm.Key) bool {
 	isRemovedServer := k.Resource == "configmaps" && k.Namespace == Namespace && strings.HasPrefix(k.Name, removedServers)
-	return Hidden(k) || k == ConsoleOpen || k == volumeTrash || k == volumeBackups || isRemovedServer
+	return Hidden(k) || k == ConsoleOpen || k == FloatingIP || k == volumeTrash || k == volumeBackups || isRemovedServer
 }
 
 // MayHide reports whether a collection can hold hidden objects. The empty namespace means all namespaces.

@@ -19,6 +19,7 @@ func TestTheNameDecides(t *testing.T) {
 		{"secrets", Namespace, "holt-alert-ledger-00ff", true, true},
 		{"configmaps", Namespace, "holt-removed-00ff", false, true},
 		{"configmaps", Namespace, "holt-backups", false, true},
+		{"configmaps", Namespace, "holt-floating-ip", false, true},
 		{"configmaps", "default", "holt-backups", false, false},
 		{"secrets", Namespace, "holt-acme", false, false}, // the operator's settings, which a pipeline may manage
 		{"secrets", Namespace, "holt-cluster-issuer", false, false},
