@@ -46,6 +46,8 @@ type Handler struct {
 	// from the CA that lists them, so an agent's certificate never gets the virtual IP or the DNS names.
 	VirtualIP netip.Addr
 	TLSSANs   []string
+	// FloatingIP is treated like VirtualIP.
+	FloatingIP netip.Addr
 
 	state State
 	// alive reports whether a node with this role and name is already running. It may contact that node.
@@ -268,6 +270,9 @@ func (h *Handler) nodeAddress(text string) (netip.Addr, error) {
 	}
 	if address == h.VirtualIP {
 		return address, rejection{http.StatusBadRequest, fmt.Sprintf("%s is the virtual IP: pass the machine's own address to --node-ip or --bind", address)}
+	}
+	if address == h.FloatingIP {
+		return address, rejection{http.StatusBadRequest, fmt.Sprintf("%s is the floating IP: pass the machine's own address to --node-ip or --bind", address)}
 	}
 	primary := dualstack.Family(h.cluster.ClusterCIDR.Addr())
 	if dualstack.Family(address) != primary {

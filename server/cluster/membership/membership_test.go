@@ -82,6 +82,7 @@ func newWorld(t testing.TB) *world {
 			ClusterCIDR: netip.MustParsePrefix("10.42.0.0/16"), ServiceCIDR: netip.MustParsePrefix("10.43.0.0/16"), Domain: "cluster.local",
 		}, func() encryption.Ring { return w.ring }, log)
 	w.handler.VirtualIP = netip.MustParseAddr("192.0.2.100")
+	w.handler.FloatingIP = netip.MustParseAddr("203.0.113.9")
 	mux := http.NewServeMux()
 	mux.HandleFunc(join.PathCA, w.handler.CA)
 	mux.HandleFunc(join.PathJoin, w.handler.Join)
@@ -195,6 +196,7 @@ func TestRefused(t *testing.T) {
 		"multicast":            {w.agent, "n1", "224.0.0.1", "not an address"},
 		"the API's Service":    {w.agent, "n1", "10.43.0.1", "not an address"},
 		"the virtual IP":       {w.agent, "n1", "192.0.2.100", "the virtual IP"},
+		"the floating IP":      {w.agent, "n1", "203.0.113.9", "the floating IP"},
 		"a pod":                {w.agent, "n1", "10.42.3.4", "not an address"},
 		"another cluster's":    {changed(func(t *pki.Token) { t.Fingerprint = strings.Repeat("0", 64) }), "n1", "192.0.2.9", "another cluster"},
 		"mapped IPv6 of a pod": {w.agent, "n1", "::ffff:10.42.3.4", "not an address"},

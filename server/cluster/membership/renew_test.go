@@ -75,7 +75,7 @@ func TestRenewForAnotherAddress(t *testing.T) {
 	}
 	refused("n1", "192.0.2.20", "is still running at another address")
 	for address, want := range map[string]string{
-		"192.0.2.1": "a server's address", "192.0.2.100": "virtual IP", "192.0.2.101": "--tls-san",
+		"192.0.2.1": "a server's address", "192.0.2.100": "virtual IP", "192.0.2.101": "--tls-san", "203.0.113.9": "floating IP",
 		"192.0.2.10": "the live node live", "192.0.2.11": "the node down, but the request came from 127.0.0.1",
 		"10.43.0.1": "not an address", "10.42.0.7": "not an address", "127.0.0.1": "not an address", "kubernetes": "not an address",
 		"": "not an address", "2001:db8::1": "over IPv4",
