@@ -200,6 +200,7 @@ func newJoins(cfg *Config, state raftlog.State, pool *gossip.Pool, keys *encrypt
 	joins := membership.NewHandler(state, answering, state.Raft.Members, cfg.Bind, cfg.serviceAddress(KubernetesAddress),
 		cfg.agreed(), keys.Ring, cfg.Log)
 	joins.VirtualIP = cfg.VirtualIP
+	joins.FloatingIP = cfg.FloatingIP
 	joins.TLSSANs = cfg.TLSSANs
 	return joins
 }

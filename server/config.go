@@ -42,6 +42,10 @@ type Config struct {
 	Port uint16
 	// VirtualIP is an address of the API that one live server holds. The zero value means that there is none.
 	VirtualIP netip.Addr
+	// FloatingIP is an address of the API that a provider routes to one server. FloatingIPHook is the program that points it to
+	// this server. A server without a hook is never chosen.
+	FloatingIP     netip.Addr
+	FloatingIPHook string
 	// ExternalIP is the machine's public address, on another interface or behind 1:1 NAT. It may be the zero value. If the machine
 	// has that address, the API and the console listen on it only with ExternalAPI.
 	ExternalIP  netip.Addr
@@ -216,8 +220,8 @@ func (c *Config) agreed() join.Cluster {
 
 // clientURL is the URL in the kubeconfig's default context.
 func (c *Config) clientURL() string {
-	if c.VirtualIP.IsValid() {
-		return "https://" + netip.AddrPortFrom(c.VirtualIP, c.Port).String()
+	if c.sharedIP().IsValid() {
+		return "https://" + netip.AddrPortFrom(c.sharedIP(), c.Port).String()
 	}
 	return c.url()
 }
@@ -225,8 +229,8 @@ func (c *Config) clientURL() string {
 // subject returns all names and addresses under which clients reach this server.
 func (c *Config) subject() pki.Subject {
 	s := membership.ServerSubject(c.Name, c.Bind, c.serviceAddress(KubernetesAddress))
-	if c.VirtualIP.IsValid() {
-		s.IPs = append(s.IPs, c.VirtualIP.AsSlice())
+	if c.sharedIP().IsValid() {
+		s.IPs = append(s.IPs, c.sharedIP().AsSlice())
 	}
 	if c.ExternalIP.IsValid() && c.ExternalIP != c.Bind {
 		s.IPs = append(s.IPs, c.ExternalIP.AsSlice())

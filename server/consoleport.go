@@ -15,7 +15,7 @@ import (
 func newConsolePort(cfg *Config, m *member, users access, own routes) func(api http.Handler) service {
 	self := m.ownAPI(cfg)
 	logins := &login.Logins{Store: m.store, Linearize: m.log().Linearize, Writer: self, Tokens: users.bearers}
-	p := port.New(port.Config{Options: cfg.Console, Bind: cfg.Bind, VirtualIP: cfg.VirtualIP, ExternalIP: cfg.externalListenIP(),
+	p := port.New(port.Config{Options: cfg.Console, Bind: cfg.Bind, VirtualIP: cfg.sharedIP(), ExternalIP: cfg.externalListenIP(),
 		Store: m.store, Logins: logins, Issuers: users.issuers, Log: cfg.Log})
 	own.streams[gate.PathLink] = p.ServeLink
 	shouldCollect := func() bool {

@@ -129,7 +129,7 @@ func serviceControllers(c *Config, site sites.Sites) []controllers.Controller {
 }
 
 func newLoadBalancers(c *Config, site sites.Sites) controllers.Controller {
-	return loadbalancer.New(loadbalancer.Config{Off: c.NoLoadBalancers, Ranges: c.LoadBalancerRanges, VirtualIP: c.VirtualIP,
+	return loadbalancer.New(loadbalancer.Config{Off: c.NoLoadBalancers, Ranges: c.LoadBalancerRanges, VirtualIP: c.sharedIP(),
 		Reserved: reservedPorts(c), ConsolePort: c.Console.Port, Sites: site.PortClaims()})
 }
 

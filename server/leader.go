@@ -60,9 +60,10 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		run(newWriter(chain), workloadControllers(m.kinds)...)
 		run(newWriter(chain), otherControllers(ctx, cfg, m.kinds, issuer, chain.Dynamic, c, meters.Scheduler())...)
 		run(newWriter(chain.Builtin()), externalhosts.New(externalhosts.Config{SitesOff: site.Off,
-			Servers: func() []netip.Addr { return serverAddresses(m.raft.Members(), cfg.VirtualIP) }}))
+			Servers: func() []netip.Addr { return serverAddresses(m.raft.Members(), cfg.sharedIP()) }}))
 		run(newWriter(chain), siteControllers(site)...)
 		run(newWriter(chain), serviceControllers(cfg, site)...)
+		wg.Go(func() { m.floatingIP.Lead(ctx, newWriter(chain.Builtin())) })
 		wg.Go(func() { boot.AddStorageClasses(ctx) })
 		wg.Go(func() { c.purger.Run(ctx) })
 		wg.Go(func() { m.imageUploader.Run(ctx) })

@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/cluster/floatingip"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/cluster/virtualip"
 	"github.com/holt-project/holt/server/consensus"
@@ -52,6 +53,7 @@ type member struct {
 	images        *replica.Replica
 	imageUploader *imagebackup.Uploader
 	cutOff        api.CutOff
+	floatingIP    *floatingip.Service
 }
 
 // openMember opens the ports and the Raft storage. If it fails, it leaves nothing open.
@@ -104,6 +106,10 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 		return nil, errors.Join(err, m.close())
 	}
 	m.imageUploader, err = newImageUploader(cfg, m)
+	if err != nil {
+		return nil, errors.Join(err, m.close())
+	}
+	m.floatingIP, err = openFloatingIP(cfg, m)
 	if err != nil {
 		return nil, errors.Join(err, m.close())
 	}

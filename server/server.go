@@ -142,6 +142,8 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		Holder:           virtualIP,
 		VirtualIP:        cfg.VirtualIP,
 		Log:              cfg.Log,
+
+		FloatingIPProblems: m.floatingIP.Problems,
 	})
 	plans := newPlans(cfg, m, users.authz, fields, c.services)
 	upgrader := upgrades.Handler(upgrades.Config{Process: cfg.Upgrades, Version: cfg.Version, Store: m.store, Raft: m.raft,
@@ -226,7 +228,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		memory.ForServer().Run,
 	}
 	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run, sampleMetrics, observeApps, recordDenials, consolePort(handler),
-		competeFor(virtualIP, m.raft, cfg.GossipPort, creationTime(creds.Trust()))}
+		competeFor(virtualIP, m.raft, cfg.GossipPort, creationTime(creds.Trust())), m.floatingIP.Hold}
 	return runServices(ctx, m, web, joiner, atStart, onceReady, cfg.Log)
 }
 

@@ -42,7 +42,7 @@ func (c *Config) validate() error {
 		c.SnapshotDir = c.path("snapshots")
 	}
 	errs = errors.Join(errs, c.validateRanges(), c.validateGroup(), c.validateAudit(), c.validateClientAddresses(), c.validateNetwork(),
-		c.validateLoadBalancers(), c.validateBackups(), c.Console.Validate())
+		c.validateLoadBalancers(), c.validateBackups(), c.Console.Validate(), c.validateFloatingIP())
 	c.Join = slices.Clone(c.Join)
 	for i, s := range c.Join {
 		// An invalid entry is overwritten too, which is harmless because the configuration is then rejected.
