@@ -110,6 +110,9 @@ server then runs as usual. The command is safe to repeat, because the flag has n
 	f.BoolVar(&c.ExternalAPI, "external-api", false, "serve the API and the console on --node-external-ip too, if an interface has that address")
 	f.StringVar((*string)(&c.PodEncryption), "pod-encryption", string(nodenet.EncryptAuto),
 		"when to encrypt pod traffic with WireGuard: always, never or auto; \"auto\" does if a node uses a public address; only used when the cluster is created")
+	f.TextVar(&c.FloatingIP, "floating-ip", netip.Addr{},
+		"`address` that your provider can route to any server, which then serves the API on it; must be the same on all servers")
+	f.StringVar(&c.FloatingIPHook, "floating-ip-hook", "", "executable `file`, owned by root, that points the floating IP to this machine")
 	f.StringSliceVar(&c.TLSSANs, "tls-san", nil, "additional DNS names or addresses at which clients reach the API")
 	f.StringVar(&c.DataDir, "data-dir", server.DefaultDataDir, "directory for all of the server's data")
 	f.StringVar(&c.Keyring, "keyring", "", "file with the keys that encrypt data-dir (default: keyring.json in data-dir)")
