@@ -13,7 +13,6 @@ import (
 	"github.com/holt-project/holt/server/monitoring/denials"
 	"github.com/holt-project/holt/server/monitoring/observer"
 	"github.com/holt-project/holt/server/sites"
-	"github.com/holt-project/holt/server/transport/peers"
 )
 
 // newReports wires the diagnosis, from which holt status, holt why, the console and the alerts get their problems.
@@ -36,7 +35,7 @@ func newReports(cfg *Config, m *member, site sites.Sites, reporter *status.Repor
 func newObserver(cfg *Config, m *member, site sites.Sites, record *observed.Record) service {
 	o := observer.Observer{Record: record, Store: m.store, Kinds: m.kinds, Listeners: listenersOf(site), Log: cfg.Log}
 	if !cfg.NoControllers { // a restore drill must not contact the nodes in its backup
-		o.Agents = &peers.Agents{Transport: client.Follow(m.identity.PeerTLS, withoutIdleConnections)}
+		o.Agents = m.agents(client.Follow(m.identity.PeerTLS, withoutIdleConnections))
 	}
 	return o.Run
 }

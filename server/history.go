@@ -58,7 +58,7 @@ func newSeries(cfg *Config, m *member, authz auth.Rules) *series.History {
 		Keys:      m.keys.Ring,
 		View:      m.store.View,
 		Authz:     authz,
-		Agents:    &peers.Agents{Transport: client.Follow(m.identity.PeerTLS, withoutIdleConnections)},
+		Agents:    m.agents(client.Follow(m.identity.PeerTLS, withoutIdleConnections)),
 		Peers:     others,
 		Transport: client.Follow(m.identity.ClientTLS, withoutIdleConnections),
 		Now:       time.Now,

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/agenttunnel"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/gossip"
@@ -48,6 +49,8 @@ type member struct {
 	keys    *encryption.Holder
 	keyring *keyring.Manager
 	gossip  *gossip.Pool
+	// tunnels come from the agents of outside nodes.
+	tunnels agenttunnel.Hub
 	backups backup.Service
 	// images stores the files of pushed images. imageUploader may be nil.
 	images        *replica.Replica
@@ -129,6 +132,11 @@ func decoderOf(reg *kinds.Registry) func(fsm.Op) (fsm.Value, error) {
 
 // servers returns a new transport to the other servers.
 func (m *member) servers() http.RoundTripper { return peers.Transport(m.identity.ClientTLS) }
+
+// agents returns a new way to reach the agents, which uses direct for those that can be dialed.
+func (m *member) agents(direct http.RoundTripper) *peers.Agents {
+	return &peers.Agents{Transport: direct, Tunnels: &m.tunnels, TLS: m.identity.PeerTLS}
+}
 
 // newForwarder returns a Forwarder with its own connections to the other servers.
 func newForwarder(raft *consensus.Server, identity *pki.Holder) admin.Forwarder {

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/agenttunnel"
 	"github.com/holt-project/holt/internal/holtapi/alertsapi"
 	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/join"
@@ -175,7 +174,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	defer web.CancelRequests()
 	web.Accepts = m.certificateHolder
 	web.ConnState = c.agentPool.Track
-	web.Tunnels = c.agents.Tunnels
+	web.Tunnels = &m.tunnels
 
 	boot := bootstrap.New(bootstrap.Config{
 		Kinds:        m.kinds,
@@ -302,9 +301,8 @@ type clients struct {
 }
 
 func newClients(m *member, log *slog.Logger) *clients {
-	tunnels := &agenttunnel.Hub{}
-	agentPool := peers.NewAgentPool(m.gossip, m.raft, tunnels)
-	agents := &peers.Agents{Transport: peers.Transport(m.identity.PeerTLS), Tunnels: tunnels, TLS: m.identity.PeerTLS}
+	agentPool := peers.NewAgentPool(m.gossip, m.raft, &m.tunnels)
+	agents := m.agents(peers.Transport(m.identity.PeerTLS))
 	services := serviceclient.New(m.store.View, agents)
 	apiServers := aggregator.New(m.store, m.kinds, services, log)
 	return &clients{
