@@ -92,7 +92,6 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	if err != nil {
 		return err
 	}
-	registered.config.Measure = traffic.measure
 	registered.config.Advertise = drivers.devices.Plugins.Advertise
 	workloads, err := newWorkloads(cfg, self, pool, cluster, desired, images, traffic, drivers)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/netip"
+	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/linux/ownaddr"
 	"github.com/holt-project/holt/internal/pki"
 )
 
@@ -46,6 +48,7 @@ func register(ctx context.Context, cfg *Config, self member, gossipPort string) 
 	}
 	config := node.Config{Name: cfg.Name, IPs: self.ips, ExternalIPs: cfg.externalIPs(), StreamPort: StreamPort, DataDir: cfg.DataDir, Version: cfg.Version,
 		Allocatable: cfg.allocatable,
+		Measure:     func() map[string]string { return measureNetwork(cfg, self) },
 		Annotations: map[string]string{
 			localvolume.PathAnnotation:  cfg.data("volumes"),
 			fencing.Annotation:          fencing.Version,
@@ -74,6 +77,19 @@ func register(ctx context.Context, cfg *Config, self member, gossipPort string) 
 	ranges := podranges.Of(n, self.identity.Grant.Cluster.ClusterCIDRs())
 	publicEndpoint := wireguard.PublicEndpoint(published.Endpoint, cfg.externalIPs().For(self.ips[0]))
 	return registration{config, n.Spec.PodCIDR, dualstack.PodSubnets(n), ranges, key, publicEndpoint}, nil
+}
+
+// measureNetwork returns the Node's annotations about the machine's network. It leaves out those that cannot be measured right now.
+func measureNetwork(cfg *Config, self member) map[string]string {
+	const maxNetworks = 64
+	annotations := map[string]string{}
+	if mtu, err := network.PathMTU(self.ips, cfg.MTU); err == nil {
+		annotations[nodenet.MTUAnnotation] = strconv.Itoa(mtu)
+	}
+	if networks, err := ownaddr.Networks(); err == nil {
+		annotations[nodenet.NetworksAnnotation] = valueIf(len(networks) <= maxNetworks, cmp.Or(networks.String(), nodenet.NoNetworks))
+	}
+	return annotations
 }
 
 func valueIf(condition bool, value string) string {

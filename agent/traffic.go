@@ -1,13 +1,11 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
-	"strconv"
 	"time"
 
 	"github.com/holt-project/holt/agent/announcer"
@@ -19,10 +17,8 @@ import (
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/agent/sites/siteprocess"
-	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/linux/memory"
-	"github.com/holt-project/holt/internal/linux/ownaddr"
 )
 
 // dnsSettingsWait is short, because older servers never send the settings.
@@ -79,19 +75,6 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 	}
 	tr := &traffic{network: podNet, policies: policies, dns: names, proxy: relay, syncs: newSyncMetrics()}
 	return tr, self.identity.UseGossipKeys(setSecrets)
-}
-
-// measure returns the Node's annotations about the machine's network. It leaves out those that cannot be measured right now.
-func (tr *traffic) measure() map[string]string {
-	const maxNetworks = 64
-	annotations := map[string]string{}
-	if mtu, err := tr.network.PathMTU(); err == nil {
-		annotations[nodenet.MTUAnnotation] = strconv.Itoa(mtu)
-	}
-	if networks, err := ownaddr.Networks(); err == nil {
-		annotations[nodenet.NetworksAnnotation] = valueIf(len(networks) <= maxNetworks, cmp.Or(networks.String(), nodenet.NoNetworks))
-	}
-	return annotations
 }
 
 // newSites creates the server for Ingresses and Gateways. It takes the sockets that openTraffic has left in inherited.

@@ -116,7 +116,7 @@ func (e *encryption) routes(active, pending []remoteSubnet, isBehindRouter func(
 	for i, s := range slices.Concat(active, pending) {
 		id, err := s.peer.identity()
 		if err != nil {
-			errs = append(errs, fmt.Errorf("node %s: its WireGuard annotation: %w", s.peer.Node, err))
+			errs = append(errs, fmt.Errorf("node %s: annotation %s or %s: %w", s.peer.Node, wireguard.Annotation, nodenet.OfferAnnotation, err))
 			continue
 		}
 		peer := peers[id.PublicKey]

@@ -8,7 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -40,11 +43,10 @@ type PathProblems struct {
 // PathProblems returns the result of the last check.
 func (n *Network) PathProblems() PathProblems { return *n.pathProblems.Load() }
 
-// PathMTU returns the size of the largest packet that the node sends to other nodes.
-func (n *Network) PathMTU() (int, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.node.pathMTU()
+// PathMTU returns the size of the largest packet that this machine sends to other nodes. The arguments are those of Config.
+func PathMTU(nodeIPs dualstack.Addrs, mtu int) (int, error) {
+	machine := &node{ips: nodeIPs, maxMTU: mtu, nl: &netlink.Handle{}}
+	return machine.pathMTU()
 }
 
 // checkedPath is the path to one peer's pods.

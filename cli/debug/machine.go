@@ -21,7 +21,8 @@ import (
 // allowedSettings appear with their values. For other settings, the bundle shows only whether they are empty.
 const allowedSettings = `name bind node-ip port gossip-port log-level agent sites virtual-ip floating-ip tls-san data-dir run-dir cgroup-root
 	cluster-cidr service-cidr load-balancer-range heartbeat-timeout election-timeout dead-server-after min-voters unreachable-seconds
-	snapshot-interval snapshot-keep snapshot-dir overlay wireguard wireguard-endpoint resolv-conf pod-max-pids system-reserved
+	snapshot-interval snapshot-keep snapshot-dir overlay wireguard wireguard-endpoint
+	node-external-ip external-api pod-encryption outside mtu resolv-conf pod-max-pids system-reserved
 	image-gc-high-threshold image-gc-low-threshold minimum-image-ttl-duration eviction-hard eviction-soft eviction-soft-grace-period
 	eviction-minimum-reclaim eviction-pressure-transition-period eviction-max-pod-grace-period shutdown-grace-period
 	shutdown-grace-period-critical-pods`

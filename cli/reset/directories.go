@@ -25,7 +25,7 @@ var (
 	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "volumes/.transfers", "volumes/.restores", "volumes/.labels", "volumes/.removed-*",
 		diskImagePattern, drbd.HandlerName, "logs/*_*_*", "bin/holt-shim*", resticPattern, "restic", "shadows",
 		"images/images", "images/layers", "images/tmp", "images/mounts", "images/imports.json", "images/salt.json", "images/lock",
-		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "upgrade-failure",
+		"network/addresses*.json", "network/wireguard.key", "manifests/", "seccomp/", "cluster.json", "node.json", "location.json", "upgrade-failure",
 		logstore.DirName, nodepaths.RecordFile, "lock"}
 	serverContent = []string{"raft", "snapshots/holt-????????T??????Z.snapshot", "tls/identity.pem", keyringFile, "gossip.key",
 		"images/uploads", "images/*-*-*-*-*", "history", resticPattern, "restic",
