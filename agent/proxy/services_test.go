@@ -248,3 +248,20 @@ func TestIPv6(t *testing.T) {
 		t.Errorf("DNS: got %q, %v", got, err)
 	}
 }
+
+// A node reports its external address itself, so it must not get the traffic that other nodes' pods send there.
+func TestOnlyANodesOwnExternalAddressIsServed(t *testing.T) {
+	const own = "203.0.113.1"
+	const claimed = "192.0.2.99" // the address of the outside machine
+	h, outside := oneHost(t, func(c *proxy.Config) { c.ExternalIPs = []netip.Addr{netip.MustParseAddr(own)} })
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
+	server.serveNames(t)
+	serveText(t, outside, claimed+":80", "the real owner")
+	ports := []corev1.PortStatus{{Port: 80, Protocol: corev1.ProtocolTCP}}
+	s := loadBalancer(corev1.LoadBalancerIngress{IP: own, Ports: ports}, corev1.LoadBalancerIngress{IP: claimed, Ports: ports})
+	s.Status.Conditions = []metav1.Condition{{Type: loadbalancer.Condition, Message: loadbalancer.Message("", s.Status.LoadBalancer.Ingress)}}
+	h.update(s, server)
+	wantAnswer(t, outside, "192.0.2.1:80", server.saw(claimed)) // where 1:1 NAT delivers
+	wantAnswer(t, client.NS, claimed+":80", "the real owner")
+}

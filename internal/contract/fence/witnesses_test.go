@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 )
 
 // nodeNamed returns a Node at revision 10. The name says whether the node is lost, or runs an older agent.
@@ -20,6 +21,8 @@ func nodeNamed(name string) *corev1.Node {
 		n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionUnknown}}
 	case "old":
 		n.Annotations[fence.Annotation] = "true"
+	case "outside":
+		n.Annotations[nodenet.OutsideAnnotation] = "true"
 	case "unknown":
 		return nil
 	}
@@ -35,7 +38,7 @@ func choose(others string) (fence.Witnesses, bool) {
 }
 
 func TestChooseWitnesses(t *testing.T) {
-	for others, want := range map[string]string{"": "", "a b": "a b", "a lost old": "a", "lost old": "lost"} {
+	for others, want := range map[string]string{"": "", "a b": "a b", "a lost old outside": "a", "lost old": "lost"} {
 		got, usable := choose(others)
 		slices.Sort(got)
 		if !usable || strings.Join(got, " ") != want {
@@ -44,6 +47,9 @@ func TestChooseWitnesses(t *testing.T) {
 	}
 	if got, usable := choose("old"); usable {
 		t.Errorf("%v are usable, although no leader could have a loss confirmed", got)
+	}
+	if got, usable := fence.ChooseWitnesses("outside", []*corev1.Node{nodeNamed("a"), nodeNamed("outside")}); usable {
+		t.Errorf("%v are usable, although an outside node cannot ask them", got)
 	}
 	first, _ := choose("a b c d e f g h")
 	if second, _ := choose("h g f e d c b a"); len(first) != 6 || !slices.Equal(first, second) {
