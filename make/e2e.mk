@@ -16,7 +16,7 @@ NEWEST   := $(lastword $(RELEASED))
 E2E = HOLT_TEST_ROOT=1 HOLT_TARGET=$@ $(GO_TEST) -count=1 -p 1 -timeout $(E2E_TIMEOUT)
 
 # The packages of e2e with slow tests. make test has run all tests of the others.
-CLUSTER_PACKAGES := ./e2e ./e2e/addresses ./e2e/backups ./e2e/chaos ./e2e/chaos/operator ./e2e/console
+CLUSTER_PACKAGES := ./e2e ./e2e/addresses ./e2e/backups ./e2e/chaos ./e2e/chaos/operator ./e2e/console ./e2e/networks
 
 smoke: build images kubectl test-packages testreport ## only the smoke test of make test
 	$(E2E) -json -run '^TestSmoke$$' ./e2e $(REPORT)
@@ -31,6 +31,10 @@ e2e-programs: build bin/holt-$(NEWEST) images kubectl restic minio helm operator
 
 e2e-releases: build released images kubectl test-packages ## upgrades from the older releases, and their backups
 	$(E2E) -v -run '^Test(Upgrade|UpgradeCommandFromV020|BackupOfTheRelease|PushBesideARelease|Rotation)$$' ./e2e
+
+e2e-networks: build images kubectl test-packages ## rented servers, 1:1 NAT and homes, with 100 ms of delay and 1 % loss
+	go build -o /dev/null ./internal/testkit/acmetest/pebble
+	$(E2E) -v ./e2e/networks
 
 LONG ?= StarvedServers|PowerCut|OneWriter|LargeBackup|ANamespaceHarmsOnlyItself
 
