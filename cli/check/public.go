@@ -1,0 +1,146 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/dualstack"
+)
+
+func addressOf(a netlink.Addr) netip.Addr {
+	ip, _ := netip.AddrFromSlice(a.IP) // the kernel always lists 4 or 16 bytes
+	return ip.Unmap()
+}
+
+func publicAddresses(c *checker) []netip.Addr {
+	var public []netip.Addr
+	for _, a := range c.network.Addresses {
+		if ip := addressOf(a); dualstack.IsPublic(ip) {
+			public = append(public, ip)
+		}
+	}
+	return public
+}
+
+// publicPorts lists the sockets that the internet can reach unless a firewall prevents it. The list is not a warning, because
+// most of these ports are meant to be open.
+func publicPorts(c *checker) {
+	public := publicAddresses(c)
+	if len(public) == 0 {
+		c.add(OK, "no network interface has a public address", "")
+		return
+	}
+	programs := socketPrograms(c)
+	for _, protocol := range []string{"tcp", "udp"} {
+		open := listeners(c, protocol)
+		slices.SortFunc(open, func(a, b listener) int { return cmp.Or(cmp.Compare(a.at.Port(), b.at.Port()), a.at.Compare(b.at)) })
+		var messages []string
+		for _, l := range open {
+			var where string
+			switch ip := l.at.Addr(); {
+			case dualstack.IsPublic(ip):
+				where = ip.String()
+			// The kernel's table does not say whether an IPv6 wildcard also accepts IPv4. By default it does.
+			case ip == netip.IPv6Unspecified(), ip == netip.IPv4Unspecified() && slices.ContainsFunc(public, netip.Addr.Is4):
+				where = "all addresses"
+			default:
+				continue
+			}
+			program := cmp.Or(programs[l.inode], "the kernel or an unknown program")
+			message := fmt.Sprintf("%d/%s is open on %s, by %s", l.at.Port(), protocol, where, program)
+			if !slices.Contains(messages, message) {
+				messages = append(messages, message)
+				c.add(OK, message, "")
+			}
+		}
+	}
+}
+
+// socketPrograms maps the inode of each socket to a program that has it open. It prefers any other program to process 1, because
+// systemd keeps copies of its services' sockets.
+func socketPrograms(c *checker) map[string]string {
+	programs := map[string]string{}
+	for _, fd := range c.glob("/proc/[0-9]*/fd/*") {
+		target, _ := fs.ReadLink(c.files, fd) // the process may have exited
+		inode, isSocket := strings.CutPrefix(strings.TrimSuffix(target, "]"), "socket:[")
+		process := path.Dir(path.Dir(fd))
+		if isSocket && (programs[inode] == "" || process != "proc/1") {
+			programs[inode] = c.read(process + "/comm")
+		}
+	}
+	return programs
+}
+
+// privateAddress suggests a private address if the machine would otherwise use the public address of its default route.
+func privateAddress(c *checker) {
+	if len(configuredAddresses(c)) > 0 {
+		return
+	}
+	var public netip.Addr
+	var private []string
+	for _, a := range c.network.Addresses {
+		ip := addressOf(a)
+		switch {
+		case dualstack.IsPublic(ip):
+			if !public.IsValid() && hasDefaultRoute(c, a.LinkIndex, ip) {
+				public = ip
+			}
+		case ip.IsGlobalUnicast() && leadsToOtherMachines(c, a.LinkIndex):
+			private = append(private, ip.String())
+		}
+	}
+	// Holt prefers IPv4, so a public IPv6 address does not matter on a machine with an IPv4 default route.
+	hasIPv4Default := slices.ContainsFunc(c.network.Addresses, func(a netlink.Addr) bool {
+		return addressOf(a).Is4() && hasDefaultRoute(c, a.LinkIndex, addressOf(a))
+	})
+	if !public.IsValid() || len(private) == 0 || public.Is6() && hasIPv4Default {
+		return
+	}
+	c.add(Warning, fmt.Sprintf("the cluster's traffic uses the public address %s, but this machine also has a private one: %s", public, strings.Join(private, ", ")),
+		fmt.Sprintf("if all machines share that private network, pass --bind %s (server) or --node-ip %[1]s (agent)", private[0]))
+}
+
+// hasDefaultRoute reports whether the default route of the address's IP family leaves through the link.
+func hasDefaultRoute(c *checker, link int, ip netip.Addr) bool {
+	return slices.ContainsFunc(c.network.Routes, func(r netlink.Route) bool {
+		to, err := netip.ParsePrefix(r.Dst.String())
+		return err == nil && to.Bits() == 0 && to.Addr().Is4() == ip.Is4() && r.LinkIndex == link && r.Table == unix.RT_TABLE_MAIN
+	})
+}
+
+// leadsToOtherMachines is false for the links of Holt, container engines and virtual machines, whose addresses exist only here.
+func leadsToOtherMachines(c *checker, index int) bool {
+	return slices.ContainsFunc(c.network.Links, func(l netlink.Link) bool {
+		name := l.Attrs().Name
+		hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+		isLocal := name == "lo" || slices.ContainsFunc([]string{"docker", "br-", "podman", "cni", "virbr", "lxcbr", "lxdbr", "holt"}, hasPrefix)
+		return l.Attrs().Index == index && !isLocal && !machine.IsAgentLink(l)
+	})
+}
+
+// encryption checks that a machine with a public address can run WireGuard. Like modules, it loads nothing.
+func encryption(c *checker) {
+	if len(publicAddresses(c)) == 0 {
+		c.add(OK, "not checked, because no network interface has a public address", "")
+		return
+	}
+	dir := "/lib/modules/" + c.read(releaseFile)
+	lists := c.read(dir+"/modules.builtin") + c.read(dir+"/modules.dep")
+	const nextStep = "install a kernel with the wireguard module, or the package linux-modules-extra or kernel-modules-extra"
+	switch {
+	case c.has("/sys/module/wireguard") || strings.Contains(lists, "/wireguard.ko"):
+	case c.has("/dev/net/tun"):
+		c.add(OK, "the kernel's WireGuard was not found, so encrypted pod traffic uses the slower userspace implementation", nextStep)
+	default:
+		c.add(Warning, "this machine has a public address, but cannot encrypt pod traffic, because it has neither WireGuard nor /dev/net/tun", nextStep)
+	}
+}
