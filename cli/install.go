@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"os/exec"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/binary"
 	"github.com/holt-project/holt/cli/install"
 	"github.com/holt-project/holt/cli/kubectl"
+	"github.com/holt-project/holt/cli/sshinstall"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/upgrade"
@@ -29,10 +31,11 @@ func newInstall() *cobra.Command {
 	var tokenFile string
 	var skipCheck bool
 	var restore locationRestoreFlags
+	var ssh sshInstallFlags
 	i := install.Installer{Program: "/proc/self/exe", Settings: map[string]any{}, IsOwnToken: join.IsOwnToken}
 	cmd := &cobra.Command{
 		Use:   "install",
-		Short: "Install or upgrade Holt on this machine as a systemd service",
+		Short: "Install Holt as a systemd service, on this machine or over SSH",
 		Long: `Install or upgrade Holt on this machine as a systemd service.
 
 Without --join, a new machine starts a cluster and also runs pods. With --join, the token decides whether the
@@ -46,7 +49,9 @@ After the loss of every machine, --restore brings the cluster and its volumes ba
 is not saved either, and the command is safe to repeat.
 
 You can also pass any other flag of holt server or holt agent. These flags are saved in /etc/holt, so use
-absolute paths in them.`,
+absolute paths in them.
+
+` + sshInstallHelp,
 		Example: `  # Start a new cluster.
   sudo holt install
 
@@ -54,9 +59,17 @@ absolute paths in them.`,
   sudo holt install --join https://10.0.0.10:6443 --token-file agent-token
 
   # Restore a cluster that has lost every machine.
-  sudo holt install --backup-to /mnt/backups --restore keyring.json`,
+  sudo holt install --backup-to /mnt/backups --restore keyring.json
+
+` + sshInstallExample,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if err := checkSSHFlags(cmd); err != nil {
+				return err
+			}
+			if cmd.Flags().Changed("ssh") {
+				return ssh.run(cmd, skipCheck)
+			}
 			if cmd.Flags().Changed("apply-timeout") && (len(i.Apply) == 0 || i.ApplyTimeout < 0) {
 				return errors.New("--apply-timeout needs --apply, and must be a duration such as 10m")
 			}
@@ -112,7 +125,23 @@ absolute paths in them.`,
 		})
 	restore.add(cmd) // addSettings skips flags that exist, so these are not saved
 	addSettings(cmd.Flags(), i.Settings)
+	ssh.add(cmd, i.Settings)
+	cmd.AddCommand(newInstallSession())
 	return cmd
+}
+
+// newInstallSession returns the hidden command that holt install --ssh runs on each machine.
+func newInstallSession() *cobra.Command {
+	return &cobra.Command{
+		Use:    "session",
+		Short:  "Answer the requests of holt install --ssh on standard input",
+		Hidden: true,
+		Args:   arguments(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			host := sshinstall.LocalHost(version, roleSettings, defaultAddress(netip.Addr{}))
+			return sshinstall.Serve(cmd.Context(), host, cmd.InOrStdin(), rawOutput(cmd))
+		},
+	}
 }
 
 // restoreForService restores into the data directory of a server that is about to be installed. It runs in this process, so

@@ -21,14 +21,25 @@ func runClient(args string) (string, error) {
 }
 
 func TestClientNamesWhatNeedsLinux(t *testing.T) {
-	for _, command := range []string{"install", "server", "up", "image", "snapshot drill"} {
+	for _, command := range []string{"check", "server", "up", "image", "snapshot drill"} {
 		if _, err := runClient(command + " --any flag"); !strings.HasPrefix(fmt.Sprint(err), "holt "+command+" needs Linux: run it on") {
 			t.Errorf("holt %s: %v", command, err)
 		}
 	}
 	help, err := runClient("--help")
-	if err != nil || !strings.Contains(help, "\n  status ") || strings.Contains(help, "\n  install ") || strings.Contains(help, "local cluster") {
+	if err != nil || !strings.Contains(help, "\n  status ") || strings.Contains(help, "\n  reset ") || strings.Contains(help, "local cluster") {
 		t.Errorf("the help must list exactly the commands that work: %v\n%s", err, help)
+	}
+}
+
+func TestClientInstallsOnlyOverSSH(t *testing.T) {
+	for args, want := range map[string]string{
+		"install": "missing flag --ssh",
+		"install --ssh a --user ann --tls-san a.example --tls-san B --pod-encryption always": `invalid --tls-san "B"`,
+	} {
+		if _, err := runClient(args); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("holt %s: %v", args, err)
+		}
 	}
 }
 
