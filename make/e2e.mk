@@ -16,7 +16,7 @@ NEWEST   := $(lastword $(RELEASED))
 E2E = HOLT_TEST_ROOT=1 HOLT_TARGET=$@ $(GO_TEST) -count=1 -p 1 -timeout $(E2E_TIMEOUT)
 
 # The packages of e2e with slow tests. make test has run all tests of the others.
-CLUSTER_PACKAGES := ./e2e ./e2e/addresses ./e2e/backups ./e2e/chaos ./e2e/chaos/operator ./e2e/console ./e2e/networks
+CLUSTER_PACKAGES := ./e2e ./e2e/addresses ./e2e/backups ./e2e/chaos ./e2e/chaos/operator ./e2e/console ./e2e/networks ./e2e/ssh
 
 smoke: build images kubectl test-packages testreport ## only the smoke test of make test
 	$(E2E) -json -run '^TestSmoke$$' ./e2e $(REPORT)
