@@ -55,7 +55,7 @@ ssh b flock /run/systemd/system true # waits for b's holt install to exit
 
 "$HOLT" status | tee status
 grep '4/4 ready' status
-[ "$(grep -c 'server: https' kube/config)" = 3 ]
+[ "$(grep 'server: https' kube/config | sort -u | wc -l)" = 3 ]
 [ "$(stat -c %a kube/config)" = 600 ]
 ssh d test -e /etc/holt/agent.yaml
 for name in b c d; do
