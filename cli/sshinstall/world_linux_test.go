@@ -184,6 +184,9 @@ func (m *fakeMachine) describe(context.Context) (Facts, error) { return m.facts,
 func (m *fakeMachine) status(context.Context) (Status, error) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
+	if !m.facts.Service.Running {
+		return Status{}, errors.New("the server is not running")
+	}
 	s := Status{Servers: map[string]string{}, Nodes: map[string]string{}}
 	for name, other := range m.w.machines {
 		if other.cluster != m.cluster || other.facts.Service.ClusterID == "" {
