@@ -51,7 +51,7 @@ ssh b flock /run/systemd/system true # waits for b's holt install to exit
 
 # In this order, a command that ignored the machines' state would create a second cluster on c.
 "$HOLT" install --ssh c,b,root@a --yes --user ann
-"$HOLT" install --ssh d,c --yes --user ann
+"$HOLT" install --ssh d,b --yes --user ann
 
 "$HOLT" status | tee status
 grep '4/4 ready' status
