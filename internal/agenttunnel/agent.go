@@ -116,6 +116,6 @@ func (k Keeper) serveOnce(ctx context.Context, server string) error {
 	}
 	defer session.Close()
 	defer context.AfterFunc(ctx, func() { session.Close() })()
-	k.Serve(session)
+	k.Serve(streams{session})
 	return nil
 }

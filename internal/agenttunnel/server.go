@@ -98,7 +98,11 @@ func (h *Hub) Dial(node string) (net.Conn, error) {
 	if best == nil || best.conn.silence() > aliveWithin {
 		return nil, ErrNoTunnel
 	}
-	return best.session.Open()
+	conn, err := best.session.Open()
+	if err != nil {
+		return nil, err
+	}
+	return stream{conn}, nil
 }
 
 // Alive reports whether data has recently arrived through a tunnel of the node.
