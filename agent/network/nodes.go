@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/internal/contract/nodenet"
@@ -31,6 +32,7 @@ func PeersOf(nodes []*corev1.Node) []Peer {
 				ExternalIP: dualstack.ExternalAddrs(n).For(ips[0]),
 				Outside:    nodenet.IsOutside(n),
 				MTU:        mtu,
+				HasServer:  metav1.HasLabel(n.ObjectMeta, "node-role.kubernetes.io/control-plane"),
 				IsDown:     !podrules.NodeReady(n),
 			})
 		}

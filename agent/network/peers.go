@@ -30,8 +30,8 @@ type Peer struct {
 	Offer string
 	MTU   int
 	// ExternalIP may be the zero value.
-	ExternalIP      netip.Addr
-	Outside, IsDown bool
+	ExternalIP                 netip.Addr
+	Outside, IsDown, HasServer bool
 }
 
 func (p *Peer) identity() (wireguard.Identity, error) {
@@ -65,7 +65,7 @@ func (n *Network) SetPeers(peers []Peer) error {
 	stacks := n.cfg.stacks()
 	pods := n.PodRanges()
 	encryption := n.peering.encryption
-	relay := chooseRelay(slices.Clone(peers)) // the subnets keep a pointer to it
+	relay := chooseRelay(peers)
 	for _, p := range peers {
 		if p.Node == n.cfg.Node {
 			continue
