@@ -37,7 +37,7 @@ func TestServicesAreUsedOnlyWhenComplete(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	view := newCluster(&Config{Name: "node", DataDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}, c)
+	view := newCluster(&Config{Name: "node", DataDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}, c, false)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()

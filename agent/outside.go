@@ -51,7 +51,7 @@ func isOutside(ctx context.Context, cfg *Config, id *identity.Identity) bool {
 	if err == nil && json.Unmarshal(content, &saved) == nil && saved.NodeIP == cfg.NodeIP {
 		return saved.Outside
 	}
-	outside, err := locate(ctx, id.ClientTLS(), id.Grant.Servers, cfg.Join)
+	outside, err := locate(ctx, id.ClientTLS(), id.Grant.Servers, cfg.Join, saved.Outside)
 	if err != nil {
 		cfg.Log.Info("cannot find out whether this node is behind NAT, so it keeps its last setting", "outside", saved.Outside, "error", err)
 		return saved.Outside
@@ -67,17 +67,19 @@ func isOutside(ctx context.Context, cfg *Config, id *identity.Identity) bool {
 }
 
 // locate asks the servers which address they see. Only a public address makes an outside node, because a private one may belong
-// to a load balancer in front of the servers.
-func locate(ctx context.Context, config *tls.Config, clusterURLs, joinURLs []string) (outside bool, err error) {
-	seen, clusterErr := askAny(ctx, config, clusterURLs)
-	if clusterErr == nil {
-		return dualstack.IsPublic(seen) && !ownaddr.Has(seen), nil
+// to a load balancer in front of the servers. The stored URLs are the servers' cluster addresses, unless the node was outside.
+func locate(ctx context.Context, config *tls.Config, storedURLs, joinURLs []string, wasOutside bool) (outside bool, err error) {
+	seen, storedErr := askAny(ctx, config, storedURLs)
+	isInAnotherNetwork := wasOutside
+	if storedErr != nil {
+		if seen, err = askAny(ctx, config, joinURLs); err != nil {
+			return false, errors.Join(storedErr, err)
+		}
+		// A server with a public cluster address was probably only slow.
+		isInAnotherNetwork = wasOutside || slices.ContainsFunc(storedURLs, serverlist.IsPrivate)
 	}
-	seen, err = askAny(ctx, config, joinURLs)
-	if err != nil {
-		return false, errors.Join(clusterErr, err)
-	}
-	return dualstack.IsPublic(seen), nil
+	isBehindNAT := !ownaddr.Has(seen)
+	return dualstack.IsPublic(seen) && (isBehindNAT || isInAnotherNetwork), nil
 }
 
 // askAny asks all servers at once, and returns the first answer.
