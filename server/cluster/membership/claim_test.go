@@ -10,9 +10,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
@@ -120,5 +122,14 @@ func TestOnlyAJoinedAgentGetsTheGossipKey(t *testing.T) {
 		if len(keys.Gossip) != want {
 			t.Errorf("%v got %d keys, %v", parse(t, *id).Subject, len(keys.Gossip), err)
 		}
+	}
+}
+
+func TestAServersExternalAddressIsRejected(t *testing.T) {
+	w := newWorld(t)
+	w.put(t, &discoveryv1.EndpointSlice{AddressType: discoveryv1.AddressTypeIPv4, ObjectMeta: metav1.ObjectMeta{
+		Namespace: metav1.NamespaceDefault, Name: "kubernetes", Annotations: map[string]string{nodenet.ServersAnnotation: "10.0.0.2=198.51.100.2"}}})
+	if _, _, err := w.join(w.agent, "n1", "198.51.100.2"); !errors.Is(err, join.ErrRefused) {
+		t.Errorf("got %v, so the agent could pose as that server to kubectl", err)
 	}
 }

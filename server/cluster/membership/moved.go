@@ -2,10 +2,16 @@ package membership
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"net/netip"
 	"slices"
 
+	discoveryv1 "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/consensus"
@@ -55,8 +61,20 @@ func (h *Handler) checkAPIAddress(address, from netip.Addr) error {
 	case isServerAddress && from != address:
 		return fmt.Errorf("%s is a server's address, but the request came from %s: only an agent on that server's machine can use the address, "+
 			"and the agent must list it first in --join", address, from)
+	case h.isExternalAddress(address) && !isServerAddress:
+		return rejection{http.StatusBadRequest, fmt.Sprintf("%s is a server's external address: give the machine a different address", address)}
 	case isTLSSAN && !isServerAddress:
 		return rejection{http.StatusBadRequest, fmt.Sprintf("%s is listed in --tls-san as an API address: give the machine a different address", address)}
 	}
 	return nil
+}
+
+// isExternalAddress reports whether a live server answers at this external address, so that kubeconfigs may point there.
+func (h *Handler) isExternalAddress(address netip.Addr) bool {
+	o, ok := h.state.View().Get(fsm.Key{Resource: "endpointslices.discovery.k8s.io", Namespace: metav1.NamespaceDefault, Name: "kubernetes"})
+	if !ok {
+		return false
+	}
+	servers := nodenet.ExternalServersOf(o.Value.(*discoveryv1.EndpointSlice))
+	return slices.Contains(slices.Collect(maps.Values(servers)), address)
 }
