@@ -35,7 +35,8 @@ const (
 	// ForcedAnnotation has the same value if the agent runs with --wireguard.
 	ForcedAnnotation = "holt.dev/wireguard"
 	// TurnOnCommand gives a cluster without a setting the default of a new cluster.
-	TurnOnCommand = "kubectl -n kube-system create configmap " + ConfigMap + " --from-literal=" + EncryptionKey + "=" + string(EncryptAuto)
+	TurnOnCommand = "kubectl -n kube-system create configmap " + ConfigMap + " --from-literal=" + EncryptionKey + "=" + string(EncryptAuto) +
+		"   # on a server"
 )
 
 // Validate accepts the three settings.

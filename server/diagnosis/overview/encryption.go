@@ -42,6 +42,6 @@ func checkEncryption(r *Result, in Input) {
 	case isExposed && setting == "":
 		r.add(whyapi.Warning, "", "cluster", inTheClear+": allow the WireGuard port between the nodes, and turn encryption on", nodenet.TurnOnCommand)
 	case isExposed && setting == nodenet.EncryptNever:
-		r.advise("", "cluster", inTheClear, "kubectl -n kube-system edit configmap "+nodenet.ConfigMap)
+		r.advise("", "cluster", inTheClear, "kubectl -n kube-system edit configmap "+nodenet.ConfigMap+"   # on a server")
 	}
 }

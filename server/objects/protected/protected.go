@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 )
@@ -32,6 +33,9 @@ var ConsoleOpen = fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: "h
 
 // FloatingIP is the ConfigMap that names the server to which the floating IP should point.
 var FloatingIP = fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: "holt-floating-ip"}
+
+// network is the ConfigMap without which pod traffic is not encrypted.
+var network = fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: nodenet.ConfigMap}
 
 // volumeTrash is the ConfigMap without which the nodes erase a deleted volume at once.
 var volumeTrash = fsm.Key{Resource: "configmaps", Namespace: volumedata.TrashNamespace, Name: volumedata.TrashName}
@@ -69,7 +73,7 @@ func Hidden(k fsm.Key) bool {
 // Locked reports whether only administrators and servers may create, change or delete the object.
 func Locked(k fsm.Key) bool {
 	isRemovedServer := k.Resource == "configmaps" && k.Namespace == Namespace && strings.HasPrefix(k.Name, removedServers)
-	return Hidden(k) || k == ConsoleOpen || k == FloatingIP || k == volumeTrash || k == volumeBackups || isRemovedServer
+	return Hidden(k) || k == ConsoleOpen || k == FloatingIP || k == network || k == volumeTrash || k == volumeBackups || isRemovedServer
 }
 
 // MayHide reports whether a collection can hold hidden objects. The empty namespace means all namespaces.
