@@ -68,12 +68,13 @@ func point(earned bool) int64 {
 func (r *Room) candidates(spec *copies.Spec, class *storagev1.StorageClass) iter.Seq[*corev1.Node] {
 	return func(yield func(*corev1.Node) bool) {
 		// DRBD connects the cluster addresses of two nodes, and that of an outside node cannot be dialed.
-		if primary := Node(r.view, spec.Mirror.Primary); primary != nil && nodenet.IsOutside(primary) {
+		isReplicated := spec.Mirror != nil
+		if isReplicated && isOutside(Node(r.view, spec.Mirror.Primary)) {
 			return
 		}
 		for o := range r.view.List("nodes", "") {
 			node := o.Value.(*corev1.Node)
-			if spec.On(node.Name) != nil || !Available(node) || nodenet.IsOutside(node) {
+			if spec.On(node.Name) != nil || !Available(node) || isReplicated && isOutside(node) {
 				continue
 			}
 			if class != nil && !Allows(class, node) {
@@ -121,3 +122,5 @@ func admits(node *corev1.Node, pod *corev1.Pod) bool {
 	}
 	return nodeselector.MatchesPod(node, &pod.Spec) && !slices.ContainsFunc(node.Spec.Taints, repels)
 }
+
+func isOutside(node *corev1.Node) bool { return node != nil && nodenet.IsOutside(node) }
