@@ -118,11 +118,8 @@ func (n *nodeFlags) runAt(ctx context.Context, flag, dataDir string, address net
 	a := ownAddress{Addr: address, flag: flag, explicit: n.address != ""}
 
 	// Check before work starts, because it would otherwise move the certificate to an address that the machine lacks.
-	if dualstack.IsHost(a.Addr) && machineLacks(a.Addr) {
-		if !certifiedAddress(dataDir).IsValid() {
-			return fmt.Errorf("this machine does not have the address %s; correct %s, or, if the provider maps that address to the machine, "+
-				"pass it as --node-external-ip instead", a.Addr, flag)
-		}
+	isMissing := dualstack.IsHost(a.Addr) && machineLacks(a.Addr)
+	if isMissing && certifiedAddress(dataDir).IsValid() {
 		return a.missingError()
 	}
 
@@ -136,6 +133,10 @@ func (n *nodeFlags) runAt(ctx context.Context, flag, dataDir string, address net
 	err := upgrades.Run(ctx, work)
 	stop()
 	wg.Wait()
+	if err != nil && isMissing {
+		err = fmt.Errorf("%w\nthis machine does not have the address %s; if the provider maps it to the machine, pass it as --node-external-ip instead of %s",
+			err, a.Addr, flag)
+	}
 	return errors.Join(err, changeErr)
 }
 

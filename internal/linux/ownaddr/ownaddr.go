@@ -29,7 +29,7 @@ func Has(address netip.Addr) bool {
 	return slices.ContainsFunc(all, func(p netip.Prefix) bool { return p.Addr() == address })
 }
 
-// Networks returns the sorted networks that the machine shares with others. A /32 or a /128 is none.
+// Networks returns the sorted networks that the machine shares with others. It leaves out each /32 and /128.
 func Networks() (dualstack.Prefixes, error) {
 	all, err := list()
 	var networks dualstack.Prefixes
