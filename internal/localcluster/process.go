@@ -85,7 +85,23 @@ func (h *host) spawn() error {
 		c.err = cmd.Wait()
 		close(c.done)
 	})
+	c.awaitCommandLine(cmd.Process.Pid)
 	return nil
+}
+
+// awaitCommandLine waits until the kernel has finished the child's exec. Until then its command line is empty, although Start has
+// returned, and mainPID would take the host for stopped.
+func (c *child) awaitCommandLine(pid int) {
+	for {
+		if line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); err != nil || len(line) > 0 {
+			return
+		}
+		select {
+		case <-c.done:
+			return
+		case <-time.After(time.Millisecond):
+		}
+	}
 }
 
 // lastChild returns the process that this handle started last for the host, or nil.
