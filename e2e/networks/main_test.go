@@ -40,6 +40,7 @@ func TestMain(m *testing.M) {
 func runIsolated() int {
 	defer removeCgroups()
 	runtime.LockOSThread() // the kernel sends Pdeathsig when the thread that started the child exits
+	defer runtime.UnlockOSThread()
 	cmd := exec.Command(os.Args[0], os.Args[1:]...)
 	cmd.Env = append(os.Environ(), isolatedEnv+"=1", "NO_PROXY=*", "no_proxy=*")
 	cmd.Stdout = os.Stdout

@@ -17,6 +17,7 @@ import (
 )
 
 func TestInstallIsInterruptedResumedAndExtended(t *testing.T) {
+	testkit.Slow(t)
 	testkit.RequireRoot(t)
 	if _, err := os.Stat("/usr/sbin/sshd"); err != nil {
 		testkit.NotApplicable(t, "OpenSSH's server is not installed")
