@@ -185,7 +185,7 @@ func (pg *peering) read() (routes, error) {
 }
 
 // ensure chooses a path for each remote subnet and installs its route. A subnet without a path does not hold up the others.
-// All errors are returned together.
+// All errors are returned together. A pair that changes over to WireGuard does not count as a change, because that repairs nothing.
 func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	if !pg.known {
 		return false, nil
@@ -230,7 +230,7 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	if err != nil {
 		pg.routes = routes{} // the kernel's routes are uncertain, so set must read them again
 	}
-	return changed, errors.Join(append(errs, err)...)
+	return changed && !isLingering, errors.Join(append(errs, err)...)
 }
 
 // overlaySenders returns the addresses from which the overlay takes packets. A peer with a direct route is among them, because it
