@@ -23,7 +23,7 @@ const (
 )
 
 // NetworkAdvice is what helps with a slow path.
-const NetworkAdvice = "use a cable instead of Wi-Fi, take other traffic off the link, or move the machines closer together"
+const NetworkAdvice = "move the machines closer together, take other traffic off the link, or replace any Wi-Fi with a cable"
 
 // Path is what the kernel has measured on the open TCP connections to one address. The figures do not depend on how fast
 // the processes are.
