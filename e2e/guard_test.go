@@ -66,7 +66,7 @@ func TestGuardedRollout(t *testing.T) {
 
 // visitShop sends ten requests a second until stop is called, which returns the times of those that failed.
 func visitShop(t *testing.T, node string) (stop func() []time.Time) {
-	browser := browserAt(node, nil)
+	browser := harness.BrowserAt(node, nil)
 	browser.Transport.(*http.Transport).TLSClientConfig.InsecureSkipVerify = true // the site's certificate is self-signed
 	ctx, cancel := context.WithCancel(t.Context())
 	result := make(chan []time.Time, 1)

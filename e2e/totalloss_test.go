@@ -18,6 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/e2e/debianimage"
+	"github.com/holt-project/holt/e2e/guestbook"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 	"github.com/holt-project/holt/internal/testkit"
@@ -54,10 +55,10 @@ func TestDeployedGuestbookSurvivesTotalLoss(t *testing.T) {
 	backedUp := t.Run("the old cluster", func(t *testing.T) {
 		var old *harness.Cluster
 		old, roots = guestbookCluster(t, bucket.ServerFlags())
-		newGuestbook(t, old).run(programs.Holt, "deploy", "--yes", "--engine="+os.Getenv("HOLT_GUESTBOOK_ENGINE"), "examples/guestbook")
-		browser := browserAt(old.Agents()[0].Address, roots)
-		signGuestbook(t, browser, "first")
-		signGuestbook(t, browser, "second")
+		guestbook.New(t, programs, old.Local.Kubeconfig()).Deploy()
+		browser := harness.BrowserAt(old.Agents()[0].Address, roots)
+		guestbook.Sign(t, browser, "first")
+		guestbook.Sign(t, browser, "second")
 		certificate = guestbookCertificate(t, browser)
 		backUpEverything(t, old, keys)
 	})
@@ -70,9 +71,9 @@ func TestDeployedGuestbookSurvivesTotalLoss(t *testing.T) {
 	const oldRows = "<li>second</li><li>first</li></ul>"
 	var browser *http.Client
 	for _, node := range c.Agents() {
-		browser = browserAt(node.Address, roots)
+		browser = harness.BrowserAt(node.Address, roots)
 		testkit.Must(t, harness.Await(within(t, 3*bound), node.Name+" serves the old rows", func(context.Context) error {
-			return readGuestbook(browser, "<ul>"+oldRows)
+			return guestbook.Read(browser, "<ul>"+oldRows)
 		}))
 		if !guestbookCertificate(t, browser).Equal(certificate) {
 			t.Errorf("%s does not serve the old certificate", node.Name)
@@ -82,13 +83,13 @@ func TestDeployedGuestbookSurvivesTotalLoss(t *testing.T) {
 		t.Errorf("no pod runs a pushed image: %s", images)
 	}
 
-	signGuestbook(t, browser, "third")
-	testkit.Must(t, readGuestbook(browser, "<ul><li>third</li>"+oldRows))
+	guestbook.Sign(t, browser, "third")
+	testkit.Must(t, guestbook.Read(browser, "<ul><li>third</li>"+oldRows))
 	backUpAndDrill(t, c, bucket, keys)
 }
 
 func guestbookCertificate(t *testing.T, browser *http.Client) *x509.Certificate {
-	resp, err := browser.Get(guestbookURL)
+	resp, err := browser.Get(guestbook.URL)
 	testkit.Must(t, err)
 	defer resp.Body.Close()
 	return resp.TLS.PeerCertificates[0]

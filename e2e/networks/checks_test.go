@@ -3,6 +3,7 @@ package networks
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"net"
@@ -46,9 +47,14 @@ const healthy = "The cluster is healthy"
 
 type pod struct{ name, ip string }
 
+// awaitNodes waits until the cluster has that many nodes, and all are ready.
+func (m *machine) awaitNodes(t *testing.T, nodes int) {
+	m.awaitKubectl(t, fmt.Sprintf(`^(True){%d}$`, nodes), "get", "nodes", `-o=jsonpath={range .items[*]}{.status.conditions[?(@.type=="Ready")].status}{end}`)
+}
+
 // deploy runs a pod on each node, and returns the pods once they are ready.
 func (m *machine) deploy(t *testing.T, nodes int) (pods []pod) {
-	m.awaitKubectl(t, fmt.Sprintf(`^(True){%d}$`, nodes), "get", "nodes", `-o=jsonpath={range .items[*]}{.status.conditions[?(@.type=="Ready")].status}{end}`)
+	m.awaitNodes(t, nodes)
 	file := filepath.Join(t.TempDir(), "workloads.yaml")
 	testkit.Must(t, os.WriteFile(file, []byte(workloads), 0o600))
 	m.kubectl(t, "apply", "-f", file)
@@ -87,9 +93,9 @@ func (m *machine) checkFullNodes(t *testing.T, pods []pod) {
 	}
 }
 
-// checkOnline gives the Service a site with a certificate from an ACME server, and checks both from outside at exactly these addresses.
-func (m *machine) checkOnline(t *testing.T, addresses ...string) {
-	resolve := func(string) netip.Addr { return netip.MustParseAddr(addresses[0]) }
+// useACME gives the cluster an ACME server, for which all names resolve to the address. It returns that server's roots.
+func (m *machine) useACME(t *testing.T, address string) *x509.CertPool {
+	resolve := func(string) netip.Addr { return netip.MustParseAddr(address) }
 	ca := acmetest.Start(t, acmetest.Options{Address: netip.MustParseAddr(outsider), Resolve: resolve, HTTPPort: 80, TLSPort: 443})
 	settings := ca.Settings()
 	create := []string{"create", "secret", "generic", settings.Name, "-n", settings.Namespace}
@@ -97,6 +103,12 @@ func (m *machine) checkOnline(t *testing.T, addresses ...string) {
 		create = append(create, "--from-literal="+key+"="+string(value))
 	}
 	m.kubectl(t, create...)
+	return ca.Roots
+}
+
+// checkOnline gives the Service a site with a certificate from an ACME server, and checks both from outside at exactly these addresses.
+func (m *machine) checkOnline(t *testing.T, addresses ...string) {
+	roots := m.useACME(t, addresses[0])
 	m.kubectl(t, "create", "ingress", "web", "--rule=shop.example.test/*=web:8000,tls=shop")
 	for _, object := range []string{"ingress/web", "service/web"} {
 		await(t, "^"+regexp.QuoteMeta(fmt.Sprint(slices.Sorted(slices.Values(addresses))))+"$", func() (string, error) {
@@ -106,7 +118,7 @@ func (m *machine) checkOnline(t *testing.T, addresses ...string) {
 	}
 	for _, address := range addresses {
 		for _, url := range []string{"https://shop.example.test:443", "http://shop.example.test:8000", "http://shop.example.test:30800"} {
-			await(t, "web-", func() (string, error) { return get(address, url, &tls.Config{RootCAs: ca.Roots}) })
+			await(t, "web-", func() (string, error) { return get(address, url, &tls.Config{RootCAs: roots}) })
 		}
 	}
 }
@@ -149,12 +161,18 @@ func openPorts(address string) []int {
 	return open
 }
 
-// laptop returns a function that runs kubectl outside, with a kubeconfig that this server has issued.
-func (m *machine) laptop(t *testing.T) func(args ...string) (string, error) {
+// issueKubeconfig returns the path of a kubeconfig for an administrator's laptop.
+func (m *machine) issueKubeconfig(t *testing.T) string {
 	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
 	if out, err := m.run(m.programs.Holt, "kubeconfig", "--user", "ann", "--role", "cluster-admin", "--file", kubeconfig); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	return kubeconfig
+}
+
+// laptop returns a function that runs kubectl outside, with a kubeconfig that this server has issued.
+func (m *machine) laptop(t *testing.T) func(args ...string) (string, error) {
+	kubeconfig := m.issueKubeconfig(t)
 	here := func(start func() error) error { return start() }
 	return func(args ...string) (string, error) {
 		return runWith(kubeconfig, here, m.programs.Kubectl, append(args, "--request-timeout=5s")...)

@@ -1,6 +1,7 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -37,6 +38,9 @@ type machine struct {
 	// providerFile gets the name of the server whose hook has run last.
 	providerFile string
 
+	// images and holt replace the example images and the binary under test, unless they are empty.
+	images, holt string
+
 	programs harness.Programs
 	dir      string
 	power    *exec.Cmd
@@ -57,8 +61,9 @@ func (m *machine) prepare(t *testing.T) string {
 	m.dir = t.TempDir()
 	const config = "{data-dir: %[1]s/agent, kubelet-dir: %[1]s/kubelet, log-dir: %[1]s/log, resolv-conf: %[1]s/resolv.conf, " +
 		"registries: %[1]s/registries.yaml, import-dir: %[2]s, cgroup-root: /%[3]s%[4]d/%[5]s-%[6]s}"
+	images := cmp.Or(m.images, m.programs.Images)
 	path := filepath.Join(m.dir, "agent.yaml")
-	testkit.Must(t, os.WriteFile(path, fmt.Appendf(nil, config, m.dir, m.programs.Images, cgroupPrefix, os.Getpid(), t.Name(), m.name), 0o600))
+	testkit.Must(t, os.WriteFile(path, fmt.Appendf(nil, config, m.dir, images, cgroupPrefix, os.Getpid(), t.Name(), m.name), 0o600))
 	testkit.Must(t, os.WriteFile(filepath.Join(m.dir, "resolv.conf"), []byte("nameserver 127.0.0.1\n"), 0o600))
 	return path
 }
@@ -86,7 +91,7 @@ func (m *machine) boot(t *testing.T, args []string) {
 	log, err := os.Create(filepath.Join(m.dir, "holt.log"))
 	testkit.Must(t, err)
 	defer log.Close()
-	namespaces := []string{"--mount", "--pid", "--fork", "--mount-proc", "--kill-child", "sh", "-c", bootScript, "-", m.programs.Holt}
+	namespaces := []string{"--mount", "--pid", "--fork", "--mount-proc", "--kill-child", "sh", "-c", bootScript, "-", cmp.Or(m.holt, m.programs.Holt)}
 	m.power = exec.Command("unshare", slices.Concat(namespaces, args, []string{"--name", m.name})...)
 	m.power.Env = append(os.Environ(), "PROVIDER_FILE="+m.providerFile)
 	m.power.Stdout = log
@@ -108,12 +113,33 @@ func (m *machine) cutPower(t *testing.T) {
 		return
 	}
 	// unshare exits after the first process of the PID namespace, and that after all others.
-	children, err := os.ReadFile(fmt.Sprintf("/proc/%[1]d/task/%[1]d/children", m.power.Process.Pid))
-	testkit.Must(t, err)
-	first, err := strconv.Atoi(strings.TrimSpace(string(children)))
-	testkit.Must(t, err)
+	first := children(t, m.power.Process.Pid)[0]
 	testkit.Must(t, syscall.Kill(first, syscall.SIGKILL))
 	_ = m.power.Wait() // it reports the kill
+}
+
+// restart ends the process that was started from m.holt, which the boot script then starts again.
+func (m *machine) restart(t *testing.T) {
+	first := children(t, m.power.Process.Pid)[0]
+	for _, pid := range children(t, first) {
+		commandLine, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // a process that has exited does not match
+		if strings.HasPrefix(string(commandLine), m.holt+"\x00") {
+			testkit.Must(t, syscall.Kill(pid, syscall.SIGTERM))
+			return
+		}
+	}
+	t.Fatalf("%s does not run %s", m.name, m.holt)
+}
+
+func children(t *testing.T, parent int) (pids []int) {
+	list, err := os.ReadFile(fmt.Sprintf("/proc/%[1]d/task/%[1]d/children", parent))
+	testkit.Must(t, err)
+	for field := range strings.FieldsSeq(string(list)) {
+		pid, err := strconv.Atoi(field)
+		testkit.Must(t, err)
+		pids = append(pids, pid)
+	}
+	return pids
 }
 
 // run runs a program on a server, as its administrator.

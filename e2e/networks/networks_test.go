@@ -127,7 +127,11 @@ func TestFloatingIP(t *testing.T) {
 	s1 := machines["s1"]
 	await(t, "s1", readHolder)
 	s1.checkFullNodes(t, s1.deploy(t, 2))
-	s1.awaitStatus(t, healthy)
+	if linesAreSlow() {
+		s1.awaitStatus(t, `^(WARNING +server/.* slow network: .*\n.*\n)+\nServers`)
+	} else {
+		s1.awaitStatus(t, healthy)
+	}
 	kubectl := s1.laptop(t)
 
 	s1.cutPower(t)

@@ -24,6 +24,8 @@ const (
 	lineLoss  = 0.005
 )
 
+func linesAreSlow() bool { return os.Getenv("HOLT_TARGET") == "e2e-networks" }
+
 var lastPublic atomic.Int32
 
 // newPublicIP takes its addresses from a range for documentation.
@@ -41,7 +43,7 @@ type site struct {
 func newSite(t *testing.T) *site {
 	s := &site{NS: nstest.New(t), publicIP: newPublicIP()}
 	s.line = fmt.Sprint("line", netip.MustParseAddr(s.publicIP).As4()[3])
-	if os.Getenv("HOLT_TARGET") == "e2e-networks" {
+	if linesAreSlow() {
 		s.laySlowLine(t)
 	} else {
 		// Without offloading, packets have the size that they would have on a wire.
