@@ -183,17 +183,16 @@ func TestAHookThatHangsTimesOut(t *testing.T) {
 	})
 }
 
-func TestAServerIsTriedAgainIfAllHooksFail(t *testing.T) {
+func TestServersTakeTurnsIfAllHooksHaveFailed(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.set(func() {
 			w.hooks["s1"] = failing
 			w.hooks["s2"] = failing
 		})
 		w.elect("s0")
-		w.after(time.Minute, "")
+		w.after(10*time.Second, "")
 		w.set(func() { w.hooks["s1"] = nil })
-		w.after(3*time.Minute, "")
-		w.after(3*time.Minute, "s1 s1")
+		w.after(40*time.Second, "s1")
 		w.problem("s1", "")
 	})
 }

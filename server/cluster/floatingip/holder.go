@@ -38,6 +38,7 @@ func (s *Service) Hold(ctx context.Context) {
 
 // serve runs the hook until a run that started after repeatAfter has succeeded, or until the assignment has changed.
 func (s *Service) serve(ctx context.Context, appointment assignment) {
+	defer s.update(func() { s.turnFailures = 0 })
 	repeatAt := time.Now().Add(repeatAfter)
 	var retryDelay time.Duration
 	for ctx.Err() == nil && readAssignment(s.cfg.Store.View()) == appointment {
@@ -92,11 +93,15 @@ func (s *Service) attempt(ctx context.Context, appointment assignment) (ran bool
 	switch {
 	case err == nil:
 		s.cfg.Log.Info("the hook has pointed the floating IP to this server", "address", s.cfg.Address)
-		s.update(func() { s.failures = 0 })
+		s.update(func() {
+			s.failures = 0
+			s.turnFailures = 0
+		})
 	case !wasInterrupted:
 		s.cfg.Log.Warn("the hook for the floating IP failed", "address", s.cfg.Address, "error", err)
 		s.update(func() {
 			s.failures++
+			s.turnFailures++
 			s.lastFailure = time.Now()
 			s.lastError = err
 		})

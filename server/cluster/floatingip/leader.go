@@ -98,7 +98,12 @@ func (c *chooser) choose(current assignment, answers map[string]string, now time
 	if next := preferred(candidates); present.Failing && !candidates[next].Failing {
 		return next, fmt.Sprintf("the hook of server %s kept failing", current.holder)
 	}
-	for _, name := range slices.Sorted(maps.Keys(candidates)) {
+	names := slices.Sorted(maps.Keys(candidates))
+	if present.TurnIsOver && len(names) > 1 {
+		following := (slices.Index(names, current.holder) + 1) % len(names)
+		return names[following], "the hooks of all servers have failed recently, so the servers take turns"
+	}
+	for _, name := range names {
 		if candidates[name].LateAt == current.revision {
 			return current.holder, fmt.Sprintf("the hook of server %s finished late, so the holder runs its hook again", name)
 		}

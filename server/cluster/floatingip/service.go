@@ -22,6 +22,8 @@ const (
 	maxFailures = 3
 	// failureMemory is how long after its last failure such a server is passed over.
 	failureMemory = 5 * time.Minute
+	// failuresPerTurn is the number of failures after which a holder makes way even for a server that is passed over.
+	failuresPerTurn = 6
 )
 
 // The keys of the ConfigMap. The time and the reason are only for people.
@@ -55,10 +57,10 @@ type Service struct {
 	mu sync.Mutex // guards the fields below
 	// isCandidate is true while Hold runs.
 	isCandidate bool
-	// failures counts the hook's consecutive failures.
-	failures    int
-	lastFailure time.Time
-	lastError   error
+	// failures counts the hook's consecutive failures, and turnFailures those under the current appointment.
+	failures, turnFailures int
+	lastFailure            time.Time
+	lastError              error
 	// lateAt is the value of report.LateAt.
 	lateAt uint64
 	// hasNoHolder is true while this server leads, and has found no live server with a hook.
@@ -94,6 +96,8 @@ type report struct {
 	Seen uint64 `json:"seen,omitempty"`
 	// Failing is true if the hook has recently failed maxFailures times in a row.
 	Failing bool `json:"failing,omitempty"`
+	// TurnIsOver is true if the hook has failed failuresPerTurn times in a row since this server was appointed.
+	TurnIsOver bool `json:"turnIsOver,omitempty"`
 	// LateAt is the revision of an assignment to another server that this server has found after its own hook had exited.
 	LateAt uint64 `json:"lateAt,omitempty"`
 }
@@ -106,10 +110,11 @@ func (s *Service) Report() string {
 		return ""
 	}
 	data, _ := json.Marshal(report{ // a report has no value that JSON cannot encode
-		Address: s.cfg.Address.String(),
-		Seen:    readAssignment(s.cfg.Store.View()).revision,
-		Failing: s.failures >= maxFailures && time.Since(s.lastFailure) < failureMemory,
-		LateAt:  s.lateAt,
+		Address:    s.cfg.Address.String(),
+		Seen:       readAssignment(s.cfg.Store.View()).revision,
+		Failing:    s.failures >= maxFailures && time.Since(s.lastFailure) < failureMemory,
+		TurnIsOver: s.turnFailures >= failuresPerTurn,
+		LateAt:     s.lateAt,
 	})
 	return string(data)
 }
@@ -135,11 +140,10 @@ func (s *Service) Problems() (problems []statusapi.OwnProblem) {
 	switch {
 	case s.failures == 0:
 	case s.isHolder(current):
-		add(whyapi.Error, showLog, "cannot take the floating IP %s, because its hook fails (%v): "+
-			"read the hook's output in this server's log, and fix the hook", s.cfg.Address, s.lastError)
+		add(whyapi.Error, showLog, "cannot take the floating IP %s, because its hook fails (%v): fix the hook", s.cfg.Address, s.lastError)
 	default:
 		add(whyapi.Warning, showLog, "could not take the floating IP %s, because its hook failed (%v): "+
-			"read the hook's output in this server's log, fix the hook, and restart the server", s.cfg.Address, s.lastError)
+			"fix the hook, and restart the server", s.cfg.Address, s.lastError)
 	}
 	return problems
 }
