@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -55,7 +56,7 @@ func publicPorts(c *checker) {
 			default:
 				continue
 			}
-			program := cmp.Or(programs[l.inode], "the kernel or an unknown program")
+			program := cmp.Or(programs[l.inode], kernelPrograms[fmt.Sprintf("%d/%s", l.at.Port(), protocol)], "the kernel or an unknown program")
 			message := fmt.Sprintf("%d/%s is open on %s, by %s", l.at.Port(), protocol, where, program)
 			if !slices.Contains(messages, message) {
 				messages = append(messages, message)
@@ -63,6 +64,12 @@ func publicPorts(c *checker) {
 			}
 		}
 	}
+}
+
+// kernelPrograms names the users of the ports that the kernel opens for Holt. Their sockets belong to no process.
+var kernelPrograms = map[string]string{
+	fmt.Sprint(ports.VXLAN, "/udp"):     "the kernel's VXLAN, on which Holt accepts packets only from its nodes",
+	fmt.Sprint(ports.WireGuard, "/udp"): "the kernel's WireGuard",
 }
 
 // socketPrograms maps the inode of each socket to a program that has it open. It prefers any other program to process 1, because
@@ -139,7 +146,7 @@ func encryption(c *checker) {
 	switch {
 	case c.has("/sys/module/wireguard") || strings.Contains(lists, "/wireguard.ko"):
 	case c.has("/dev/net/tun"):
-		c.add(OK, "the kernel's WireGuard was not found, so encrypted pod traffic uses the slower userspace implementation", nextStep)
+		c.add(OK, "the kernel's WireGuard was not found, so encrypting pod traffic takes the slower userspace implementation", nextStep)
 	default:
 		c.add(Warning, "this machine has a public address, but cannot encrypt pod traffic, because it has neither WireGuard nor /dev/net/tun", nextStep)
 	}
