@@ -35,7 +35,7 @@ e2e-releases: build released images kubectl test-packages ## upgrades from the o
 e2e-networks: build bin/holt-v0.3.0 images kubectl test-packages postgresql ## rented servers, 1:1 NAT and homes, with 100 ms of delay and 1 % loss
 	$(call install,podman buildah crun python3-pip python3-pg8000)
 	go build -o /dev/null ./internal/testkit/acmetest/pebble
-	HOLT_GUESTBOOK_ENGINE=podman $(E2E) -v ./e2e/networks
+	HOLT_GUESTBOOK_ENGINE=podman $(E2E) -v -run '^Test' ./e2e/networks
 
 LONG ?= StarvedServers|PowerCut|OneWriter|LargeBackup|ANamespaceHarmsOnlyItself
 

@@ -3,6 +3,7 @@ package network
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -17,14 +18,12 @@ const (
 	handshakePoll = 500 * time.Millisecond
 	// overlayLinger is how long the overlay still takes packets after a pair has changed over, because the peer does so a moment later.
 	overlayLinger = 5 * time.Second
-	// handshakeOverdue allows for a few attempts, which WireGuard makes every 5 s.
-	handshakeOverdue = 20 * time.Second
 )
 
 // changeover moves the pairs that exchange plain pod traffic to WireGuard, each after its first handshake.
 type changeover struct {
-	// pending has the time since which each peer's handshake has been awaited.
-	pending     map[string]time.Time
+	// awaited is the result of awaitedPeer.
+	awaited     atomic.Pointer[string]
 	lingerUntil time.Time
 	// wake asks for another look soon.
 	wake chan struct{}
@@ -61,32 +60,32 @@ func (e *encryption) handshakes() func(*Peer) bool {
 
 func (c *changeover) isLingering() bool { return time.Now().Before(c.lingerUntil) }
 
-// note records the subnets that still await a handshake. wasLingering is what the pass has acted on.
-func (c *changeover) note(pending []remoteSubnet, wasLingering bool) {
-	since := map[string]time.Time{}
+// note records the subnets that still await a handshake, and reports whether awaitedPeer has changed. wasLingering is what the pass has
+// acted on.
+func (c *changeover) note(pending []remoteSubnet, wasLingering bool) (changed bool) {
+	var first string
 	for _, s := range pending {
-		since[s.peer.Node] = c.pending[s.peer.Node]
-		if since[s.peer.Node].IsZero() {
-			since[s.peer.Node] = time.Now()
+		if first == "" || s.peer.Node < first {
+			first = s.peer.Node
 		}
 	}
-	c.pending = since
+	changed = first != c.awaitedPeer()
+	c.awaited.Store(&first)
 	if len(pending) > 0 || wasLingering {
 		select {
 		case c.wake <- struct{}{}:
 		default:
 		}
 	}
+	return changed
 }
 
-// overdue returns the first of the peers whose handshakes are overdue, or "".
-func (c *changeover) overdue() (node string) {
-	for name, since := range c.pending {
-		if time.Since(since) > handshakeOverdue && (node == "" || name < node) {
-			node = name
-		}
+// awaitedPeer returns the first of the peers whose handshakes are missing, or "". It needs no lock.
+func (c *changeover) awaitedPeer() string {
+	if node := c.awaited.Load(); node != nil {
+		return *node
 	}
-	return node
+	return ""
 }
 
 // finishChangeovers repeats the choice of paths while a changeover is under way, until ctx is canceled.

@@ -36,12 +36,18 @@ type PathProblems struct {
 	// Unreachable describes the first peer whose pods cannot be reached, and Fault is the likely cause.
 	Unreachable string
 	Fault       nodenet.Fault
-	// Unencrypted describes a peer whose first handshake is overdue.
+	// Unencrypted describes a peer whose first handshake is missing.
 	Unencrypted string
 }
 
 // PathProblems returns the result of the last check.
-func (n *Network) PathProblems() PathProblems { return *n.pathProblems.Load() }
+func (n *Network) PathProblems() PathProblems {
+	problems := *n.pathProblems.Load()
+	if node := n.peering.changeover.awaitedPeer(); node != "" {
+		problems.Unencrypted = fmt.Sprintf("pod traffic to node %s is not encrypted yet, because no WireGuard handshake has succeeded", node)
+	}
+	return problems
+}
 
 // PathMTU returns the size of the largest packet that this machine sends to other nodes. The arguments are those of Config.
 func PathMTU(nodeIPs dualstack.Addrs, mtu int) (int, error) {
@@ -68,16 +74,13 @@ func (c checkedPath) probe(pathMTU int) ping { return ping{c.address(), pathMTU 
 func (n *Network) checkPaths(ctx context.Context) {
 	failures := map[string]int{}
 	for delay := recheckInterval; sleep.For(ctx, delay); {
-		paths, overdue := n.pathsToCheck()
+		paths := n.pathsToCheck()
 		answered, err := n.probePaths(ctx, paths)
 		if err != nil {
 			n.log.Debug("cannot check the paths to other nodes", "error", err)
 			continue
 		}
 		var problems PathProblems
-		if overdue != "" {
-			problems.Unencrypted = fmt.Sprintf("pod traffic to node %s is not encrypted yet, because no WireGuard handshake has succeeded", overdue)
-		}
 		earlier := failures
 		failures = map[string]int{}
 		for _, c := range paths {
@@ -96,20 +99,19 @@ func (n *Network) checkPaths(ctx context.Context) {
 			n.cfg.PathsChanged()
 		}
 		delay = checkInterval
-		if len(failures) > 0 || overdue != "" {
+		if len(failures) > 0 {
 			delay = recheckInterval
 		}
 	}
 }
 
 // pathsToCheck leaves out the peers that are down, and those with an older agent or none.
-func (n *Network) pathsToCheck() (paths []checkedPath, overdue string) {
+func (n *Network) pathsToCheck() (paths []checkedPath) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	overdue = n.peering.changeover.overdue()
 	ownMTU, err := n.node.pathMTU()
 	if err != nil { // Run reports a missing uplink
-		return nil, overdue
+		return nil
 	}
 	for way, subnets := range n.peering.byPath {
 		for _, s := range subnets {
@@ -130,7 +132,7 @@ func (n *Network) pathsToCheck() (paths []checkedPath, overdue string) {
 	slices.SortFunc(paths, func(a, b checkedPath) int { return cmp.Compare(a.subnet.owner.Node, b.subnet.owner.Node) })
 	next := max(0, slices.IndexFunc(paths, func(c checkedPath) bool { return c.subnet.owner.Node > n.cfg.Node }))
 	paths = slices.Concat(paths[next:], paths[:next])
-	return paths[:min(len(paths), checkedPeers)], overdue
+	return paths[:min(len(paths), checkedPeers)]
 }
 
 // probePaths sends a small and a full-size probe on each path. Where only the small one is answered, it tries the sizes in between.

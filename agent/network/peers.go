@@ -222,7 +222,9 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	isLingering := pg.changeover.isLingering()
 	errs = append(errs, pg.filter.admitNodes(overlaySenders(byPath, isLingering)))
 	changed, err = pg.setRoutes(rs, byPath, pending, isLingering)
-	pg.changeover.note(pending, isLingering)
+	if pg.changeover.note(pending, isLingering) {
+		pg.cfg.PathsChanged()
+	}
 	for family, prober := range pg.probers {
 		prober.setPeers(probed[family]) // only after setRoutes, because a peer's probe needs the return route
 	}

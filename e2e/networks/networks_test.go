@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
@@ -157,7 +158,11 @@ func TestBrokenPathsAreNoticed(t *testing.T) {
 	// The pair keeps its plain path for as long as WireGuard is blocked.
 	undo = n2.site.drop(t, "udp dport 51872")
 	s1.kubectl(t, "create", "configmap", "holt-network", "-n", "kube-system", "--from-literal=encryption=auto")
+	began := time.Now()
 	s1.awaitStatus(t, "is not encrypted yet")
+	if took := time.Since(began); took > 15*time.Second {
+		t.Errorf("holt status took %s to name the pair that waits", took)
+	}
 	s1.checkFullNodes(t, pods)
 	undo()
 	s1.awaitStatus(t, healthy)
