@@ -3,7 +3,9 @@ package agenttunnel
 import (
 	"errors"
 	"io"
+	"log"
 	"net"
+	"net/http"
 	"runtime"
 	"testing"
 	"testing/synctest"
@@ -79,6 +81,24 @@ func TestAnAgentCannotFillTheServer(t *testing.T) {
 		synctest.Wait()
 		if !newest.IsClosed() {
 			t.Error("the tunnel has survived a stream from the agent")
+		}
+	})
+}
+
+func TestAnHTTPServerEndsWithASilentTunnel(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		serverEnd, agentEnd := net.Pipe()
+		defer serverEnd.Close()
+		session, err := yamux.Server(watch(agentEnd), sessionConfig())
+		testkit.Must(t, err)
+		server := &http.Server{ErrorLog: log.New(io.Discard, "", 0)}
+		defer server.Close()
+		ended := make(chan error, 1)
+		go func() { ended <- server.Serve(streams{session}) }()
+		select {
+		case <-ended:
+		case <-time.After(2 * maxSilence):
+			t.Error("the server still uses the tunnel, so the agent opens no new one")
 		}
 	})
 }

@@ -2,6 +2,7 @@ package agenttunnel
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"time"
@@ -30,10 +31,11 @@ func (s stream) Close() error {
 // streams is the agent's end of a tunnel.
 type streams struct{ net.Listener }
 
+// Accept fails only when the tunnel has closed. It hides the cause's type, because net/http would retry forever after a timeout.
 func (l streams) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %s", net.ErrClosed, err.Error())
 	}
 	return stream{conn}, nil
 }
