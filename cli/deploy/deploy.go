@@ -179,6 +179,7 @@ func (r *run) carryOut(ctx context.Context) error {
 	r.printResult(changesNothing)
 	// printURLs prints its own errors, which do not fail the deploy.
 	r.printURLs(ctx)
+	r.warnOfBrokenPaths(ctx)
 	return nil
 }
 

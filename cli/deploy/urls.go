@@ -14,6 +14,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/sites/ingress"
 )
 
@@ -30,6 +31,19 @@ func (r *run) printURLs(ctx context.Context) {
 		default:
 			for _, url := range r.urlsOf(ctx, live) {
 				r.say("  %s  (%s)", url, apply.Name(u))
+			}
+		}
+	}
+}
+
+// warnOfBrokenPaths says which of the URLs may not answer although their pods are ready.
+func (r *run) warnOfBrokenPaths(ctx context.Context) {
+	for _, u := range r.public() {
+		o, _ := r.diagnose(ctx, u) // a diagnosis that has failed has no findings
+		for _, f := range o.why.Findings {
+			if f.Problem == problem.PodNetworkBroken {
+				r.say("Warning: %s may not answer, because the pod network of a node is broken. To see why, run: %s", apply.Name(u), f.Command)
+				break
 			}
 		}
 	}

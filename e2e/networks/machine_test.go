@@ -101,10 +101,15 @@ func (m *machine) boot(t *testing.T, args []string) {
 	t.Cleanup(func() {
 		m.cutPower(t)
 		if t.Failed() {
-			content, _ := os.ReadFile(log.Name()) // an empty log shows that too
+			content, _ := m.readLog() // an empty log shows that too
 			t.Logf("the log of %s ends with:\n%s", m.name, content[max(0, len(content)-3000):])
 		}
 	})
+}
+
+func (m *machine) readLog() (string, error) {
+	content, err := os.ReadFile(filepath.Join(m.dir, "holt.log"))
+	return string(content), err
 }
 
 // cutPower kills all processes of the machine, and waits until they are gone.

@@ -94,6 +94,7 @@ func TestTwoHomes(t *testing.T) {
 	const ready = `-o=jsonpath={.status.conditions[?(@.type=="Ready")].status}`
 	reconnect := first.site.drop(t, "ip version 4")
 	vps.awaitKubectl(t, "Unknown", "get", "node/home1", ready)
+	await(t, "cannot open a tunnel", first.readLog) // the line stays down until the agent has given up its tunnel
 	reconnect()
 	vps.awaitKubectl(t, "True", "get", "node/home1", ready)
 	vps.checkFullNodes(t, vps.deploy(t, 3))
@@ -172,6 +173,9 @@ func TestBrokenPathsAreNoticed(t *testing.T) {
 
 	n2.site.drop(t, "udp dport 51872")
 	s1.awaitStatus(t, "no answer comes through WireGuard")
+	project := filepath.Join(t.TempDir(), "compose.yaml")
+	testkit.Must(t, os.WriteFile(project, []byte(`{name: shop, services: {api: {image: "holt.local/whoami:1", ports: ["8082:8080"]}}}`), 0o600))
+	await(t, "service/api-published may not answer", func() (string, error) { return s1.run(s1.programs.Holt, "deploy", "--yes", project) })
 }
 
 func TestANodeWithoutTheAPIGetsNoPods(t *testing.T) {

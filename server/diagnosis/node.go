@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/noderules"
 	"github.com/holt-project/holt/internal/contract/podranges"
 	"github.com/holt-project/holt/internal/contract/problem"
@@ -140,7 +141,7 @@ func (v visit) unreadyNode(n *corev1.Node) {
 	for _, c := range n.Status.Conditions {
 		if c.Type == corev1.NodeReady {
 			message = c.Message
-		} else if c.Type == "GossipUnavailable" && c.Status == corev1.ConditionTrue {
+		} else if c.Type == nodenet.GossipUnavailable && c.Status == corev1.ConditionTrue {
 			next = c.Message
 		}
 	}

@@ -7,15 +7,20 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/server/kinds"
 )
 
 var (
-	allowWireGuard = fmt.Sprintf("allow UDP port %d between these machines, in their firewalls and at the provider", ports.WireGuard)
+	allowWireGuard = fmt.Sprintf("allow UDP port %d between these machines, in their firewalls, at the provider and in any home router", ports.WireGuard)
 	pathAdvice     = map[nodenet.Fault]string{
 		nodenet.SmallPathMTU:     "set that --mtu on the agents of both nodes, or let the network between them carry larger packets",
 		nodenet.WireGuardBlocked: allowWireGuard + "; behind 1:1 NAT, check --node-external-ip",
@@ -33,11 +38,45 @@ func (v visit) networkCondition(c corev1.NodeCondition) {
 	case nodenet.APIUnreachable:
 		v.fail("cannot reach any server's API, so it gets no new pods, and the status of its pods is out of date",
 			"allow the servers' API port from this machine; if it is open, look for a path that drops large packets", "holt check   # on "+v.key.Name)
+	case nodenet.GossipUnavailable:
+		if c.Reason == nodenet.NoTunnel {
+			v.fail("has no tunnel to the leader, so logs, exec, metrics, backups and volume moves fail for its pods",
+				"check that this machine can reach the API port of every server, and read the agent's log", "journalctl -u 'holt@*'   # on "+v.key.Name)
+		}
 	case nodenet.PodsUnreachable:
 		v.fail(c.Message, cmp.Or(pathAdvice[nodenet.Fault(c.Reason)], pathAdvice[nodenet.NoRoute]), v.kubectl("describe"))
 	case nodenet.EncryptionPending:
 		v.warn(c.Message, allowWireGuard, v.kubectl("describe"))
 	}
+}
+
+// brokenPaths warns if a ready pod of a Service runs on a node whose pod network is broken. A survey lists that for the node.
+func (v visit) brokenPaths(s *corev1.Service) {
+	if v.Survey {
+		return
+	}
+	for o := range v.View.ByIndex(endpointSlices, kinds.ByService, s.Namespace+"/"+s.Name) {
+		for _, endpoint := range o.Value.(*discoveryv1.EndpointSlice).Endpoints {
+			node := ptr.Deref(endpoint.NodeName, "")
+			if !ptr.Deref(endpoint.Conditions.Ready, true) || !hasBrokenPath(v.View, node) || !v.may(endpointSlices, s.Namespace, "") {
+				continue
+			}
+			v.addFinding(whyapi.Finding{
+				Severity: whyapi.Warning, Problem: problem.PodNetworkBroken,
+				Cause:   fmt.Sprintf("has a pod on node %s, whose pod network is broken, so requests through other nodes can fail", node),
+				Next:    "repair the network between the nodes",
+				Command: "holt why node/" + node,
+			})
+			return
+		}
+	}
+}
+
+func hasBrokenPath(view fsm.View, node string) bool {
+	o, exists := view.Get(fsm.Key{Resource: "nodes", Name: node})
+	return exists && slices.ContainsFunc(o.Value.(*corev1.Node).Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Type == nodenet.PodsUnreachable && c.Status == corev1.ConditionTrue
+	})
 }
 
 // unannouncedAddresses warns of a load balancer's address that lies in no node's network, so that nobody hears its announcements.

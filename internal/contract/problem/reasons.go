@@ -51,6 +51,12 @@ const (
 	NoNodeForVolume Reason = "NoNodeForVolume"
 )
 
+// Reaching a Service.
+const (
+	// PodNetworkBroken means that a ready pod runs on a node that cannot exchange pod traffic with some other node.
+	PodNetworkBroken Reason = "PodNetworkBroken"
+)
+
 // Allocating devices.
 const (
 	// NotEnoughDevices means that a device plugin has too few healthy devices that are not in use.

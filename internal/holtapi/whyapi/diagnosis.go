@@ -67,7 +67,7 @@ type Finding struct {
 	Next  string   `json:"next"`
 	// Command, unless empty, helps with the next step.
 	Command string `json:"command,omitempty"`
-	// Problem is set for the findings about certificates that holt deploy treats specially. Servers of v0.3.0 do not send it.
+	// Problem is set for the findings that holt deploy treats specially. Servers of v0.3.0 do not send it.
 	Problem problem.Reason `json:"problem,omitempty"`
 	// ResolvesItself is set if the problem is likely to pass, so the next step is to wait. Servers of v0.3.0 do not send it.
 	ResolvesItself bool `json:"resolvesItself,omitempty"`

@@ -19,9 +19,6 @@ import (
 // is new or the leader was impaired.
 const joinGrace = 10 * time.Second
 
-// gossipUnavailable is the condition of a node whose agent reaches the API while gossip does not reach the agent.
-const gossipUnavailable corev1.NodeConditionType = "GossipUnavailable"
-
 // Members is the leader's view of the agents.
 type Members interface {
 	// Agent reports whether the node's agent is alive, and since when it has been alive or lost. The time is zero for an
@@ -140,7 +137,7 @@ func (h planner) readySince(node *corev1.Node, now time.Time) time.Time {
 	return r.seen
 }
 
-func aboutGossip(c corev1.NodeCondition) bool { return c.Type == gossipUnavailable }
+func aboutGossip(c corev1.NodeCondition) bool { return c.Type == nodenet.GossipUnavailable }
 
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
@@ -173,12 +170,12 @@ func (h planner) reportGossip(p *controllers.Plan, node *corev1.Node, now time.T
 
 func (h planner) gossipBlocked(node *corev1.Node, at metav1.Time) corev1.NodeCondition {
 	c := corev1.NodeCondition{
-		Type: gossipUnavailable, Status: corev1.ConditionTrue, Reason: "GossipBlocked", LastTransitionTime: at, LastHeartbeatTime: at,
+		Type: nodenet.GossipUnavailable, Status: corev1.ConditionTrue, Reason: "GossipBlocked", LastTransitionTime: at, LastHeartbeatTime: at,
 		Message: fmt.Sprintf("The agent can reach the API server, but gossip traffic does not get through. Open TCP and UDP port %d "+
 			"between all machines. Also open port %d on machines that run both a server and an agent.", h.gossipPort, h.gossipPort+1),
 	}
 	if nodenet.IsOutside(node) {
-		c.Reason = "NoTunnel"
+		c.Reason = nodenet.NoTunnel
 		c.Message = "The agent can reach a server, but has no tunnel to the leader. Give every server an address that this node can reach."
 	}
 	return c
