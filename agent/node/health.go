@@ -21,7 +21,7 @@ type Health struct {
 	Slow string
 	// Rules says which network rules or routes the kernel lacks; nil if it has all.
 	Rules error
-	// Unreachable says which node's pods cannot be reached, and Fault why. Unencrypted names a node whose handshake is overdue.
+	// Unreachable says which node's pods cannot be reached, and Fault why. Unencrypted names a node whose handshake is missing.
 	Unreachable, Unencrypted string
 	Fault                    nodenet.Fault
 }
