@@ -102,7 +102,7 @@ func (h *Hub) Dial(node string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return stream{conn}, nil
+	return &stream{Conn: conn}, nil
 }
 
 // Alive reports whether data has recently arrived through a tunnel of the node.

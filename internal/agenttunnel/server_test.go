@@ -66,6 +66,19 @@ func TestANodeStaysAliveThroughAQuickRestart(t *testing.T) {
 	})
 }
 
+func TestClosingAStreamEndsAReadAsOnASocket(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var hub Hub
+		connect(t, &hub, "home")
+		stream, err := hub.Dial("home")
+		testkit.Must(t, err)
+		time.AfterFunc(time.Second, func() { stream.Close() })
+		if _, err := stream.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
+			t.Errorf("the read ends with %v", err)
+		}
+	})
+}
+
 func TestAnAgentCannotFillTheServer(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var hub Hub
