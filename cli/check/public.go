@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/dualstack"
@@ -32,7 +33,13 @@ func publicAddresses(c *checker) []netip.Addr {
 	return public
 }
 
-// publicPorts lists the sockets that the internet can reach unless a firewall prevents it. The list is not a warning, because
+// openPort is a port on which a program accepts packets.
+type openPort struct {
+	protocol, program string
+	at                netip.AddrPort
+}
+
+// publicPorts lists the ports that the internet can reach unless a firewall prevents it. The list is not a warning, because
 // most of these ports are meant to be open.
 func publicPorts(c *checker) {
 	public := publicAddresses(c)
@@ -40,30 +47,53 @@ func publicPorts(c *checker) {
 		c.add(OK, "no network interface has a public address", "")
 		return
 	}
-	programs := socketPrograms(c)
-	for _, protocol := range []string{"tcp", "udp"} {
-		open := listeners(c, protocol)
-		slices.SortFunc(open, func(a, b listener) int { return cmp.Or(cmp.Compare(a.at.Port(), b.at.Port()), a.at.Compare(b.at)) })
-		var messages []string
-		for _, l := range open {
-			var where string
-			switch ip := l.at.Addr(); {
-			case dualstack.IsPublic(ip):
-				where = ip.String()
-			// The kernel's table does not say whether an IPv6 wildcard also accepts IPv4. By default it does.
-			case ip == netip.IPv6Unspecified(), ip == netip.IPv4Unspecified() && slices.ContainsFunc(public, netip.Addr.Is4):
-				where = "all addresses"
-			default:
-				continue
-			}
-			program := cmp.Or(programs[l.inode], kernelPrograms[fmt.Sprintf("%d/%s", l.at.Port(), protocol)], "the kernel or an unknown program")
-			message := fmt.Sprintf("%d/%s is open on %s, by %s", l.at.Port(), protocol, where, program)
-			if !slices.Contains(messages, message) {
-				messages = append(messages, message)
-				c.add(OK, message, "")
-			}
+	open := slices.Concat(socketPorts(c), proxyPorts(c))
+	slices.SortStableFunc(open, func(a, b openPort) int {
+		return cmp.Or(cmp.Compare(a.protocol, b.protocol), cmp.Compare(a.at.Port(), b.at.Port()), a.at.Compare(b.at))
+	})
+	listed := map[string]bool{}
+	for _, p := range open {
+		var where string
+		switch ip := p.at.Addr(); {
+		case dualstack.IsPublic(ip):
+			where = ip.String()
+		// The kernel's table does not say whether an IPv6 wildcard also accepts IPv4. By default it does.
+		case ip == netip.IPv6Unspecified(), ip == netip.IPv4Unspecified() && slices.ContainsFunc(public, netip.Addr.Is4):
+			where = "all addresses"
+		default:
+			continue
+		}
+		message := fmt.Sprintf("%d/%s is open on %s, by %s", p.at.Port(), p.protocol, where, p.program)
+		if !listed[message] {
+			listed[message] = true
+			c.add(OK, message, "")
 		}
 	}
+}
+
+func socketPorts(c *checker) (open []openPort) {
+	programs := socketPrograms(c)
+	for _, protocol := range []string{"tcp", "udp"} {
+		for _, l := range listeners(c, protocol) {
+			inKernel := kernelPrograms[fmt.Sprintf("%d/%s", l.at.Port(), protocol)]
+			program := cmp.Or(programs[l.inode], inKernel, "the kernel or an unknown program")
+			open = append(open, openPort{protocol: protocol, program: program, at: l.at})
+		}
+	}
+	return open
+}
+
+// proxyPorts returns the ports of load balancers, node ports and host ports, which have no sockets.
+func proxyPorts(c *checker) (open []openPort) {
+	proxied, err := network.ProxiedPorts()
+	if err != nil {
+		c.add(OK, fmt.Sprintf("the ports of Services and pods are not listed: %v", err), "run holt check as root")
+	}
+	protocols := map[uint8]string{unix.IPPROTO_TCP: "tcp", unix.IPPROTO_UDP: "udp", unix.IPPROTO_SCTP: "sctp"}
+	for _, p := range proxied {
+		open = append(open, openPort{protocol: protocols[p.Protocol], program: "Holt's proxy, for a Service or a pod's host port", at: p.At})
+	}
+	return open
 }
 
 // kernelPrograms names the users of the ports that the kernel opens for Holt. Their sockets belong to no process.
@@ -134,12 +164,8 @@ func leadsToOtherMachines(c *checker, index int) bool {
 	})
 }
 
-// encryption checks that a machine with a public address can run WireGuard. Like modules, it loads nothing.
+// encryption checks that the machine can run WireGuard. Like modules, it loads nothing.
 func encryption(c *checker) {
-	if len(publicAddresses(c)) == 0 {
-		c.add(OK, "not checked, because no network interface has a public address", "")
-		return
-	}
 	dir := "/lib/modules/" + c.read(releaseFile)
 	lists := c.read(dir+"/modules.builtin") + c.read(dir+"/modules.dep")
 	const nextStep = "install a kernel with the wireguard module, or the package linux-modules-extra or kernel-modules-extra"
@@ -147,7 +173,9 @@ func encryption(c *checker) {
 	case c.has("/sys/module/wireguard") || strings.Contains(lists, "/wireguard.ko"):
 	case c.has("/dev/net/tun"):
 		c.add(OK, "the kernel's WireGuard was not found, so encrypting pod traffic takes the slower userspace implementation", nextStep)
-	default:
+	case len(publicAddresses(c)) > 0:
 		c.add(Warning, "this machine has a public address, but cannot encrypt pod traffic, because it has neither WireGuard nor /dev/net/tun", nextStep)
+	default:
+		c.add(OK, "this machine has neither WireGuard nor /dev/net/tun, so it can only join a cluster on its own private network", nextStep)
 	}
 }

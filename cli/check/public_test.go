@@ -74,7 +74,8 @@ func TestAPrivateAddressIsSuggested(t *testing.T) {
 
 func TestAPublicMachineNeedsWireGuard(t *testing.T) {
 	for _, tc := range []struct{ address, file, want string }{
-		{"10.0.0.2", "nothing", "[{ ok not checked"},
+		{"10.0.0.2", "nothing", "[{ ok this machine has neither"},
+		{"192.168.1.10", "dev/net/tun", "[{ ok the kernel's WireGuard was not found"},
 		{"198.51.100.2", "nothing", "[{ warning this machine has a public address"},
 		{"198.51.100.2", "dev/net/tun", "[{ ok the kernel's WireGuard was not found"},
 		{"198.51.100.2", "sys/module/wireguard", "[]"},
