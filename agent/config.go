@@ -195,6 +195,16 @@ func (c *Config) validateNetwork() error {
 	return errs
 }
 
+// checkExternalIPs rejects an external address in one of the ranges that the cluster keeps for pods and Services.
+func (c *Config) checkExternalIPs(cluster join.Cluster) error {
+	for _, ip := range c.externalIPs() {
+		if cluster.ClusterCIDRs().Contains(ip) || cluster.ServiceCIDRs().Contains(ip) {
+			return fmt.Errorf("--node-external-ip %s is inside the cluster's pod or service range; pass the machine's public address", ip)
+		}
+	}
+	return nil
+}
+
 func (c *Config) externalIPs() dualstack.Addrs {
 	return slices.DeleteFunc(dualstack.Addrs{c.ExternalIP, c.SecondaryExternalIP}, func(ip netip.Addr) bool { return !ip.IsValid() })
 }

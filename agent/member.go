@@ -45,6 +45,9 @@ func joinCluster(ctx context.Context, cfg *Config) (member, error) {
 	if err != nil {
 		return member{}, err
 	}
+	if err := cfg.checkExternalIPs(id.Grant.Cluster); err != nil {
+		return member{}, err
+	}
 	ips, err := node.Addresses(cfg.NodeIP, cfg.SecondaryNodeIP, id.Grant.Cluster.ClusterCIDRs())
 	if err != nil {
 		return member{}, err

@@ -42,7 +42,7 @@ func parsePair[T any](flag, value string, parse func(string) (T, error)) (primar
 // A failed route lookup counts as no successor or no default route, and both of those are errors.
 func (n *nodeFlags) addresses(flag, dataDir string, familyHint netip.Addr) (primary, secondary netip.Addr, err error) {
 	if n.address != "" {
-		return parsePair(flag, n.address, netip.ParseAddr)
+		return parsePair(flag, n.address, parseAddress)
 	}
 
 	// A certificate that cannot be read counts as missing, and the server or the agent reports it later. machineLacks is
@@ -77,7 +77,16 @@ func (n *nodeFlags) externalIPs() (primary, secondary netip.Addr, err error) {
 	if n.externalIP == "" {
 		return primary, secondary, nil
 	}
-	return parsePair("--node-external-ip", n.externalIP, netip.ParseAddr)
+	return parsePair("--node-external-ip", n.externalIP, parseAddress)
+}
+
+// parseAddress replaces the parser's error, which does not say what to pass instead.
+func parseAddress(text string) (netip.Addr, error) {
+	address, err := netip.ParseAddr(text)
+	if err != nil {
+		return address, fmt.Errorf("%q is not an IP address; pass one without a prefix length or a port, such as 203.0.113.7", text)
+	}
+	return address, nil
 }
 
 // externalAddresses has one address of each IP family that only a default route leads to.
