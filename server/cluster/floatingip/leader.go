@@ -80,6 +80,7 @@ func (c *chooser) isLost(now time.Time) bool {
 // choose returns the server to appoint and the reason, or empty strings to leave the assignment alone.
 func (c *chooser) choose(current assignment, answers map[string]string, now time.Time) (holder, reason string) {
 	candidates := c.candidates(current, answers)
+	_, hasAnswered := answers[current.holder]
 	present, isAlive := candidates[current.holder]
 	if isAlive {
 		c.silentSince = time.Time{}
@@ -90,8 +91,10 @@ func (c *chooser) choose(current assignment, answers map[string]string, now time
 	switch {
 	case current.address != c.address:
 		return preferred(candidates), "the address had no holder"
+	case c.isLost(now) && !hasAnswered:
+		return preferred(candidates), fmt.Sprintf("server %s stopped answering", current.holder)
 	case c.isLost(now):
-		return preferred(candidates), fmt.Sprintf("server %s stopped answering, or has no hook", current.holder)
+		return preferred(candidates), fmt.Sprintf("server %s has no hook for the address, or has fallen behind the leader", current.holder)
 	case !isAlive:
 		return "", ""
 	}
