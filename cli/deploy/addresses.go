@@ -32,6 +32,10 @@ func isPublic(u object) bool {
 	return isLoadBalancer || is(u, ingressKind, gatewayKind, routeKind)
 }
 
+func isNodePort(u object) bool {
+	return is(u, serviceKind) && field[string](u, "spec.type") == string(corev1.ServiceTypeNodePort)
+}
+
 func (r *run) public() []object {
 	return slices.DeleteFunc(r.objects(), func(u object) bool { return !isPublic(u) })
 }

@@ -12,6 +12,7 @@ import (
 
 var (
 	podKind         = schema.GroupKind{Kind: "Pod"}
+	nodeKind        = schema.GroupKind{Kind: "Node"}
 	serviceKind     = schema.GroupKind{Kind: "Service"}
 	secretKind      = schema.GroupKind{Kind: "Secret"}
 	configMapKind   = schema.GroupKind{Kind: "ConfigMap"}

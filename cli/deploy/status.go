@@ -81,6 +81,8 @@ func (d Deployed) Status(ctx context.Context) (Status, error) {
 			s.Services = append(s.Services, r.serviceStatus(ctx, live, &s))
 		case is(live, claimKind):
 			s.Volumes = append(s.Volumes, live.GetName())
+		case isNodePort(live):
+			s.URLs = append(s.URLs, r.urlsOf(ctx, live)...)
 		case isPublic(live):
 			s.URLs = append(s.URLs, r.urlsOf(ctx, live)...)
 			if servesAny(live, stopped) {

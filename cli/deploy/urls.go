@@ -14,14 +14,19 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/ingress"
 )
 
-// printURLs prints the URLs of the project's public objects. If one cannot be read, it says so and continues with the
-// others.
+// printURLs prints the URLs of the project's public objects and node ports. If one cannot be read, it says so and
+// continues with the others.
 func (r *run) printURLs(ctx context.Context) {
-	for _, u := range r.public() {
+	for _, u := range r.objects() {
+		if !isPublic(u) && !isNodePort(u) {
+			continue
+		}
 		live, err := r.cluster.Get(ctx, u)
 		switch {
 		case err != nil:
@@ -51,8 +56,10 @@ func (r *run) warnOfBrokenPaths(ctx context.Context) {
 
 func (r *run) urlsOf(ctx context.Context, live object) (urls []string) {
 	switch {
+	case isNodePort(live):
+		urls = serviceURLs(live, r.nodeAddresses(ctx))
 	case is(live, serviceKind):
-		urls = serviceURLs(live)
+		urls = serviceURLs(live, loadBalancerAddresses(live))
 	case is(live, ingressKind):
 		urls = ingressURLs(live)
 	case is(live, routeKind):
@@ -70,16 +77,36 @@ func formatURL(scheme, host string, port int32) string {
 	return scheme + "://" + strings.TrimSuffix(address, defaultPort)
 }
 
-// serviceURLs returns the addresses of a LoadBalancer Service. It assumes HTTP or HTTPS on their usual ports.
-func serviceURLs(live object) (all []string) {
+// nodeAddresses returns the addresses at which clients reach some of the ready nodes. It returns a placeholder if there are none, or
+// if the user may not list Nodes.
+func (r *run) nodeAddresses(ctx context.Context) (all []string) {
+	nodes, _ := r.cluster.List(ctx, nodeKind, "")
+	for _, live := range nodes {
+		node := typed[corev1.Node](live.Object)
+		if published := nodenet.PublishedAddrs(node); len(published) > 0 && podrules.NodeReady(node) {
+			all = append(all, published[0].String())
+		}
+	}
+	if len(all) == 0 {
+		return []string{"NODE-ADDRESS"}
+	}
+	return all[:min(len(all), maxAddresses)]
+}
+
+// serviceURLs returns the URLs of a LoadBalancer or NodePort Service. It assumes HTTP or HTTPS on their usual ports.
+func serviceURLs(live object, addresses []string) (all []string) {
 	usual := map[int32]string{80: "http", 3000: "http", 5000: "http", 8000: "http", 8080: "http", 443: "https", 8443: "https"}
 	for _, p := range typed[corev1.Service](live.Object).Spec.Ports {
 		scheme := string(p.Protocol)
 		if p.Protocol == corev1.ProtocolTCP {
 			scheme = cmp.Or(usual[p.TargetPort.IntVal], usual[p.Port], scheme)
 		}
-		for _, address := range loadBalancerAddresses(live) {
-			all = append(all, formatURL(scheme, address, p.Port))
+		port := p.Port
+		if isNodePort(live) {
+			port = p.NodePort
+		}
+		for _, address := range addresses {
+			all = append(all, formatURL(scheme, address, port))
 		}
 	}
 	return all
