@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"os/user"
@@ -88,6 +89,9 @@ func checkSSHFlags(cmd *cobra.Command) (err error) {
 
 func (s *sshInstallFlags) run(cmd *cobra.Command, skipCheck bool) error {
 	o := s.options
+	if cmd.Flags().Changed("servers") && o.Servers == 0 {
+		return errors.New("invalid --servers 0; use an odd number, such as 1, 3 or 5")
+	}
 	o.SkipCheck = skipCheck
 	o.Encryption, _ = s.settings["pod-encryption"].(string)
 	if names, ok := s.settings["tls-san"].(string); ok {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/shellword"
 )
 
 // remote is one of the listed machines.
@@ -143,7 +144,7 @@ func findServer(machines []*remote) (*remote, error) {
 }
 
 // checkNames rejects a new machine whose name is taken. That also catches a machine that is listed under two addresses.
-func checkNames(machines []*remote, cluster Status) error {
+func checkNames(machines []*remote, server *remote, cluster Status) error {
 	seen := map[string]*remote{}
 	for _, m := range machines {
 		if other := seen[m.Name]; other != nil {
@@ -151,11 +152,18 @@ func checkNames(machines []*remote, cluster Status) error {
 				other.destination, m.destination, m.Name)
 		}
 		seen[m.Name] = m
-		_, isNode := cluster.Nodes[m.Name]
-		_, isMember := cluster.Servers[m.Name]
-		if m.isNew() && (isNode || isMember) {
+		var removal []string
+		if _, isMember := cluster.Servers[m.Name]; isMember {
+			removal = append(removal, "holt member remove "+shellword.Quote(m.Name))
+		}
+		if _, isNode := cluster.Nodes[m.Name]; isNode {
+			removal = append(removal, "holt delete node "+shellword.Quote(m.Name))
+		}
+		if m.isNew() && len(removal) > 0 {
+			// The laptop's context may point to the machine that is being replaced.
 			return fmt.Errorf("%s is called %q, but the cluster already has a machine with that name; rename the new machine with "+
-				"hostnamectl set-hostname, or remove the old one with holt member remove and holt delete node", m.destination, m.Name)
+				"hostnamectl set-hostname, or remove the old one by running this on %s: %s",
+				m.destination, m.Name, server.destination, strings.Join(removal, "; "))
 		}
 	}
 	return nil

@@ -11,6 +11,8 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
+var errMixedAddresses = errors.New("the servers must all have public addresses, or all share a private network")
+
 // listen makes the new machines answer probes, and finds the public address of each machine.
 func (r *run) listen(ctx context.Context) error {
 	err := forEach(filter(r.machines, (*remote).isNew), func(m *remote) error {
@@ -124,7 +126,7 @@ func (r *run) tryAddress(address netip.Addr, allDirect bool) error {
 		m.behindNAT = dualstack.IsPublic(reached) && !dualstack.IsPublic(source)
 		mustBeDirect := allDirect || m.isServer()
 		if mustBeDirect && dualstack.IsPublic(source) != dualstack.IsPublic(address) {
-			return fmt.Errorf("it reaches %s at %s from %s, and only one of these addresses is public", first.destination, address, source)
+			return fmt.Errorf("it reaches %s at %s from %s, but %w", first.destination, address, source, errMixedAddresses)
 		}
 		return nil
 	})
@@ -153,6 +155,9 @@ func (r *run) explainNetwork(err error) error {
 	}
 	first := r.server
 	advice := fmt.Sprintf("Every machine must reach the servers on TCP port %d, so check your firewalls. ", first.port())
+	if errors.Is(err, errMixedAddresses) {
+		advice = ""
+	}
 	switch {
 	case first.isNew():
 		advice += "If some machines are behind NAT, list one with a public address first, and pass --servers 1."

@@ -90,7 +90,7 @@ func (r *run) printPlan() {
 		r.printf("%s\n%s\n", r.describeNetwork(), r.describeEncryption())
 	}
 	for _, m := range filter(r.machines, func(m *remote) bool { return m.behindNAT }) {
-		r.printf("%s is behind NAT, and needs no open port.\n", m.destination)
+		r.printf("%s\n", describeNAT(m))
 	}
 	if slices.ContainsFunc(r.machines, r.opensAPI) {
 		r.printf("The API and the console will also listen on the servers' public addresses, because %s.\n", r.externalAPIReason)
@@ -113,6 +113,15 @@ func (r *run) action(m *remote) string {
 		words = append(words, shellword.Quote(flag))
 	}
 	return strings.Join(words, " ")
+}
+
+// describeNAT says which ports a machine behind NAT needs. If it has an external address, other nodes dial its WireGuard there.
+func describeNAT(m *remote) string {
+	if m.public.IsValid() {
+		return fmt.Sprintf("%s is behind NAT, and must accept UDP port %d at %s.", m.destination, ports.WireGuard, m.public)
+	}
+	return fmt.Sprintf("%s is behind NAT, and needs no open port. It connects to UDP port %d of the machines with a public address.",
+		m.destination, ports.WireGuard)
 }
 
 func (r *run) describeNetwork() string {

@@ -71,7 +71,7 @@ type run struct {
 	warnings          []string
 }
 
-// Run creates a cluster of the machines, or completes the cluster that some of them belong to. It succeeds only if every node is
+// Run creates a cluster of the machines, or completes the cluster that some of them belong to. It succeeds only if they are all
 // Ready and the new context works. Nothing is undone after an error, and running it again continues the installation.
 func Run(ctx context.Context, o Options) error {
 	if err := o.validate(); err != nil {
@@ -209,7 +209,7 @@ func (r *run) plan(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := checkNames(r.machines, cluster); err != nil {
+	if err := checkNames(r.machines, r.server, cluster); err != nil {
 		return err
 	}
 	if err := assignRoles(r.machines, cluster, r.Servers); err != nil {
@@ -253,14 +253,15 @@ func (r *run) check() error {
 		output, err := m.run(Command{Args: []string{"check", "--output=json", "--role=" + roles}})
 		// The type check.Report exists only on Linux.
 		var report struct {
-			Findings []struct{ Level, Message, Remedy string }
+			Findings []struct{ Topic, Level, Message, Remedy string }
 		}
 		parseErr := json.Unmarshal([]byte(output), &report)
 		if err == nil {
 			err = parseErr
 		}
 		for _, f := range report.Findings {
-			if f.Level != "ok" {
+			isLeftToThePlan := f.Topic == "address"
+			if f.Level != "ok" && !isLeftToThePlan {
 				r.printf("  %s: %s\n    fix: %s\n", f.Level, f.Message, f.Remedy)
 			}
 		}
@@ -291,15 +292,22 @@ func (r *run) apply(ctx context.Context) error {
 		return err
 	}
 	r.printf("Waiting for the nodes to become Ready.\n")
-	if err := r.retry(ctx, r.checkReady); err != nil {
+	var cluster Status
+	err = r.retry(ctx, func() (err error) {
+		if cluster, err = r.status(); err != nil {
+			return err
+		}
+		return r.checkReady(cluster)
+	})
+	if err != nil {
 		return err
 	}
 	if err := r.tryContext(ctx, r.Kubeconfig, r.contextName); err != nil {
 		// The cause is not wrapped, because the command would otherwise add advice about the current context.
-		return fmt.Errorf("every node is Ready, but the context %q does not work from this computer: %s\n"+
+		return fmt.Errorf("the machines are Ready, but the context %q does not work from this computer: %s\n"+
 			"allow TCP port %d in the servers' firewalls, and check the DNS record if you passed --tls-san", r.contextName, err.Error(), r.server.port())
 	}
-	r.printSuccess(isCurrent)
+	r.printSuccess(cluster, isCurrent)
 	return nil
 }
 
@@ -357,11 +365,8 @@ func (r *run) status() (Status, error) {
 	return answer.Status, nil
 }
 
-func (r *run) checkReady() error {
-	cluster, err := r.status()
-	if err != nil {
-		return err
-	}
+// checkReady looks only at the listed machines, so that a machine that is switched off elsewhere does not hold up the command.
+func (r *run) checkReady(cluster Status) error {
 	var errs []error
 	for _, m := range r.machines {
 		problem, isMember := cluster.Servers[m.Name]
@@ -374,13 +379,16 @@ func (r *run) checkReady() error {
 		if _, ok := cluster.Nodes[m.Name]; !ok && m.Service.RunsPods {
 			errs = append(errs, fmt.Errorf("%s has not registered its node; see journalctl -u holt@%s there", m.destination, m.role))
 		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(cluster.Nodes)) {
-		if reason := cluster.Nodes[name]; reason != "" {
-			errs = append(errs, fmt.Errorf("node %s is not Ready (%s); run: holt why node/%[1]s %[3]s", name, reason, r.contextFlags()))
-		}
+		errs = append(errs, r.checkNode(cluster, m.Name))
 	}
 	return errors.Join(errs...)
+}
+
+func (r *run) checkNode(cluster Status, name string) error {
+	if reason := cluster.Nodes[name]; reason != "" {
+		return fmt.Errorf("node %s is not Ready (%s); run: holt why node/%[1]s %[3]s", name, reason, r.contextFlags())
+	}
+	return nil
 }
 
 // retry repeats an attempt until it succeeds, a connection is lost or readyTimeout has passed.
@@ -395,12 +403,19 @@ func (r *run) retry(ctx context.Context, attempt func() error) error {
 	}
 }
 
-func (r *run) printSuccess(isCurrent bool) {
+func (r *run) printSuccess(cluster Status, isCurrent bool) {
+	readiness := "every node is Ready"
+	for _, name := range slices.Sorted(maps.Keys(cluster.Nodes)) {
+		if err := r.checkNode(cluster, name); err != nil {
+			r.printf("warning: %v\n", err)
+			readiness = "the listed machines are Ready"
+		}
+	}
 	command := "holt status"
 	if !isCurrent || !r.KubeconfigIsDefault {
 		command += " " + r.contextFlags()
 	}
-	r.printf("Holt is installed, and every node is Ready. Try: %s\n", command)
+	r.printf("Holt is installed, and %s. Try: %s\n", readiness, command)
 }
 
 func (r *run) warn(format string, args ...any) {

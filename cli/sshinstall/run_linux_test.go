@@ -102,9 +102,12 @@ func TestMachinesAtHomeBecomeAgents(t *testing.T) {
 	}
 	_, err := w.install("vps,home1,home2", Options{})
 	wantText(t, fmt.Sprint(err), "home1: ", "--servers 1")
+	if strings.Contains(err.Error(), "firewall") {
+		t.Errorf("a firewall is blamed although the connection has worked: %v", err)
+	}
 	w.wantFlags(map[string]string{})
 
-	wantText(t, w.mustInstall("vps,home1,home2", Options{Servers: 1}), "home2 is behind NAT", "encrypted with WireGuard")
+	wantText(t, w.mustInstall("vps,home1,home2", Options{Servers: 1}), "home2 is behind NAT, and needs no open port", "encrypted with WireGuard")
 	const join = "--join=https://198.51.100.1:6443"
 	w.wantFlags(map[string]string{"vps": "--bind=198.51.100.1", "home1": join, "home2": join})
 }
@@ -117,6 +120,14 @@ func TestServersBehindOneToOneNAT(t *testing.T) {
 	wantText(t, w.mustInstall("a,home", Options{}), "agents outside of it connect to the servers' public addresses")
 	w.wantFlags(map[string]string{"a": "--bind=172.31.0.1 --node-external-ip=198.51.100.1", "home": "--join=https://198.51.100.1:6443"})
 	w.wantURLs("https://198.51.100.1:6443")
+}
+
+func TestAnAgentBehindOneToOneNATNeedsAnOpenPort(t *testing.T) {
+	w := newWorld(t)
+	w.add("vps", "198.51.100.1", nil, "")
+	cloud := w.lan("172.31.0.254", "198.51.100.100")
+	w.add("b", "", cloud, "172.31.0.1").forward(cloud, "198.51.100.2")
+	wantText(t, w.mustInstall("vps,b", Options{}), "b is behind NAT, and must accept UDP port 51872 at 198.51.100.2")
 }
 
 func TestEveryInterruptionIsResumed(t *testing.T) {
@@ -174,7 +185,7 @@ func TestOtherClustersAreLeftAlone(t *testing.T) {
 		"new,c":    "none of that cluster's servers is listed",
 		"new,d":    "none of that cluster's servers is listed",
 		"b,c,twin": `both called "c"`,
-		"b,twin":   "already has a machine with that name",
+		"b,twin":   "running this on b: holt delete node c",
 	} {
 		_, err := w.install(destinations, Options{})
 		wantText(t, fmt.Sprint(err), want)
@@ -212,8 +223,19 @@ func TestSuccessNeedsReadyNodesAndAWorkingContext(t *testing.T) {
 	_, err := w.install("a,b", Options{})
 	wantText(t, fmt.Sprint(err), "node b is not Ready (no network)", "holt why node/b --context holt")
 
+	// A machine that is not listed, such as one that is switched off at home, does not hold up the command.
+	wantText(t, w.mustInstall("a", Options{}), "warning: node b is not Ready (no network)", "the listed machines are Ready")
+
 	w.machines["b"].notReady = ""
 	w.apiErr = errors.New("timeout")
 	_, err = w.install("a,b", Options{})
 	wantText(t, fmt.Sprint(err), "does not work from this computer: timeout", "6443")
+}
+
+func TestTheCheckLeavesTheChoiceOfAddressesToThePlan(t *testing.T) {
+	w := rented(t, "a")
+	w.machines["a"].checkJSON = `{"findings": [{"topic": "address", "level": "warning", "message": "pass --bind"}]}`
+	if out, _ := w.install("a", Options{}); strings.Contains(out, "pass --bind") {
+		t.Error(out)
+	}
 }

@@ -23,15 +23,18 @@ import (
 const closeTimeout = 5 * time.Second
 
 // bootstrap runs as root. It reports the architecture, reads the checksum and the size of the binary, and receives that binary
-// unless it is already installed. The copy goes into /var/lib, because /tmp is often mounted noexec. head may read ahead, which
-// is safe because the laptop sends nothing more until the session has started.
+// unless it is already installed. The copy goes into /var/lib, because /tmp is often mounted noexec. Its name has the boot ID,
+// so that a later run can remove what a power cut has left behind. head may read ahead, which is safe because the laptop sends
+// nothing more until the session has started.
 //
 // The script has no single quotes, backslashes, exclamation marks or newlines, so that any login shell passes it on unchanged.
 const bootstrap = `set -e; echo; echo holt-machine $(uname -s) $(uname -m); read -r sum size; ` +
+	`prefix="${TMPDIR:-/var/lib}/holt-install"; read -r boot </proc/sys/kernel/random/boot_id; ` +
+	`for old in "$prefix".*; do case $old in *.$boot.*) ;; *) rm -rf "$old" ;; esac; done; ` +
 	`matches() { [ "$(sha256sum "$1" 2>/dev/null)" = "$sum  $1" ]; }; ` +
 	`for holt in /usr/bin/holt /usr/local/bin/holt; do ` +
 	`if matches $holt; then echo holt-binary present; exec $holt install session; fi; done; ` +
-	`dir=$(mktemp -d "${TMPDIR:-/var/lib}/holt-install.XXXXXX"); ` +
+	`dir=$(mktemp -d "$prefix.$boot.XXXXXX"); ` +
 	`clean() { rm -rf "$dir"; }; trap clean EXIT; trap "exit 1" HUP INT PIPE TERM; ` +
 	`echo holt-binary missing; head -c "$size" >"$dir/holt"; ` +
 	`matches "$dir/holt" || { echo the copy of holt is incomplete >&2; exit 1; }; ` +

@@ -95,6 +95,24 @@ func TestSessionWithSudo(t *testing.T) {
 	wantText(t, fmt.Sprint(&messages, err), "a password is required", "sudo without a password")
 }
 
+func TestACopyFromBeforeAPowerCutIsRemoved(t *testing.T) {
+	tempDir := t.TempDir()
+	programs(t, map[string]string{
+		"ssh": `[ "$1" != -G ] || exit 0; while [ "$1" != -- ]; do shift; done; TMPDIR=` + tempDir + ` exec sh -c "$3"`,
+		"id":  "echo 0",
+	})
+	stale := filepath.Join(tempDir, "holt-install.earlier-boot.abcdef")
+	testkit.Must(t, os.Mkdir(stale, 0o700))
+	for range 2 { // the second session must leave the copy of the first alone
+		s, err := connect(t.Context(), "a", standIn(t), io.Discard)
+		testkit.Must(t, err)
+		defer s.close()
+	}
+	if left, _ := filepath.Glob(tempDir + "/*"); len(left) != 2 || slices.Contains(left, stale) {
+		t.Errorf("with two sessions, these directories exist: %q", left)
+	}
+}
+
 // TestSessionWithOpenSSH runs sshd as the ProxyCommand, in its own namespaces, so no port is opened.
 func TestSessionWithOpenSSH(t *testing.T) {
 	testkit.RequireRoot(t)
