@@ -88,7 +88,7 @@ func (e *encryption) ensure(hasPeers bool) (netlink.Link, error) {
 	if err != nil {
 		return nil, err
 	}
-	link, err := e.device.Ensure(wireGuardMTU(mtu))
+	link, err := e.device.Ensure(e.node.wireGuardMTU(mtu))
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +100,7 @@ func (e *encryption) ensure(hasPeers bool) (netlink.Link, error) {
 	return link, addressTunnel(e.node, link, e.cfg.stacks())
 }
 
-func wireGuardMTU(pathMTU int) int { return max(pathMTU-wireguard.Overhead, minMTUIPv6) }
+func (n *node) wireGuardMTU(pathMTU int) int { return max(pathMTU-wireguard.Overhead, n.minLinkMTU()) }
 
 // routes configures the device's peers, and returns the routes through the device to the subnets in active. The peers of those in
 // pending only get handshakes. The caller should install the routes even if there is an error, which may concern only some peers.

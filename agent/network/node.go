@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 
 	rawnetlink "github.com/mdlayher/netlink"
 	"github.com/vishvananda/netlink"
@@ -116,6 +117,14 @@ func (n *node) pathMTU() (int, error) {
 		mtu = ethernet
 	}
 	return n.limitMTU(mtu), nil
+}
+
+// minLinkMTU returns the smallest MTU at which a link carries all of the node's IP families. It is zero with only IPv4.
+func (n *node) minLinkMTU() int {
+	if slices.ContainsFunc(n.ips, netip.Addr.Is6) {
+		return minMTUIPv6
+	}
+	return 0
 }
 
 func (n *node) limitMTU(mtu int) int { return min(mtu, cmp.Or(n.maxMTU, mtu)) }

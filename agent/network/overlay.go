@@ -140,7 +140,7 @@ func (o *overlay) create(up netlink.Link) (netlink.Link, error) {
 	attrs.Name = overlayLink
 	attrs.MTU = o.mtu(up)
 	attrs.HardwareAddr = overlayMAC(o.node.ips[0])
-	if attrs.MTU < minMTUIPv6 && slices.ContainsFunc(o.node.ips, netip.Addr.Is6) {
+	if attrs.MTU < o.node.minLinkMTU() {
 		return nil, fmt.Errorf("IPv6 over VXLAN needs an MTU of at least %d; raise --mtu or the MTU of %s", minMTUIPv6+o.overhead(), up.Attrs().Name)
 	}
 	vx := &netlink.Vxlan{

@@ -63,6 +63,13 @@ type checkedPath struct {
 	lacksRelay bool
 	// mtu is the path MTU that both nodes assume, of which the tunnel takes headers.
 	mtu, headers int
+	// minPayload is the size below which the tunnel cannot limit the pods' packets.
+	minPayload int
+}
+
+// usableMTUs returns those of smallerMTUs that would work as --mtu.
+func (c checkedPath) usableMTUs() []int {
+	return slices.DeleteFunc(slices.Clone(smallerMTUs), func(mtu int) bool { return mtu-c.headers < c.minPayload })
 }
 
 // address returns the peer's own address in its pod subnet, for which its kernel answers.
@@ -119,12 +126,13 @@ func (n *Network) pathsToCheck() (paths []checkedPath) {
 				continue
 			}
 			c := checkedPath{subnet: s, way: way, mtu: min(ownMTU, s.owner.MTU, cmp.Or(s.peer.MTU, usualMTU), usualMTU)}
+			c.minPayload = n.node.minLinkMTU()
 			c.lacksRelay = n.peering.encryption.needsRelay(s.peer)
 			switch way {
 			case overlayPath:
 				c.headers = n.overlay.overhead()
 			case encryptedPath:
-				c.headers = c.mtu - wireGuardMTU(c.mtu)
+				c.headers = c.mtu - n.node.wireGuardMTU(c.mtu)
 			}
 			paths = append(paths, c)
 		}
@@ -160,7 +168,7 @@ func (n *Network) probePaths(ctx context.Context, paths []checkedPath) (answered
 	}
 	socket.ping(first, answered)
 	for _, c := range paths {
-		for _, mtu := range smallerMTUs {
+		for _, mtu := range c.usableMTUs() {
 			if answered[ping{c.address(), smallProbe}] && !answered[c.probe(c.mtu)] && mtu < c.mtu {
 				between = append(between, c.probe(mtu))
 			}
@@ -181,11 +189,12 @@ func (c checkedPath) judge(answered map[ping]bool) (nodenet.Fault, string) {
 	case answered[c.probe(c.mtu)]:
 		return "", ""
 	case answered[ping{c.address(), smallProbe}]:
-		fits := slices.IndexFunc(smallerMTUs, func(mtu int) bool { return answered[c.probe(mtu)] })
+		usable := c.usableMTUs()
+		fits := slices.IndexFunc(usable, func(mtu int) bool { return answered[c.probe(mtu)] })
 		if fits < 0 {
-			return nodenet.SmallPathMTU, fmt.Sprintf("large packets to the pods on %s are lost, even with an MTU of %d", target, slices.Min(smallerMTUs))
+			return nodenet.SmallPathMTU, fmt.Sprintf("large packets to the pods on %s are lost, even with an MTU of %d", target, slices.Min(usable))
 		}
-		return nodenet.SmallPathMTU, fmt.Sprintf("large packets to the pods on %s are lost, but an MTU of %d works", target, smallerMTUs[fits])
+		return nodenet.SmallPathMTU, fmt.Sprintf("large packets to the pods on %s are lost, but an MTU of %d works", target, usable[fits])
 	case c.lacksRelay:
 		return nodenet.NoRelay, unreachable + ", because NAT is between the two, and no node that is ready has a public address to relay"
 	case c.way == encryptedPath:
