@@ -111,10 +111,11 @@ func listenGossip(cfg *Config, keys [][]byte, servers []string) (*gossip.Pool, e
 	return gossip.Start(config, cfg.Log)
 }
 
+var apiService = types.NamespacedName{Namespace: metav1.NamespaceDefault, Name: "kubernetes"}
+
 // followServers keeps the client's servers up to date.
 func followServers(t *tasks, cfg *Config, self member, pool *gossip.Pool, feed *servicefeed.Feed) {
 	changed := newSignal()
-	apiService := types.NamespacedName{Namespace: metav1.NamespaceDefault, Name: "kubernetes"}
 	t.start(func(ctx context.Context) { feed.Follow(ctx, func([]servicefeed.Entry) { changed.raise() }) })
 	t.start(func(ctx context.Context) {
 		serverlist.Follow(ctx, serverlist.Config{Node: cfg.Name, NodeIP: cfg.NodeIP, Stored: self.storedServers, Join: cfg.Join,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
@@ -19,6 +20,9 @@ func (s *Service) runRestic(ctx context.Context, repository volumebackup.Reposit
 	leader, err := url.Parse(repository.URL)
 	if err != nil || leader.Scheme != "https" {
 		return restic.Summary{}, fmt.Errorf("%q is not the URL of a repository", repository.URL)
+	}
+	if s.ServerHost != nil {
+		leader.Host = net.JoinHostPort(s.ServerHost(leader.Hostname()), leader.Port())
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

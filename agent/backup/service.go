@@ -46,8 +46,10 @@ type Config struct {
 	Restic restic.Runner
 	// Servers reaches the servers with the node's certificate.
 	Servers http.RoundTripper
-	Pods    Pods
-	Volumes Volumes
+	// ServerHost returns the host at which this node reaches the server with a cluster address. Nil means that address itself.
+	ServerHost func(clusterAddress string) string
+	Pods       Pods
+	Volumes    Volumes
 	// Synced is closed once the agent knows the node's pods and volumes. HasVolume is called only after that.
 	Synced    []<-chan struct{}
 	HasVolume func(name string) bool
