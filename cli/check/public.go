@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"path"
 	"slices"
@@ -33,6 +34,25 @@ func publicAddresses(c *checker) []netip.Addr {
 	return public
 }
 
+// mappedAddresses returns the external addresses that no interface has, by the private address to which 1:1 NAT forwards them.
+func mappedAddresses(c *checker, onInterfaces []netip.Addr) map[netip.Addr]netip.Addr {
+	own := configuredAddresses(c)
+	for _, a := range c.network.Addresses {
+		if hasDefaultRoute(c, a.LinkIndex, addressOf(a)) {
+			own = append(own, addressOf(a))
+		}
+	}
+	const key = "node-external-ip"
+	mapped := map[netip.Addr]netip.Addr{}
+	for _, external := range parseList(c.machine.Server.Settings[key]+","+c.machine.Agent.Settings[key], netip.ParseAddr) {
+		inFamily := slices.IndexFunc(own, func(ip netip.Addr) bool { return ip.Is4() == external.Is4() })
+		if inFamily >= 0 && dualstack.IsPublic(external) && !slices.Contains(onInterfaces, external) {
+			mapped[own[inFamily]] = external
+		}
+	}
+	return mapped
+}
+
 // openPort is a port on which a program accepts packets.
 type openPort struct {
 	protocol, program string
@@ -43,8 +63,10 @@ type openPort struct {
 // most of these ports are meant to be open.
 func publicPorts(c *checker) {
 	public := publicAddresses(c)
+	mapped := mappedAddresses(c, public)
+	public = slices.AppendSeq(public, maps.Values(mapped))
 	if len(public) == 0 {
-		c.add(OK, "no network interface has a public address", "")
+		c.add(OK, "not checked, because no network interface has a public address, and --node-external-ip names none", "")
 		return
 	}
 	open := slices.Concat(socketPorts(c), proxyPorts(c))
@@ -57,6 +79,8 @@ func publicPorts(c *checker) {
 		switch ip := p.at.Addr(); {
 		case dualstack.IsPublic(ip):
 			where = ip.String()
+		case mapped[ip].IsValid():
+			where = mapped[ip].String()
 		// The kernel's table does not say whether an IPv6 wildcard also accepts IPv4. By default it does.
 		case ip == netip.IPv6Unspecified(), ip == netip.IPv4Unspecified() && slices.ContainsFunc(public, netip.Addr.Is4):
 			where = "all addresses"

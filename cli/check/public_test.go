@@ -55,6 +55,18 @@ func TestPublicPortsAreListed(t *testing.T) {
 	}
 }
 
+func TestPortsBehindOneToOneNATAreListed(t *testing.T) {
+	ns := nstest.New(t)
+	ns.Shell(t, threeLinks+"; ip route add default via 10.0.0.1")
+	ns.Listen(t, "10.0.0.2:6443")
+	ns.Listen(t, "172.17.0.1:5432")
+	m := testMachine("")
+	m.Server.Settings = map[string]string{"node-external-ip": "198.51.100.2"}
+	if got := findingsIn(t, ns, m, publicPorts); len(got) != 1 || !strings.HasPrefix(got[0].Message, "6443/tcp is open on 198.51.100.2, ") {
+		t.Errorf("got %v", got)
+	}
+}
+
 func TestAPrivateAddressIsSuggested(t *testing.T) {
 	ns := nstest.New(t)
 	ns.Shell(t, threeLinks+"; ip address add 198.51.100.2/24 dev eth0; ip route add default via 10.0.0.1")
