@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 
@@ -15,6 +16,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/serviceproxy"
+	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -22,7 +25,7 @@ import (
 var (
 	allowWireGuard = fmt.Sprintf("allow UDP port %d between these machines, in their firewalls, at the provider and in any home router", ports.WireGuard)
 	pathAdvice     = map[nodenet.Fault]string{
-		nodenet.SmallPathMTU:     "set that --mtu on the agents of both nodes, or let the network between them carry larger packets",
+		nodenet.SmallPathMTU:     "set --mtu to a size that works on the agents of both nodes, or let the network between them carry larger packets",
 		nodenet.WireGuardBlocked: allowWireGuard + "; behind 1:1 NAT, check --node-external-ip",
 		nodenet.OverlayBlocked: fmt.Sprintf("allow UDP port %d between these machines, and ICMP echo from the pod range; "+
 			"if there is NAT between them, start the agent behind it with --outside always", ports.VXLAN),
@@ -55,28 +58,83 @@ func (v visit) brokenPaths(s *corev1.Service) {
 	if v.Survey {
 		return
 	}
-	for o := range v.View.ByIndex(endpointSlices, kinds.ByService, s.Namespace+"/"+s.Name) {
-		for _, endpoint := range o.Value.(*discoveryv1.EndpointSlice).Endpoints {
-			node := ptr.Deref(endpoint.NodeName, "")
-			if !ptr.Deref(endpoint.Conditions.Ready, true) || !hasBrokenPath(v.View, node) || !v.may(endpointSlices, s.Namespace, "") {
-				continue
-			}
+	for _, node := range v.readyEndpoints(s) {
+		if hasBrokenPath(node) {
 			v.addFinding(whyapi.Finding{
 				Severity: whyapi.Warning, Problem: problem.PodNetworkBroken,
-				Cause:   fmt.Sprintf("has a pod on node %s, whose pod network is broken, so requests through other nodes can fail", node),
+				Cause:   fmt.Sprintf("has a pod on node %s, whose pod network is broken, so requests through other nodes can fail", node.Name),
 				Next:    "repair the network between the nodes",
-				Command: "holt why node/" + node,
+				Command: "holt why node/" + node.Name,
 			})
 			return
 		}
 	}
 }
 
-func hasBrokenPath(view fsm.View, node string) bool {
-	o, exists := view.Get(fsm.Key{Resource: "nodes", Name: node})
-	return exists && slices.ContainsFunc(o.Value.(*corev1.Node).Status.Conditions, func(c corev1.NodeCondition) bool {
+func hasBrokenPath(node *corev1.Node) bool {
+	return slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
 		return c.Type == nodenet.PodsUnreachable && c.Status == corev1.ConditionTrue
 	})
+}
+
+// readyEndpoints yields the address and the node of each ready endpoint of a Service that has a node.
+func (v visit) readyEndpoints(s *corev1.Service) iter.Seq2[netip.Addr, *corev1.Node] {
+	return func(yield func(netip.Addr, *corev1.Node) bool) {
+		if !v.may(endpointSlices, s.Namespace, "") {
+			return
+		}
+		for o := range v.View.ByIndex(endpointSlices, kinds.ByService, s.Namespace+"/"+s.Name) {
+			for _, endpoint := range o.Value.(*discoveryv1.EndpointSlice).Endpoints {
+				node, exists := v.View.Get(fsm.Key{Resource: "nodes", Name: ptr.Deref(endpoint.NodeName, "")})
+				if !exists || !ptr.Deref(endpoint.Conditions.Ready, true) {
+					continue
+				}
+				address, _ := netip.ParseAddr(endpoint.Addresses[0]) // a DNS name matches no node's address
+				if !yield(address, node.Value.(*corev1.Node)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// unpublishedBackends reports a load balancer that forwards only to local pods, if all its pods are on nodes that it does not list.
+func (v visit) unpublishedBackends(s *corev1.Service) {
+	if !kinds.HealthChecked(&s.Spec) || len(loadbalancer.HeldPorts(s)) == 0 {
+		return
+	}
+	var unlisted string
+	for _, node := range v.readyEndpoints(s) {
+		isListed := slices.ContainsFunc(s.Status.LoadBalancer.Ingress, func(in corev1.LoadBalancerIngress) bool {
+			return slices.ContainsFunc(node.Status.Addresses, func(a corev1.NodeAddress) bool { return a.Address == in.IP })
+		})
+		willBeListed := loadbalancer.Usable(node) && len(nodenet.PublishedAddrs(node)) > 0
+		if isListed || willBeListed {
+			return
+		}
+		unlisted = node.Name
+	}
+	if unlisted != "" {
+		v.fail(fmt.Sprintf("does not answer at its addresses, because its externalTrafficPolicy is Local, and it has pods only on nodes such as %s, "+
+			"which are behind NAT or excluded from load balancers", unlisted),
+			"let other nodes forward to its pods, or run a pod on a node with a published address",
+			v.kubectl("patch")+` --patch '{"spec":{"externalTrafficPolicy":"Cluster"}}'`)
+	}
+}
+
+// hostNetworkBehindNAT warns of an endpoint that has the private address of an outside node.
+func (v visit) hostNetworkBehindNAT(s *corev1.Service) {
+	staysOnTheNode := ptr.Deref(s.Spec.InternalTrafficPolicy, "") == corev1.ServiceInternalTrafficPolicyLocal
+	if !serviceproxy.HasClusterIP(s) || staysOnTheNode {
+		return
+	}
+	for address, node := range v.readyEndpoints(s) {
+		if nodenet.IsOutside(node) && !dualstack.IsPublic(address) && slices.Contains(dualstack.NodeAddrs(node), address) {
+			v.warn(fmt.Sprintf("has a pod with hostNetwork on node %s, which is behind NAT, so requests through other nodes fail", node.Name),
+				"turn hostNetwork off, or run the pod on another node", v.kubectl("describe"))
+			return
+		}
+	}
 }
 
 // unannouncedAddresses warns of a load balancer's address that lies in no node's network, so that nobody hears its announcements.

@@ -52,6 +52,7 @@ func (v visit) service(s *corev1.Service) {
 	if s.Spec.Type == corev1.ServiceTypeLoadBalancer {
 		v.loadBalancer(s)
 		v.unannouncedAddresses(s)
+		v.unpublishedBackends(s)
 	}
 	if owner := metav1.GetControllerOfNoCopy(s); owner != nil && owner.Kind == "Gateway" && len(s.Spec.Selector) == 0 {
 		v.unchecked("the Gateway %s, which gets its address from this Service", owner.Name)
@@ -68,6 +69,7 @@ func (v visit) service(s *corev1.Service) {
 
 func (v visit) servicePorts(s *corev1.Service, forSite bool) {
 	v.brokenPaths(s)
+	v.hostNetworkBehindNAT(s)
 	for i, port := range s.Spec.Ports {
 		if i == whyapi.MaxEntries {
 			v.unchecked("a Service's remaining ports (only the first %d are checked)", whyapi.MaxEntries)
