@@ -24,6 +24,8 @@ var ClusterIdentity = []fsm.Selection{
 	{Resource: "configmaps", Namespace: membership.Namespace, Name: protected.ConsoleOpen.Name}, // a restore opens no port
 	{Resource: "configmaps", Namespace: volumedata.TrashNamespace, Name: volumedata.TrashName},  // and never turns the trash off
 	{Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: nodenet.ConfigMap},        // nor encryption
+	// The floating IP stays where the provider has put it.
+	{Resource: "configmaps", Namespace: membership.Namespace, Name: protected.FloatingIP.Name},
 	// A restore does not change which alerts have been sent.
 	{Resource: "secrets", Namespace: membership.Namespace, Name: protected.AlertLedgerPrefix, Prefix: true},
 	{Resource: "services", Namespace: metav1.NamespaceDefault, Name: apiService},
