@@ -13,13 +13,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/acmetest"
@@ -137,28 +133,6 @@ func get(address, url string, config *tls.Config) (string, error) {
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	return string(body), err
-}
-
-// openPorts tries all TCP ports of an address from outside.
-func openPorts(address string) []int {
-	var mu sync.Mutex
-	var open []int
-	var group errgroup.Group
-	group.SetLimit(500)
-	for port := 1; port < 1<<16; port++ {
-		group.Go(func() error {
-			if conn, err := net.DialTimeout("tcp", net.JoinHostPort(address, strconv.Itoa(port)), 20*time.Second); err == nil {
-				conn.Close()
-				mu.Lock()
-				defer mu.Unlock()
-				open = append(open, port)
-			}
-			return nil
-		})
-	}
-	_ = group.Wait() // no function fails
-	slices.Sort(open)
-	return open
 }
 
 // issueKubeconfig returns the path of a kubeconfig for an administrator's laptop.

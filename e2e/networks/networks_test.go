@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,12 +33,8 @@ func TestPrivateLink(t *testing.T) {
 	s1.checkFullNodes(t, s1.deploy(t, 3))
 	s1.checkOnline(t, s1.publicIP, servers[1].publicIP, servers[2].publicIP)
 	s1.awaitStatus(t, healthy)
-	if open := openPorts(s1.publicIP); !slices.Equal(open, []int{80, 443, 8000, 30800}) {
-		t.Errorf("without --external-api, these ports are open: %v", open)
-	}
-	if open := openPorts(servers[2].publicIP); !slices.Equal(open, []int{80, 443, 6443, 6444, 8000, 30800}) {
-		t.Errorf("with --external-api, these ports are open: %v", open)
-	}
+	s1.checkExposure(t)
+	servers[2].checkExposure(t, 6443, 6444)
 	if links := s1.Shell(t, "ip link"); strings.Contains(links, "wg-holt") {
 		t.Errorf("a private link is encrypted:\n%s", links)
 	}
@@ -68,8 +63,34 @@ func TestOneToOneNAT(t *testing.T) {
 	s1.checkOnline(t, s1.publicIP, far.publicIP)
 	s1.awaitKubectl(t, "^far home$", "get", "nodes", `-o=jsonpath={.items[?(@.metadata.annotations.holt\.dev/outside)].metadata.name}`)
 	s1.awaitStatus(t, healthy)
+	s1.checkExposure(t, 6443, 6444, 7946, 7947, 10250)
 	kubectl := s1.laptop(t)
 	await(t, "node/far", func() (string, error) { return kubectl("get", "nodes", "-o=name") })
+}
+
+// The leader's cluster address leads nowhere from the home.
+func TestAVolumeAtHomeIsBackedUpAndRestored(t *testing.T) {
+	begin(t)
+	s1 := launch(t, newNAT(t), "s1", "172.31.0.1")
+	s1.startServer(t, "--node-external-ip", s1.publicIP, "--backup-to", t.TempDir())
+	atHome(t, "home").startAgent(t, s1.joinFlags("agent", s1.publicIP)...)
+	s1.awaitNodes(t, 2)
+
+	const claim = `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data},
+  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`
+	dir := t.TempDir()
+	testkit.Must(t, os.WriteFile(dir+"/claim.yaml", []byte(claim), 0o600))
+	testkit.Must(t, shell(fmt.Sprintf("tar -C %[1]s -cf %[1]s/data.tar claim.yaml", dir)))
+	s1.kubectl(t, "apply", "-f", dir+"/claim.yaml")
+	for _, args := range [][]string{
+		{"volume", "import", "data", dir + "/data.tar", "--node", "home"},
+		{"volume", "backup", "data"},
+		{"volume", "restore", "data", "--to", "restored", "--node", "home"},
+	} {
+		if out, err := s1.run(s1.programs.Holt, args...); err != nil {
+			t.Fatalf("holt %q: %v\n%s", args, err, out)
+		}
+	}
 }
 
 func TestTwoHomes(t *testing.T) {
@@ -85,6 +106,10 @@ func TestTwoHomes(t *testing.T) {
 	vps.checkFullNodes(t, vps.deploy(t, 3))
 	vps.checkOnline(t, vps.publicIP)
 	vps.awaitStatus(t, healthy)
+	vps.checkExposure(t, 6443, 6444, 7946, 7947, 10250)
+	if open := openPorts(first.site.publicIP); len(open) > 0 {
+		t.Errorf("the home has the open ports %v", open)
+	}
 
 	// An upgrade reaches an agent through a transport of its own.
 	if out, err := vps.run(vps.programs.Kubectl, "get", "--raw=/holt/v1/upgrade/nodes/home1"); err != nil {
