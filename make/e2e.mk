@@ -25,14 +25,14 @@ e2e: e2e-programs testreport ## clusters of several hosts on this machine, and a
 	$(E2E) -json -skip '^TestSmoke$$' $(CLUSTER_PACKAGES) $(REPORT)
 
 # The tests of ACME start Pebble with go run, which then finds it compiled.
-e2e-programs: build bin/holt-$(NEWEST) images kubectl restic minio helm operator csi devices distribution test-packages postgresql prometheus browser ## all that make e2e runs
+e2e-programs: build bin/holt-$(NEWEST) images kubectl restic minio helm operator csi devices distribution test-packages postgresql prometheus bin/openssh browser ## all that make e2e runs
 	$(call install,podman buildah sqlite3 busybox-static restic jq openssl)
 	go build -o /dev/null ./internal/testkit/acmetest/pebble
 
 e2e-releases: build released images kubectl test-packages ## upgrades from the older releases, and their backups
 	$(E2E) -v -run '^Test(Upgrade|UpgradeCommandFromV020|BackupOfTheRelease|PushBesideARelease|Rotation)$$' ./e2e
 
-e2e-networks: build bin/holt-v0.3.0 images kubectl test-packages postgresql ## rented servers, 1:1 NAT and homes, with 100 ms of delay and 1 % loss
+e2e-networks: build bin/holt-v0.3.0 images kubectl restic test-packages postgresql ## rented servers, 1:1 NAT and homes, with 100 ms of delay and 1 % loss
 	$(call install,podman buildah crun python3-pip python3-pg8000)
 	go build -o /dev/null ./internal/testkit/acmetest/pebble
 	HOLT_GUESTBOOK_ENGINE=podman $(E2E) -v -run '^Test' ./e2e/networks
@@ -87,6 +87,15 @@ e2e-devices: build images kubectl devices test-packages ## Kubernetes' sample de
 
 alerts: prometheus ## the shipped alert rules, checked and tested by promtool
 	cd packaging/monitoring && $(CURDIR)/bin/promtool check rules alerts.yaml && $(CURDIR)/bin/promtool test rules alerts_test.yaml
+
+# The package is only unpacked, because installing it would open this machine to logins.
+bin/openssh:
+	$(call install,openssh-client libwrap0)
+	work=$$(mktemp -d); trap 'rm -r $$work' EXIT; chmod 777 $$work; \
+	download() { (cd $$work && apt-get download -qq openssh-server); }; \
+	download || { apt-get update -qq; download; }; \
+	dpkg-deb --extract $$work/*.deb $$work/root; \
+	mkdir -p bin; mv $$work/root $@
 
 # The package is only unpacked, because installing it starts a daemon. Newer releases have promtool in a package of its own.
 prometheus:

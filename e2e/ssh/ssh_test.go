@@ -19,11 +19,12 @@ import (
 func TestInstallIsInterruptedResumedAndExtended(t *testing.T) {
 	testkit.Slow(t)
 	testkit.RequireRoot(t)
-	if _, err := os.Stat("/usr/sbin/sshd"); err != nil {
-		testkit.NotApplicable(t, "OpenSSH's server is not installed")
-	}
 	programs, err := harness.FindPrograms()
 	testkit.Must(t, err)
+	openSSH := filepath.Join(filepath.Dir(programs.Holt), "openssh")
+	if _, err := os.Stat(openSSH); err != nil {
+		t.Fatalf("%v; run make bin/openssh", err)
+	}
 	scripts, err := filepath.Abs("testdata")
 	testkit.Must(t, err)
 	cgroup := "holt-ssh-test-" + strconv.Itoa(os.Getpid())
@@ -34,7 +35,7 @@ func TestInstallIsInterruptedResumedAndExtended(t *testing.T) {
 	// The script is the first process of its PID namespace, so all machines stop when it exits.
 	cmd := exec.CommandContext(ctx, "unshare", "--mount", "--net", "--pid", "--fork", "--mount-proc", "--kill-child", "sh", scripts+"/laptop.sh")
 	cmd.Dir = t.TempDir()
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOLT=" + programs.Holt, "SCRIPTS=" + scripts, "CGROUP=" + cgroup}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOLT=" + programs.Holt, "SCRIPTS=" + scripts, "CGROUP=" + cgroup, "OPENSSH=" + openSSH}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if output, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, output)
