@@ -16,6 +16,10 @@ vm-install: images kubectl vm-packages ## each way to install, upgrade and unins
 	e2e/vm/goinstall.sh
 	e2e/vm/run.sh install $(STEPS)
 
+vm-ssh: images kubectl vm-packages ## holt install --ssh builds a cluster of three machines, with an interruption and a power cut
+	$(MAKE) dist ARCHES=amd64
+	e2e/vm/run.sh ssh $(STEPS)
+
 vm-arm64: images kubectl vm-packages ## the steps of vm on an emulated arm64 machine, from the .deb
 	$(call install,qemu-system-arm ipxe-qemu kmod cpio xz-utils)
 	$(MAKE) dist ARCHES=arm64

@@ -6,6 +6,7 @@
 #   run.sh 3 [STEP...]   three machines that are server and agent both: the steps of three.sh
 #   run.sh install [STEP...]   one machine, and the packages of make dist: the steps of install.sh
 #   run.sh upgrade [STEP...]   three machines with the last release: the steps of upgrade.sh
+#   run.sh ssh [STEP...]   three machines that get Holt from holt install --ssh: the steps of ssh.sh
 #   run.sh drivers [STEP...]   two machines with an NFS server and a log collector: the steps of drivers.sh
 #   run.sh volumes [STEP...]   two or three agents with disk images and DRBD: the steps of volumes.sh
 #   run.sh conformance [STEP...]   one machine, and some of Kubernetes' own tests: the steps of conformance.sh
@@ -20,7 +21,7 @@ case ${1:-} in
 1) scenario=one ;;
 arm64) scenario=arm64 arch=arm64 packages=nftables,e2fsprogs ;;
 3) scenario=three ;;
-install | upgrade | quickstart | conformance) scenario=$1 ;;
+install | ssh | upgrade | quickstart | conformance) scenario=$1 ;;
 drivers) scenario=drivers packages=nfs-kernel-server,rsyslog ;;
 volumes) scenario=volumes packages=drbd-utils,e2fsprogs,xfsprogs,fio,nftables,dmsetup ;;
 *) echo 'make vm: MACHINES is 1 or 3' >&2; exit 2 ;;
