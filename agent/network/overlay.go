@@ -23,6 +23,7 @@ const (
 	// The outer IP header, UDP, VXLAN and the inner Ethernet header.
 	overheadIPv4 = 50
 	overheadIPv6 = 70
+	minMTUIPv4   = 576  // RFC 791
 	minMTUIPv6   = 1280 // RFC 8200
 )
 

@@ -125,7 +125,7 @@ func (n *Network) pathsToCheck() (paths []checkedPath) {
 			if s.owner.IsDown || s.owner.MTU == 0 || s.local.nodeIP != n.cfg.NodeIPs[0] {
 				continue
 			}
-			c := checkedPath{subnet: s, way: way, mtu: min(ownMTU, s.owner.MTU, cmp.Or(s.peer.MTU, usualMTU), usualMTU)}
+			c := checkedPath{subnet: s, way: way, mtu: min(s.pathMTU(ownMTU), usualMTU)}
 			c.minPayload = n.node.minLinkMTU()
 			c.lacksRelay = n.peering.encryption.needsRelay(s.peer)
 			switch way {

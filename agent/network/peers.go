@@ -309,9 +309,11 @@ func (pg *peering) setRoutes(rs routes, byPath map[path][]remoteSubnet, pending 
 		})
 	}
 	encrypted, encryptionErr := pg.encryption.routes(byPath[encryptedPath], pending, pg.isBehindRouter)
-	changed, err = rs.reconcile(removable, append(wanted, encrypted...))
+	wanted = append(wanted, encrypted...)
+	mtuErr := pg.limitToPeers(wanted, byPath)
+	changed, err = rs.reconcile(removable, wanted)
 	if len(byPath[overlayPath]) == 0 && !keepOverlay {
 		overlayErr = pg.overlay.remove()
 	}
-	return changed, errors.Join(overlayErr, encryptionErr, err)
+	return changed, errors.Join(overlayErr, encryptionErr, mtuErr, err)
 }
