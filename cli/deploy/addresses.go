@@ -91,7 +91,8 @@ func (r *run) observeAddress(ctx context.Context, u object) (observation, error)
 	}
 	hasAddress := len(loadBalancerAddresses(live)) > 0
 	if is(live, serviceKind) { // a published port need not be in use
-		o.ready = hasAddress
+		isUnanswered := slices.ContainsFunc(o.why.Findings, func(f whyapi.Finding) bool { return f.Problem == problem.NoPublishedBackend })
+		o.ready = hasAddress && !isUnanswered
 	} else {
 		o.ready = diagnosed && !o.faulty && (hasAddress || !is(live, ingressKind))
 	}

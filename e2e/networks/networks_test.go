@@ -93,6 +93,26 @@ func TestAVolumeAtHomeIsBackedUpAndRestored(t *testing.T) {
 	}
 }
 
+func TestADeployFailsIfItsLoadBalancerCannotReachTheHome(t *testing.T) {
+	begin(t)
+	vps := rent(t, "vps")
+	vps.startServer(t)
+	atHome(t, "home").startAgent(t, vps.joinFlags("agent", vps.ip)...)
+	vps.awaitNodes(t, 2)
+
+	const manifests = `{apiVersion: v1, kind: Pod, metadata: {name: web, labels: {app: web}},
+  spec: {nodeName: home, containers: [{name: web, image: "holt.local/whoami:1"}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: web},
+  spec: {type: LoadBalancer, externalTrafficPolicy: Local, selector: {app: web}, ports: [{port: 8080}]}}`
+	dir := t.TempDir()
+	testkit.Must(t, os.WriteFile(dir+"/web.yaml", []byte(manifests), 0o600))
+	out, err := vps.run(vps.programs.Holt, "deploy", dir, "--name=shop", "--yes", "--patience=5s")
+	if err == nil || !strings.Contains(out, "may not be reachable through service/web") {
+		t.Errorf("the deploy ends with %v:\n%s", err, out)
+	}
+}
+
 func TestTwoHomes(t *testing.T) {
 	begin(t)
 	vps := rent(t, "vps")

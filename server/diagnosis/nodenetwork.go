@@ -25,7 +25,7 @@ import (
 var (
 	allowWireGuard = fmt.Sprintf("allow UDP port %d between these machines, in their firewalls, at the provider and in any home router", ports.WireGuard)
 	pathAdvice     = map[nodenet.Fault]string{
-		nodenet.SmallPathMTU:     "set --mtu to a size that works on the agents of both nodes, or let the network between them carry larger packets",
+		nodenet.SmallPathMTU:     "set --mtu to a size that works on the agent of either node, or let the network between them carry larger packets",
 		nodenet.WireGuardBlocked: allowWireGuard + "; behind 1:1 NAT, check --node-external-ip",
 		nodenet.OverlayBlocked: fmt.Sprintf("allow UDP port %d between these machines, and ICMP echo from the pod range; "+
 			"if there is NAT between them, start the agent behind it with --outside always", ports.VXLAN),
@@ -115,10 +115,13 @@ func (v visit) unpublishedBackends(s *corev1.Service) {
 		unlisted = node.Name
 	}
 	if unlisted != "" {
-		v.fail(fmt.Sprintf("does not answer at its addresses, because its externalTrafficPolicy is Local, and it has pods only on nodes such as %s, "+
-			"which are behind NAT or excluded from load balancers", unlisted),
-			"let other nodes forward to its pods, or run a pod on a node with a published address",
-			v.kubectl("patch")+` --patch '{"spec":{"externalTrafficPolicy":"Cluster"}}'`)
+		v.addFinding(whyapi.Finding{
+			Severity: whyapi.Error, Problem: problem.NoPublishedBackend,
+			Cause: fmt.Sprintf("does not answer at its addresses, because its externalTrafficPolicy is Local, and it has pods only on nodes "+
+				"such as %s, which are behind NAT or excluded from load balancers", unlisted),
+			Next:    "let other nodes forward to its pods, or run a pod on a node with a published address",
+			Command: v.kubectl("patch") + ` --patch '{"spec":{"externalTrafficPolicy":"Cluster"}}'`,
+		})
 	}
 }
 

@@ -68,7 +68,11 @@ func describeAddress(s *corev1.Service) string {
 	if len(s.Status.LoadBalancer.Ingress) == 0 || len(s.Spec.Ports) == 0 {
 		return ""
 	}
-	return "it would listen on " + net.JoinHostPort(s.Status.LoadBalancer.Ingress[0].IP, fmt.Sprint(s.Spec.Ports[0].Port))
+	text := "it would listen on " + net.JoinHostPort(s.Status.LoadBalancer.Ingress[0].IP, fmt.Sprint(s.Spec.Ports[0].Port))
+	if others := len(s.Status.LoadBalancer.Ingress) - 1; others > 0 {
+		text += fmt.Sprintf(" and %d more", others)
+	}
+	return text
 }
 
 func (v visit) addConflict(planned *planapi.Object, message string, rival problem.Rival) {

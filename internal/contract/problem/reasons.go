@@ -55,6 +55,8 @@ const (
 const (
 	// PodNetworkBroken means that a ready pod runs on a node that cannot exchange pod traffic with some other node.
 	PodNetworkBroken Reason = "PodNetworkBroken"
+	// NoPublishedBackend means that a load balancer forwards only to local pods, and has none on the nodes whose addresses it lists.
+	NoPublishedBackend Reason = "NoPublishedBackend"
 )
 
 // Allocating devices.
