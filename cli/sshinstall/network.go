@@ -119,6 +119,9 @@ func (r *run) tryAddress(address netip.Addr, allDirect bool) error {
 			reached = first.public
 			source, err = m.reach(first, reached)
 		}
+		if err != nil && m.isServer() {
+			return fmt.Errorf("it would be a server, but %w", err)
+		}
 		if err != nil {
 			return err
 		}
