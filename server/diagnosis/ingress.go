@@ -122,7 +122,10 @@ func (v visit) backend(key routing.EndpointsKey, ofHolt bool) {
 		}
 		v.fail("has no TCP port "+key.Port, next, "")
 	case s.Spec.Type != corev1.ServiceTypeExternalName:
-		v.withTraffic(s, v.trafficTo(s, v.root), func(v visit) { v.endpoints(s, &port, ofHolt) })
+		v.withTraffic(s, v.trafficTo(s, v.root), func(v visit) {
+			v.pathsToPods(s, ofHolt)
+			v.endpoints(s, &port, ofHolt)
+		})
 	case ofHolt && strings.Contains(s.Spec.ExternalName+".", ".svc."):
 		v.fail("is an ExternalName that points inside the cluster", "move the Ingress or route to the namespace that the ExternalName points to", "")
 	default:

@@ -53,6 +53,12 @@ func (v visit) networkCondition(c corev1.NodeCondition) {
 	}
 }
 
+// pathsToPods examines the network between the nodes and the ready pods of a Service.
+func (v visit) pathsToPods(s *corev1.Service, forSite bool) {
+	v.brokenPaths(s)
+	v.hostNetworkBehindNAT(s, forSite)
+}
+
 // brokenPaths warns if a ready pod of a Service runs on a node whose pod network is broken. A survey lists that for the node.
 func (v visit) brokenPaths(s *corev1.Service) {
 	if v.Survey {
@@ -125,19 +131,38 @@ func (v visit) unpublishedBackends(s *corev1.Service) {
 	}
 }
 
-// hostNetworkBehindNAT warns of an endpoint that has the private address of an outside node.
-func (v visit) hostNetworkBehindNAT(s *corev1.Service) {
+// hostNetworkBehindNAT reports an endpoint that has the private address of an outside node. That is only a warning for a Service
+// whose clients may all be on that node.
+func (v visit) hostNetworkBehindNAT(s *corev1.Service, forSite bool) {
 	staysOnTheNode := ptr.Deref(s.Spec.InternalTrafficPolicy, "") == corev1.ServiceInternalTrafficPolicyLocal
-	if !serviceproxy.HasClusterIP(s) || staysOnTheNode {
+	if !forSite && (!serviceproxy.HasClusterIP(s) || staysOnTheNode) {
 		return
 	}
+	var behindNAT string
+	harm := whyapi.Down
 	for address, node := range v.readyEndpoints(s) {
 		if nodenet.IsOutside(node) && !dualstack.IsPublic(address) && slices.Contains(dualstack.NodeAddrs(node), address) {
-			v.warn(fmt.Sprintf("has a pod with hostNetwork on node %s, which is behind NAT, so requests through other nodes fail", node.Name),
-				"turn hostNetwork off, or run the pod on another node", v.kubectl("describe"))
-			return
+			behindNAT = node.Name
+		} else {
+			harm = whyapi.Degraded
 		}
 	}
+	if behindNAT == "" {
+		return
+	}
+	f := whyapi.Finding{
+		Severity: whyapi.Warning,
+		Cause:    fmt.Sprintf("has a pod with hostNetwork on node %s, which is behind NAT, so requests through other nodes fail", behindNAT),
+		Next:     "turn hostNetwork off, or run the pod on another node",
+		Command:  v.kubectl("describe"),
+	}
+	balancesOverNodes := s.Spec.Type == corev1.ServiceTypeLoadBalancer && !kinds.HealthChecked(&s.Spec)
+	if forSite || balancesOverNodes {
+		f.Severity = whyapi.Error
+		f.Harm = harm
+		f.Problem = problem.NoPublishedBackend
+	}
+	v.addFinding(f)
 }
 
 // unannouncedAddresses warns of a load balancer's address that lies in no node's network, so that nobody hears its announcements.

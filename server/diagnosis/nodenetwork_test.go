@@ -12,8 +12,12 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	siteingress "github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/diagnosis"
 )
 
@@ -58,8 +62,19 @@ func serviceAtHome(t *testing.T, address string, change func(*corev1.Service)) *
 }
 
 func TestAHostNetworkPodBehindNATIsReported(t *testing.T) {
+	const cause = "has a pod with hostNetwork on node home"
 	c := serviceAtHome(t, "192.168.1.10", func(*corev1.Service) {})
-	findingWith(t, c, nil, "services", "has a pod with hostNetwork on node home")
+	if f := findingWith(t, c, nil, "services", cause); f.Severity != whyapi.Warning {
+		t.Errorf("a Service that the pods at home can still use: %+v", f)
+	}
+	c.Create(ingress.NewClass(true), ingresstest.New("mine", "Prefix h.example/ mine"))
+	if f := findingWith(t, c, nil, siteingress.Resource, cause); f.Level() != whyapi.Down {
+		t.Errorf("an Ingress: %+v", f)
+	}
+	c = serviceAtHome(t, "192.168.1.10", func(svc *corev1.Service) { svc.Spec.Type = corev1.ServiceTypeLoadBalancer })
+	if f := findingWith(t, c, nil, "services", cause); f.Level() != whyapi.Down || f.Problem != problem.NoPublishedBackend {
+		t.Errorf("a load balancer: %+v", f)
+	}
 }
 
 func TestALocalLoadBalancerWithPodsOnlyBehindNATIsAnError(t *testing.T) {

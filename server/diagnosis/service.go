@@ -68,8 +68,7 @@ func (v visit) service(s *corev1.Service) {
 }
 
 func (v visit) servicePorts(s *corev1.Service, forSite bool) {
-	v.brokenPaths(s)
-	v.hostNetworkBehindNAT(s)
+	v.pathsToPods(s, forSite)
 	for i, port := range s.Spec.Ports {
 		if i == whyapi.MaxEntries {
 			v.unchecked("a Service's remaining ports (only the first %d are checked)", whyapi.MaxEntries)
