@@ -28,6 +28,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/podlogs"
 	"github.com/holt-project/holt/internal/holtapi/logsapi"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/monitoring/history/logs"
@@ -103,10 +104,13 @@ func (c *cluster) Authorize(_ context.Context, a auth.Attributes) (bool, string)
 
 func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 	n.requests.Add(1)
-	select {
-	case <-time.After(time.Duration(n.delay.Load())):
-	case <-r.Context().Done():
-		return nil, r.Context().Err()
+	// In virtual time, timers that have already expired run on their own goroutines but share one context of the race detector,
+	// which can crash it. So a request without a delay gets no timer.
+	if delay := time.Duration(n.delay.Load()); delay > 0 {
+		sleep.For(r.Context(), delay)
+	}
+	if err := r.Context().Err(); err != nil {
+		return nil, err
 	}
 	cfg := streams.Config{LogDir: n.paths.PodLogs(), Allow: func(*http.Request) bool { return true }}
 	w := httptest.NewRecorder()
