@@ -30,7 +30,7 @@ const closeTimeout = 5 * time.Second
 // The script has no single quotes, backslashes, exclamation marks or newlines, so that any login shell passes it on unchanged.
 const bootstrap = `set -e; echo; echo holt-machine $(uname -s) $(uname -m); read -r sum size; ` +
 	`prefix="${TMPDIR:-/var/lib}/holt-install"; read -r boot </proc/sys/kernel/random/boot_id; ` +
-	`for old in "$prefix".*; do case $old in *.$boot.*) ;; *) rm -rf "$old" ;; esac; done; ` +
+	`for old in "$prefix".????????-????-????-????-????????????.??????; do case $old in *.$boot.*) ;; *) rm -rf "$old" ;; esac; done; ` +
 	`matches() { [ "$(sha256sum "$1" 2>/dev/null)" = "$sum  $1" ]; }; ` +
 	`for holt in /usr/bin/holt /usr/local/bin/holt; do ` +
 	`if matches $holt; then echo holt-binary present; exec $holt install session; fi; done; ` +

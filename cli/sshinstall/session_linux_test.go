@@ -101,12 +101,17 @@ func TestACopyFromBeforeAPowerCutIsRemoved(t *testing.T) {
 		"ssh": `[ "$1" != -G ] || exit 0; while [ "$1" != -- ]; do shift; done; TMPDIR=` + tempDir + ` exec sh -c "$3"`,
 		"id":  "echo 0",
 	})
-	stale := filepath.Join(tempDir, "holt-install.earlier-boot.abcdef")
+	stale := filepath.Join(tempDir, "holt-install.00000000-0000-0000-0000-000000000000.abcdef")
+	unrelated := filepath.Join(tempDir, "holt-install.log")
+	testkit.Must(t, os.WriteFile(unrelated, nil, 0o600))
 	testkit.Must(t, os.Mkdir(stale, 0o700))
 	for range 2 { // the second session must leave the copy of the first alone
 		s, err := connect(t.Context(), "a", standIn(t), io.Discard)
 		testkit.Must(t, err)
 		defer s.close()
+	}
+	if err := os.Remove(unrelated); err != nil {
+		t.Errorf("a file of the user is gone: %v", err)
 	}
 	if left, _ := filepath.Glob(tempDir + "/*"); len(left) != 2 || slices.Contains(left, stale) {
 		t.Errorf("with two sessions, these directories exist: %q", left)
