@@ -111,7 +111,7 @@ func socketPorts(c *checker) (open []openPort) {
 func proxyPorts(c *checker) (open []openPort) {
 	proxied, err := network.ProxiedPorts()
 	if err != nil {
-		c.add(OK, fmt.Sprintf("the ports of Services and pods are not listed: %v", err), "run holt check as root")
+		c.add(OK, fmt.Sprintf("the ports of Services and pods are not listed: %v", err), "to see them, run: nft list table inet holt")
 	}
 	protocols := map[uint8]string{unix.IPPROTO_TCP: "tcp", unix.IPPROTO_UDP: "udp", unix.IPPROTO_SCTP: "sctp"}
 	for _, p := range proxied {
