@@ -136,10 +136,7 @@ func TestAlertsOfOneServer(t *testing.T) {
 	in := newInbox(t)
 	c := config(t, "s1")
 	c.SpeedUpAlerts(4 * alertsSpeedup) // this test waits for retries
-	logFile, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	allSucceed(t, err)
-	t.Cleanup(func() { logFile.Close() })
-	c.Log = slog.New(slog.NewTextHandler(logFile, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	readLog := captureLog(t, &c, slog.LevelDebug)
 	c.AuditLog.Path = filepath.Join(t.TempDir(), "audit.log")
 	c.AuditPolicyFile = filepath.Join(t.TempDir(), "policy.yaml")
 	allSucceed(t, os.WriteFile(c.AuditPolicyFile, []byte("{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: RequestResponse}]}"), 0o600))
@@ -201,11 +198,9 @@ func TestAlertsOfOneServer(t *testing.T) {
 		t.Error("holt status still lists a removed receiver")
 	}
 	stop()
-	for _, file := range []string{logFile.Name(), c.AuditLog.Path} {
-		content, err := os.ReadFile(file)
-		allSucceed(t, err)
-		shown += string(content)
-	}
+	auditLog, err := os.ReadFile(c.AuditLog.Path)
+	allSucceed(t, err)
+	shown += readLog() + string(auditLog)
 	if strings.Contains(shown, urlSecret) || strings.Contains(shown, `"data":{"json"`) || len(holders(t, c, urlSecret)) > 0 {
 		t.Error("a URL is in a response, in a log or on the disk")
 	}
@@ -252,9 +247,10 @@ func checkAlertMistakes(t *testing.T, admin apiCaller, in *inbox) {
 }
 
 // alertingCluster starts three servers, with the receiver "plain" and a heartbeat. It returns the leader first.
-func alertingCluster(t *testing.T, in *inbox) (ordered []server.Config, stops map[string]func()) {
+func alertingCluster(t *testing.T, in *inbox) (ordered []server.Config, stops map[string]func(), readLog map[string]func() string) {
 	t.Helper()
 	stops = map[string]func(){}
+	readLog = map[string]func() string{}
 	var all []server.Config
 	for i := range 3 {
 		c := config(t, "s1")
@@ -262,6 +258,7 @@ func alertingCluster(t *testing.T, in *inbox) (ordered []server.Config, stops ma
 			c = joining(t, all[0], fmt.Sprint("s", i+1))
 		}
 		c.SpeedUpAlerts(alertsSpeedup)
+		readLog[c.Name] = captureLog(t, &c, slog.LevelInfo)
 		stops[c.Name] = run(t, c)
 		all = append(all, c)
 	}
@@ -278,13 +275,13 @@ func alertingCluster(t *testing.T, in *inbox) (ordered []server.Config, stops ma
 	follower := adminOf(t, ordered[2])
 	postAlerts(t, follower, alertsapi.PathAdd, alertsapi.Add{Name: "plain", URL: in.urlOf("plain")})
 	postAlerts(t, follower, alertsapi.PathHeartbeat, alertsapi.SetHeartbeat{URL: in.urlOf("heartbeat")})
-	return ordered, stops
+	return ordered, stops, readLog
 }
 
 func TestAlertsSurviveAChangeOfLeader(t *testing.T) {
 	t.Parallel()
 	in := newInbox(t)
-	all, stops := alertingCluster(t, in)
+	all, stops, _ := alertingCluster(t, in)
 	follower := adminOf(t, all[1])
 	postAlerts(t, follower, alertsapi.PathAdd, alertsapi.Add{Name: "dead", URL: in.urlOf("dead")})
 	postAlerts(t, follower, alertsapi.PathAdd, alertsapi.Add{Name: "apps", URL: in.urlOf("apps"), Namespaces: []string{"default"}})
@@ -325,7 +322,7 @@ func TestALostQuorumIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	const quorum = "cluster/quorum"
 	in := newInbox(t)
-	all, stops := alertingCluster(t, in)
+	all, stops, readLog := alertingCluster(t, in)
 	// Two more servers make it possible for two to survive without a quorum.
 	for _, name := range []string{"s4", "s5"} {
 		c := joining(t, all[0], name)
@@ -349,17 +346,11 @@ func TestALostQuorumIsReportedOnce(t *testing.T) {
 		_, err := os.Stat(filepath.Join(c.DataDir, "alerts-outage.json"))
 		return err == nil
 	}
-	// The errors of the API tell the length of the outage in seconds, and each second is several checks.
-	awaitChecks := func(c server.Config) {
-		answers := map[string]bool{}
-		eventually(t, func() bool {
-			if _, answer := adminOf(t, c).try(t, "GET", "/api/v1/namespaces", ""); strings.Contains(answer, "has had no leader") {
-				answers[answer] = true
-			}
-			return len(answers) >= 2
-		})
+	// A takeover repeats the message unless the other survivor has heard of it, which happens only at its next check.
+	hasHeard := func(c server.Config) bool {
+		return strings.Contains(readLog[c.Name](), "another server has reported the lost quorum")
 	}
-	awaitChecks(all[1])
+	eventually(t, func() bool { return hasHeard(all[0]) || hasHeard(all[1]) })
 	eventually(t, func() bool { return hasReported(all[0]) || hasReported(all[1]) })
 	if in.count("heartbeat") != heartbeats || hasReported(all[0]) == hasReported(all[1]) {
 		t.Errorf("there were %d heartbeats without a quorum, or both survivors have reported it", in.count("heartbeat")-heartbeats)

@@ -31,18 +31,27 @@ func recordedCluster(t *testing.T, c server.Config) string {
 	return record.Cluster
 }
 
-// logOfOneStart runs the server until it is ready, and returns its log.
-func logOfOneStart(t *testing.T, c server.Config) string {
+// captureLog makes the server log to a file. The returned function reads what it has logged so far.
+func captureLog(t *testing.T, c *server.Config, level slog.Level) (read func() string) {
 	t.Helper()
 	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	testkit.Must(t, err)
-	defer file.Close()
-	c.Log = slog.New(slog.NewTextHandler(file, nil))
+	t.Cleanup(func() { file.Close() })
+	c.Log = slog.New(slog.NewTextHandler(file, &slog.HandlerOptions{Level: level}))
+	return func() string {
+		log, err := os.ReadFile(file.Name())
+		testkit.Must(t, err)
+		return string(log)
+	}
+}
+
+// logOfOneStart runs the server until it is ready, and returns its log.
+func logOfOneStart(t *testing.T, c server.Config) string {
+	t.Helper()
+	readLog := captureLog(t, &c, slog.LevelInfo)
 	stop := run(t, c)
 	stop()
-	log, err := os.ReadFile(file.Name())
-	testkit.Must(t, err)
-	return string(log)
+	return readLog()
 }
 
 // expectNoNewCluster checks that the server fails with these texts, and writes nothing into its empty data directory.

@@ -162,6 +162,9 @@ func (s *Service) noteReportsOf(others []standing) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, other := range others {
+		if len(s.reportedByOthers) == 0 && len(other.Reported) > 0 {
+			s.cfg.Log.Info("another server has reported the lost quorum", "server", other.Name)
+		}
 		maps.Copy(s.reportedByOthers, other.Reported)
 	}
 }
