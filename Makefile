@@ -66,6 +66,16 @@ define install
 	fi
 endef
 
+# $(call unpack,PACKAGES,DIRECTORY): extracts Debian's packages without installing them, which would start their daemons.
+define unpack
+	@echo "unpacking $(1) into $(2)"; \
+	work=$$(mktemp -d); trap 'rm -r "$$work"' EXIT; \
+	download() { (cd "$$work" && apt-get -qq -o APT::Sandbox::User="$$(id -un)" download $(1)); }; \
+	download || { apt-get update -qq; download; }; \
+	for package in "$$work"/*.deb; do dpkg-deb --extract "$$package" "$$work/root"; done; \
+	mkdir -p $(dir $(2)); rm -rf $(2); mv "$$work/root" $(2)
+endef
+
 build-packages:
 	$(call install,$(BUILD_PACKAGES))
 

@@ -88,25 +88,18 @@ e2e-devices: build images kubectl devices test-packages ## Kubernetes' sample de
 alerts: prometheus ## the shipped alert rules, checked and tested by promtool
 	cd packaging/monitoring && $(CURDIR)/bin/promtool check rules alerts.yaml && $(CURDIR)/bin/promtool test rules alerts_test.yaml
 
-# The package is only unpacked, because installing it would open this machine to logins.
 bin/openssh:
 	$(call install,openssh-client libwrap0)
-	work=$$(mktemp -d); trap 'rm -r $$work' EXIT; chmod 777 $$work; \
-	download() { (cd $$work && apt-get download -qq openssh-server); }; \
-	download || { apt-get update -qq; download; }; \
-	dpkg-deb --extract $$work/*.deb $$work/root; \
-	mkdir -p bin; mv $$work/root $@
+	$(call unpack,openssh-server,$@)
 
-# The package is only unpacked, because installing it starts a daemon. Newer releases have promtool in a package of its own.
-prometheus:
-	@[ ! -x bin/prometheus ] || [ ! -x bin/promtool ] || exit 0; \
-	command -v apt-get >/dev/null || { echo 'make: copy prometheus and promtool into bin/' >&2; exit 1; }; \
-	echo 'unpacking prometheus into bin/'; \
-	work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; cd "$$work"; \
-	download() { apt-get -qq -o APT::Sandbox::User="$$(id -un)" download prometheus $$(apt-cache pkgnames promtool); }; \
-	download || { apt-get update -qq; download; }; \
-	for package in *.deb; do dpkg-deb -x "$$package" .; done; \
-	install -D -t $(CURDIR)/bin usr/bin/prometheus usr/bin/promtool
+prometheus: bin/prometheus
+
+# This also provides bin/promtool, which newer releases of Debian have in a package of its own.
+bin/prometheus:
+	@command -v apt-get >/dev/null || { echo 'make: copy prometheus and promtool into bin/' >&2; exit 1; }
+	$(call unpack,prometheus $$(apt-cache pkgnames promtool),$@-package)
+	mv $@-package/usr/bin/promtool $@-package/usr/bin/prometheus bin/
+	rm -r $@-package
 
 MINIO         ?= $(shell command -v minio)
 MINIO_VERSION := 2025.01.20.14.49.07

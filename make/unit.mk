@@ -76,13 +76,8 @@ lint-shim:
 lint-scripts:
 	shellcheck --external-sources --source-path=SCRIPTDIR $(SCRIPTS)
 
-# The packages are only unpacked, because their installation would start a server.
 bin/nginx:
-	dir=$$(mktemp -d); trap 'rm -r $$dir' EXIT; chmod 777 $$dir; \
-	download() { (cd $$dir && apt-get download -qq nginx libnginx-mod-http-headers-more-filter); }; \
-	download || { apt-get update -qq; download; }; \
-	for package in $$dir/*.deb; do dpkg-deb --extract $$package $$dir/root; done; \
-	mkdir -p bin; mv $$dir/root $@
+	$(call unpack,nginx libnginx-mod-http-headers-more-filter,$@)
 
 # The slow tests that call testkit.WithoutRace, as a pattern for -run and their packages. make test runs the quick ones.
 SLOW_WITHOUT_RACE = $$(grep -rlF --include='*_test.go' 'testkit.WithoutRace(' . | sort | xargs awk ' \
