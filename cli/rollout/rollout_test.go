@@ -25,7 +25,7 @@ import (
 
 // cluster has the servers a, b and c, and the nodes x, y and z. Its strings name the member with that property.
 type cluster struct {
-	leader, down, released, full, broken, failsLater string
+	leader, down, unreachable, released, full, broken, failsLater string
 	// signature must be in each request that stages or runs a binary.
 	signature string
 
@@ -64,6 +64,8 @@ func (c *cluster) Do(_ context.Context, r client.Request, out any) error {
 		c.steps = c.steps + ">"
 	case name == c.released:
 		return &apierrors.StatusError{ErrStatus: metav1.Status{Code: http.StatusNotImplemented}}
+	case name == c.unreachable:
+		return &apierrors.StatusError{ErrStatus: metav1.Status{Code: http.StatusBadGateway}}
 	case name == c.full && r.Method == http.MethodPut:
 		return apierrors.NewBadRequest("make room")
 	case (r.Method == http.MethodPut || r.Method == http.MethodPost) && query.Get("signature") != c.signature:
@@ -124,6 +126,7 @@ func TestOrderAndRefusals(t *testing.T) {
 			c.down = "y"
 			o.SkipNodes = []string{"y"}
 		}, "bc>axz", "done"},
+		{func(c *cluster, _ *Options) { c.unreachable = "y" }, "", "behind NAT, add --skip-node y"},
 		{func(c *cluster, _ *Options) { c.released = "y" }, "", "node y cannot be upgraded remotely"},
 		{func(c *cluster, _ *Options) { c.full = "z" }, "", "node z: make room"},
 		{func(c *cluster, _ *Options) { c.broken = "b" }, "b", "server b rolled back to v1, because it crashed"},

@@ -52,6 +52,9 @@ func (r *rollout) refresh(ctx context.Context, m *member) error {
 		return permanent{fmt.Errorf("%s cannot be upgraded remotely, which release v0.1.0 does not support: run install.sh on its machine", m)}
 	case statusCode(err) == http.StatusNotFound:
 		return permanent{fmt.Errorf("%s cannot be upgraded remotely while a server runs release v0.1.0: run install.sh on each machine in turn", m)}
+	case statusCode(err) == http.StatusBadGateway && m.role == roleNode:
+		return fmt.Errorf("%s: %w; if the servers cannot reach it, as with an older agent behind NAT, add --skip-node %s and upgrade it by hand",
+			m, err, m.name)
 	case err != nil:
 		return fmt.Errorf("%s: %w", m, err)
 	case s.Trial:
