@@ -43,7 +43,8 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 	podNet, err := network.Setup(t.ctx, network.Config{Node: cfg.Name, NodeIPs: self.ips, PodCIDRs: r.subnets,
 		ClusterCIDRs: r.podRanges, ServiceCIDRs: granted.ServiceCIDRs(), StateDir: cfg.data("network"), Overlay: cfg.Overlay,
 		Inherit: handover != nil, WireGuardKey: r.wireGuardKey, WireGuardOnDemand: !cfg.WireGuard, PublicEndpoint: r.publicEndpoint,
-		Outside: self.outside, MTU: cfg.MTU, PathsChanged: cluster.wake.nodeStatus.raise, AddressesChanged: cluster.wake.hostPorts.raise, Warn: cluster.warn,
+		Outside: self.outside, MTU: cfg.MTU, PathsChanged: raise(cluster.wake.nodeStatus, cluster.wake.peers),
+		AddressesChanged: cluster.wake.hostPorts.raise, Warn: cluster.warn,
 	}, cfg.Log)
 	if err != nil {
 		return nil, err

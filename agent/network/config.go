@@ -57,7 +57,8 @@ type Config struct {
 	// Outside is set for an outside node. PublicEndpoint is where outside nodes reach this node's WireGuard, if they can.
 	Outside        bool
 	PublicEndpoint netip.AddrPort
-	// PathsChanged is called when the result of PathProblems may have changed. It must not block, and may be nil.
+	// PathsChanged is called when the result of PathProblems may have changed. The caller should then repeat SetPeers, which may
+	// choose another relay. It must not block, and may be nil.
 	PathsChanged func()
 	// AddressesChanged is called when the result of Addresses may have changed. It must not block, and may be nil.
 	AddressesChanged func()

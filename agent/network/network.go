@@ -28,7 +28,7 @@ type Network struct {
 	podRanges     atomic.Pointer[dualstack.Prefixes]
 	serviceRanges atomic.Pointer[dualstack.Prefixes]
 	failure       atomic.Pointer[error]
-	pathProblems  atomic.Pointer[PathProblems]
+	pathReport    atomic.Pointer[pathReport]
 
 	mu         sync.Mutex // one change of links and routes at a time; guards what follows
 	leases     []*leases  // in the order of the families
@@ -128,7 +128,7 @@ func newNetwork(cfg Config, node *node, log *slog.Logger) *Network {
 		n.firewalls = append(n.firewalls, newFirewalls(s, cfg.Warn, log))
 		n.peering.probers[familyOf(s.nodeIP)] = &prober{peers: map[netip.Addr]*probeState{}}
 	}
-	n.pathProblems.Store(&PathProblems{})
+	n.pathReport.Store(&pathReport{})
 	n.podRanges.Store(&cfg.ClusterCIDRs)
 	n.serviceRanges.Store(&cfg.ServiceCIDRs)
 	n.KeepTable(tableName, n.filter.ensure)

@@ -40,9 +40,16 @@ type PathProblems struct {
 	Unencrypted string
 }
 
+// pathReport is the result of the last check.
+type pathReport struct {
+	problems PathProblems
+	// silent lists the nodes that have answered no probe at all for maxFailedChecks.
+	silent []string
+}
+
 // PathProblems returns the result of the last check.
 func (n *Network) PathProblems() PathProblems {
-	problems := *n.pathProblems.Load()
+	problems := n.pathReport.Load().problems
 	if node := n.peering.changeover.awaitedPeer(); node != "" {
 		problems.Unencrypted = fmt.Sprintf("pod traffic to node %s is not encrypted yet, because no WireGuard handshake has succeeded", node)
 	}
@@ -87,22 +94,10 @@ func (n *Network) checkPaths(ctx context.Context) {
 			n.log.Debug("cannot check the paths to other nodes", "error", err)
 			continue
 		}
-		var problems PathProblems
-		earlier := failures
-		failures = map[string]int{}
-		for _, c := range paths {
-			fault, message := c.judge(answered)
-			if fault == "" {
-				continue
-			}
-			name := c.subnet.owner.Node
-			failures[name] = earlier[name] + 1
-			if failures[name] >= maxFailedChecks && problems.Fault == "" {
-				problems.Fault = fault
-				problems.Unreachable = message
-			}
-		}
-		if before := n.pathProblems.Swap(&problems); *before != problems {
+		var report pathReport
+		report, failures = summarize(paths, answered, failures)
+		before := n.pathReport.Swap(&report)
+		if before.problems != report.problems || !slices.Equal(before.silent, report.silent) {
 			n.cfg.PathsChanged()
 		}
 		delay = checkInterval
@@ -112,7 +107,31 @@ func (n *Network) checkPaths(ctx context.Context) {
 	}
 }
 
-// pathsToCheck leaves out the peers that are down, and those with an older agent or none.
+// summarize judges one check. earlier and failures count the failed checks in a row of each node.
+func summarize(paths []checkedPath, answered map[ping]bool, earlier map[string]int) (report pathReport, failures map[string]int) {
+	failures = map[string]int{}
+	for _, c := range paths {
+		fault, message := c.judge(answered)
+		if fault == "" {
+			continue
+		}
+		name := c.subnet.owner.Node
+		failures[name] = earlier[name] + 1
+		if failures[name] < maxFailedChecks {
+			continue
+		}
+		if fault != nodenet.SmallPathMTU {
+			report.silent = append(report.silent, name)
+		}
+		if report.problems.Fault == "" {
+			report.problems = PathProblems{Fault: fault, Unreachable: message}
+		}
+	}
+	return report, failures
+}
+
+// pathsToCheck returns the paths to the peers that follow this node, and to those that could be its relay. It leaves out the peers
+// that are down, and those without an agent that answers probes.
 func (n *Network) pathsToCheck() (paths []checkedPath) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -122,7 +141,7 @@ func (n *Network) pathsToCheck() (paths []checkedPath) {
 	}
 	for way, subnets := range n.peering.byPath {
 		for _, s := range subnets {
-			if s.owner.IsDown || s.owner.MTU == 0 || s.local.nodeIP != n.cfg.NodeIPs[0] {
+			if s.owner.IsDown || !s.owner.answersProbes() || s.local.nodeIP != n.cfg.NodeIPs[0] {
 				continue
 			}
 			c := checkedPath{subnet: s, way: way, mtu: min(s.pathMTU(ownMTU), usualMTU)}
@@ -140,8 +159,18 @@ func (n *Network) pathsToCheck() (paths []checkedPath) {
 	slices.SortFunc(paths, func(a, b checkedPath) int { return cmp.Compare(a.subnet.owner.Node, b.subnet.owner.Node) })
 	next := max(0, slices.IndexFunc(paths, func(c checkedPath) bool { return c.subnet.owner.Node > n.cfg.Node }))
 	paths = slices.Concat(paths[next:], paths[:next])
-	return paths[:min(len(paths), checkedPeers)]
+	following := paths[:min(len(paths), checkedPeers)]
+	relays := slices.DeleteFunc(paths[len(following):], func(c checkedPath) bool {
+		return !slices.ContainsFunc(n.peering.relayCandidates, func(p Peer) bool { return p.Node == c.subnet.owner.Node })
+	})
+	return slices.Concat(following, relays)
 }
+
+// answersProbes is false for a virtual node, and for an agent of v0.1.0, which has no address in its pod subnet.
+func (p *Peer) answersProbes() bool { return p.Overlay != "" }
+
+// isOlder reports whether the peer's agent knows neither NAT nor --mtu.
+func (p *Peer) isOlder() bool { return p.MTU == 0 }
 
 // probePaths sends a small and a full-size probe on each path. Where only the small one is answered, it tries the sizes in between.
 func (n *Network) probePaths(ctx context.Context, paths []checkedPath) (answered map[ping]bool, err error) {
@@ -184,25 +213,37 @@ func (c checkedPath) judge(answered map[ping]bool) (nodenet.Fault, string) {
 	if c.subnet.peer != c.subnet.owner {
 		target += " through the relay " + c.subnet.peer.Node
 	}
-	unreachable := "cannot reach the pods on " + target
 	switch {
 	case answered[c.probe(c.mtu)]:
 		return "", ""
-	case answered[ping{c.address(), smallProbe}]:
-		usable := c.usableMTUs()
-		fits := slices.IndexFunc(usable, func(mtu int) bool { return answered[c.probe(mtu)] })
-		if fits < 0 {
-			return nodenet.SmallPathMTU, fmt.Sprintf("large packets to the pods on %s are lost, even with an MTU of %d", target, slices.Min(usable))
+	case !answered[ping{c.address(), smallProbe}]:
+		fault, cause := c.causeOfSilence()
+		message := "cannot reach the pods on " + target + ", because " + cause
+		if c.subnet.owner.isOlder() {
+			message += "; if that node is behind NAT, upgrade its agent"
 		}
-		return nodenet.SmallPathMTU, fmt.Sprintf("large packets to the pods on %s are lost, but an MTU of %d works", target, usable[fits])
-	case c.lacksRelay:
-		return nodenet.NoRelay, unreachable + ", because NAT is between the two, and no node that is ready has a public address to relay"
-	case c.way == encryptedPath:
-		return nodenet.WireGuardBlocked, unreachable + ", because no answer comes through WireGuard"
-	case c.way == overlayPath:
-		return nodenet.OverlayBlocked, unreachable + ", because no answer comes through VXLAN"
-	case c.way == directPath:
-		return nodenet.RouteBlocked, unreachable + ", because packets with pod addresses get no answer"
+		return fault, message
+	case c.subnet.owner.isOlder(): // it has not said which size it takes
+		return "", ""
 	}
-	return nodenet.NoRoute, unreachable + ", because there is no route to that node"
+	usable := c.usableMTUs()
+	fits := slices.IndexFunc(usable, func(mtu int) bool { return answered[c.probe(mtu)] })
+	if fits < 0 {
+		return nodenet.SmallPathMTU, fmt.Sprintf("large packets to the pods on %s are lost, even with an MTU of %d", target, slices.Min(usable))
+	}
+	return nodenet.SmallPathMTU, fmt.Sprintf("large packets to the pods on %s are lost, but an MTU of %d works", target, usable[fits])
+}
+
+func (c checkedPath) causeOfSilence() (nodenet.Fault, string) {
+	switch {
+	case c.lacksRelay:
+		return nodenet.NoRelay, "NAT is between the two, and no node that is ready has a public address to relay"
+	case c.way == encryptedPath:
+		return nodenet.WireGuardBlocked, "no answer comes through WireGuard"
+	case c.way == overlayPath:
+		return nodenet.OverlayBlocked, "no answer comes through VXLAN"
+	case c.way == directPath:
+		return nodenet.RouteBlocked, "packets with pod addresses get no answer"
+	}
+	return nodenet.NoRoute, "there is no route to that node"
 }

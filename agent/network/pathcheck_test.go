@@ -11,7 +11,7 @@ import (
 func TestTheSuggestedMTUIsOneThatWireGuardCanUse(t *testing.T) {
 	v4 := netip.MustParseAddr("198.51.100.1")
 	v6 := netip.MustParseAddr("2001:db8::1")
-	peer := &Peer{Node: "far"}
+	peer := &Peer{Node: "far", MTU: 1500}
 	for _, tc := range []struct {
 		ips     dualstack.Addrs
 		linkMTU int // with --mtu=1280

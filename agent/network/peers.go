@@ -65,7 +65,9 @@ func (n *Network) SetPeers(peers []Peer) error {
 	stacks := n.cfg.stacks()
 	pods := n.PodRanges()
 	encryption := n.peering.encryption
-	relay := chooseRelay(peers)
+	candidates := relayCandidates(peers)
+	relay := chooseRelay(candidates, n.pathReport.Load().silent)
+	usesRelay := false
 	for _, p := range peers {
 		if p.Node == n.cfg.Node {
 			continue
@@ -79,12 +81,17 @@ func (n *Network) SetPeers(peers []Peer) error {
 			taken[s.prefix] = p.Node
 			if relay != nil && encryption.needsRelay(&p) {
 				s = s.through(relay)
+				usesRelay = true
 			}
 			valid = append(valid, s)
 		}
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.peering.relayCandidates = nil
+	if usesRelay {
+		n.peering.relayCandidates = candidates
+	}
 	if n.peering.routes.have == nil || !reflect.DeepEqual(valid, n.peering.subnets) {
 		wasEncrypting := encryption.inUse.Load()
 		errs = append(errs, n.peering.set(valid))
@@ -142,6 +149,8 @@ type peering struct {
 	// byPath has the subnets as the last ensure has sorted them.
 	byPath     map[path][]remoteSubnet
 	changeover changeover
+	// relayCandidates is empty unless this node uses a relay.
+	relayCandidates []Peer
 
 	// These caches let one peer change without a route dump, and without lookups for all other peers. Run refreshes them
 	// when the kernel's state changes.

@@ -1,24 +1,44 @@
 package network
 
+import "slices"
+
 // Two nodes of which neither has a public endpoint cannot connect if one of them is an outside node. Both then route each other's
 // subnets as if those belonged to a third node, the relay, whose kernel forwards the packets like any others.
+
+// maxRelayCandidates bounds the nodes that a node checks because they could be its relay.
+const maxRelayCandidates = 3
 
 // needsRelay reports whether this node and a peer cannot connect.
 func (e *encryption) needsRelay(p *Peer) bool {
 	return e.isOutsidePair(p) && !e.cfg.PublicEndpoint.IsValid() && !p.publicEndpoint().IsValid()
 }
 
-// chooseRelay returns the first ready peer with a public endpoint, or nil. It prefers the node of a server, because the relay can read
-// the traffic, and any node can claim an endpoint. All nodes that need a relay choose the same one, because their peers are sorted,
+// relayCandidates returns the first ready peers with a public endpoint. The nodes of servers come first, because the relay can read
+// the traffic, and any node can claim an endpoint. All nodes that need a relay get the same list, because their peers are sorted,
 // and none of them is a candidate itself.
-func chooseRelay(peers []Peer) (relay *Peer) {
+func relayCandidates(peers []Peer) []Peer {
+	var servers, others []Peer
 	for _, p := range peers {
-		isBetter := relay == nil || p.HasServer && !relay.HasServer
-		if isBetter && p.Offer != "" && !p.IsDown && p.publicEndpoint().IsValid() {
-			relay = &p
+		switch {
+		case p.Offer == "" || p.IsDown || !p.publicEndpoint().IsValid():
+		case p.HasServer:
+			servers = append(servers, p)
+		default:
+			others = append(others, p)
 		}
 	}
-	return relay
+	all := slices.Concat(servers, others)
+	return all[:min(len(all), maxRelayCandidates)]
+}
+
+// chooseRelay returns the first candidate that is not silent, or else the first one, or nil. It needs no server, which may well be
+// the relay that has failed.
+func chooseRelay(candidates []Peer, silent []string) *Peer {
+	if len(candidates) == 0 {
+		return nil
+	}
+	answering := slices.IndexFunc(candidates, func(p Peer) bool { return !slices.Contains(silent, p.Node) })
+	return &candidates[max(answering, 0)]
 }
 
 // through returns the subnet as one of the relay's.

@@ -145,6 +145,27 @@ func TestTwoHomes(t *testing.T) {
 	vps.checkFullNodes(t, vps.deploy(t, 3))
 }
 
+func TestHomesChangeTheirRelayWithoutAServer(t *testing.T) {
+	begin(t)
+	vps := rent(t, "vps")
+	vps.startServer(t)
+	rent(t, "spare").startAgent(t, vps.joinFlags("agent", vps.ip)...)
+	home := atHome(t, "home1")
+	home.startAgent(t, vps.joinFlags("agent", vps.ip)...)
+	atHome(t, "home2").startAgent(t, vps.joinFlags("agent", vps.ip)...)
+	vps.deploy(t, 4)
+	remote := pod{ip: vps.kubectl(t, "get", "pods", "--field-selector=spec.nodeName=home2", "-o=jsonpath={..podIP}")}
+	connect := func() (string, error) {
+		_, err := home.connect(remote)
+		return "", err
+	}
+	await(t, "", connect)
+
+	vps.cutPower(t)
+	vps.site.drop(t, "ip version 4")
+	await(t, "", connect)
+}
+
 // TestFloatingIP has two machines on public addresses, and a third server that only votes.
 func TestFloatingIP(t *testing.T) {
 	begin(t)

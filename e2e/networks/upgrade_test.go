@@ -19,16 +19,31 @@ import (
 // oldRelease is the last one that knew only flat networks.
 const oldRelease = "v0.3.0"
 
-func TestUpgradeAndEncryptionKeepPodTraffic(t *testing.T) {
-	begin(t)
+// installOldRelease makes the machine start that release through a link, which a test may replace.
+func (m *machine) installOldRelease(t *testing.T) {
 	repository, err := testkit.Repository()
 	testkit.Must(t, err)
+	m.holt = filepath.Join(t.TempDir(), "holt")
+	testkit.Must(t, os.Symlink(filepath.Join(repository, "bin", "holt-"+oldRelease), m.holt))
+}
+
+func TestAnOldAgentBehindNATIsNoticed(t *testing.T) {
+	begin(t)
+	vps := rent(t, "vps")
+	vps.startServer(t)
+	home := atHome(t, "home")
+	home.installOldRelease(t)
+	home.startAgent(t, vps.joinFlags("agent", vps.ip)...)
+	vps.awaitStatus(t, "cannot reach the pods on node home.*upgrade its agent")
+}
+
+func TestUpgradeAndEncryptionKeepPodTraffic(t *testing.T) {
+	begin(t)
 	s1 := rent(t, "s1")
 	n2 := rent(t, "n2")
 	machines := []*machine{s1, n2}
 	for _, m := range machines {
-		m.holt = filepath.Join(t.TempDir(), "holt")
-		testkit.Must(t, os.Symlink(filepath.Join(repository, "bin", "holt-"+oldRelease), m.holt))
+		m.installOldRelease(t)
 	}
 	s1.startServer(t)
 	n2.startAgent(t, s1.joinFlags("agent", s1.ip)...)
