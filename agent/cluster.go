@@ -59,7 +59,7 @@ type cluster struct {
 type wakeups struct {
 	pods       signal // the pods of the API, and static pods
 	mirrors    signal // the pods of the API, this node's Node, and the end of the first lists
-	peers      signal // Nodes, and the pod ranges
+	peers      signal // Nodes, the pod ranges, and the results of the path checks
 	subnet     signal // this node's Node
 	podRanges  signal // this node's Node
 	nodeStatus signal // this node's Node, the node's health, and device plugins
@@ -104,7 +104,7 @@ func newCluster(cfg *Config, api *client.Client, isOutside bool) *cluster {
 	c.slices.Query = c.nodes.Query
 	c.transfers = &transfer.Service{API: api, Node: name, Dir: cfg.data("volumes"), PodsDir: cfg.paths.Pods(), HasNode: c.hasNode, Log: log}
 	c.Admit = c.transfers.Admit
-	c.feed = servicefeed.New(c.services.Synced(), c.slices.Synced())
+	c.feed = servicefeed.New(c.services.Synced(), c.slices.Synced(), c.nodes.Synced())
 	allowed := dualstack.ValidPrefixes(cfg.AllowedExternalIPs...)
 	c.services.Observe(func(old, now *corev1.Service) { c.feed.SetService(old, servicefeed.WithAllowedIPs(now, allowed)) })
 	c.slices.Observe(func(old, now *discoveryv1.EndpointSlice) {
@@ -113,6 +113,13 @@ func newCluster(cfg *Config, api *client.Client, isOutside bool) *cluster {
 		}
 		c.feed.SetSlice(old, now)
 	})
+	ifAcrossNAT := func(n *corev1.Node) *corev1.Node {
+		if n != nil && n.Name != name && (isOutside || nodenet.IsOutside(n)) {
+			return n
+		}
+		return nil
+	}
+	c.nodes.Observe(func(old, now *corev1.Node) { c.feed.SetDetour(ifAcrossNAT(old), ifAcrossNAT(now)) })
 	return c
 }
 

@@ -10,13 +10,16 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/agent/servicefeed"
 )
 
 // service derives the records of one Service. It never changes.
 type service struct {
-	name   string
-	spec   *corev1.ServiceSpec
-	slices []*discoveryv1.EndpointSlice
+	name    string
+	spec    *corev1.ServiceSpec
+	slices  []*discoveryv1.EndpointSlice
+	detours servicefeed.Detours
 }
 
 // target is a cluster IP or a ready endpoint.
@@ -91,7 +94,7 @@ func (s *service) endpoints() []target {
 			}
 			if addr, err := netip.ParseAddr(e.Addresses[0]); err == nil {
 				hostname := cmp.Or(ptr.Deref(e.Hostname, ""), dashed(addr))
-				targets = append(targets, target{name: hostname + "." + s.name, addr: addr, ports: slice.Ports})
+				targets = append(targets, target{name: hostname + "." + s.name, addr: s.detours.Resolve(e, addr), ports: slice.Ports})
 			}
 		}
 	}

@@ -45,7 +45,7 @@ func (z *zone) update(changed []servicefeed.Entry) {
 	for _, e := range changed {
 		var s *service
 		if e.Service != nil {
-			s = &service{name: e.Name.Name + "." + e.Name.Namespace + ".svc." + z.domain, spec: &e.Service.Spec, slices: e.Slices}
+			s = &service{name: e.Name.Name + "." + e.Name.Namespace + ".svc." + z.domain, spec: &e.Service.Spec, slices: e.Slices, detours: e.Detours}
 		}
 		z.set(e.Name, s)
 	}

@@ -58,6 +58,7 @@ func (b *builder) candidates() map[portKey][]candidate {
 			if !ok {
 				continue
 			}
+			ip = b.service.Detours.Resolve(e, ip)
 			c := candidate{
 				ready:       e.Conditions.Ready == nil || *e.Conditions.Ready,
 				terminating: value(e.Conditions.Terminating),

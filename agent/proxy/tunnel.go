@@ -111,7 +111,11 @@ func (t *tunnels) exitFor(client netip.Addr, backend destination) *exit {
 	if t.cfg.isInside(client) {
 		return nil
 	}
-	e := (*t.exits.Load())[tunnelEnd(backend.protocol, t.cfg.subnetOf(backend.addr.Addr()))]
+	subnet := t.cfg.subnetOf(backend.addr.Addr())
+	if backend.addr.Addr() == subnet.Addr() { // a detour to a pod with hostNetwork, which no exit serves
+		return nil
+	}
+	e := (*t.exits.Load())[tunnelEnd(backend.protocol, subnet)]
 	if e == nil || !t.isUp(e) {
 		return nil
 	}

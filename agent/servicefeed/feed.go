@@ -3,6 +3,7 @@ package servicefeed
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -23,6 +24,8 @@ type Entry struct {
 	Service *corev1.Service
 	// Slices are sorted by name.
 	Slices []*discoveryv1.EndpointSlice
+	// Detours must be applied to an endpoint's address before it is dialed or given to a client.
+	Detours Detours
 }
 
 // Feed holds all entries. Create it with New.
@@ -30,7 +33,8 @@ type Feed struct {
 	synced []<-chan struct{}
 
 	mu        sync.Mutex
-	entries   map[types.NamespacedName]Entry
+	entries   map[types.NamespacedName]Entry       // without their detours
+	detours   map[string]map[netip.Addr]netip.Addr // the results of detoursTo, by node
 	followers map[*follower]bool
 }
 
@@ -41,7 +45,12 @@ type follower struct {
 
 // New returns an empty feed. Followers wait until all the given channels are closed.
 func New(synced ...<-chan struct{}) *Feed {
-	return &Feed{synced: synced, entries: map[types.NamespacedName]Entry{}, followers: map[*follower]bool{}}
+	return &Feed{
+		synced:    synced,
+		entries:   map[types.NamespacedName]Entry{},
+		detours:   map[string]map[netip.Addr]netip.Addr{},
+		followers: map[*follower]bool{},
+	}
 }
 
 // SetService records a change. old is nil for a new Service, and now is nil for a deleted Service.
@@ -82,7 +91,7 @@ func serviceOf(s *discoveryv1.EndpointSlice) types.NamespacedName {
 func (f *Feed) Get(name types.NamespacedName) Entry {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.get(name)
+	return f.withDetours(f.get(name))
 }
 
 func (f *Feed) get(name types.NamespacedName) Entry {
@@ -142,7 +151,7 @@ func (f *Feed) take(w *follower) []Entry {
 	defer f.mu.Unlock()
 	changed := make([]Entry, 0, len(w.changed))
 	for name := range w.changed {
-		changed = append(changed, f.get(name))
+		changed = append(changed, f.withDetours(f.get(name)))
 	}
 	w.changed = map[types.NamespacedName]bool{} // a cleared map would keep its size
 	return changed

@@ -2,6 +2,7 @@ package servicefeed
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -54,5 +55,51 @@ func TestFollowersGetWhatChanged(t *testing.T) {
 		if len(f.entries) != 1 {
 			t.Errorf("entries are left: %v", f.entries)
 		}
+	})
+}
+
+func TestDetoursFollowTheNodes(t *testing.T) {
+	node := func(name, subnet string) *corev1.Node {
+		n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.NodeSpec{PodCIDR: subnet}}
+		n.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: "192.168.1.10"}}
+		return n
+	}
+	slice := &discoveryv1.EndpointSlice{
+		ObjectMeta: metav1.ObjectMeta{Name: "1", Labels: map[string]string{discoveryv1.LabelServiceName: "a"}},
+		Endpoints: []discoveryv1.Endpoint{
+			{Addresses: []string{"192.168.1.10"}, NodeName: new("home1")},
+			{Addresses: []string{"192.168.1.10"}, NodeName: new("home2")},
+			{Addresses: []string{"10.42.1.7"}, NodeName: new("home1")},
+			{Addresses: []string{"192.168.1.10"}}, // a device in the local network
+		},
+	}
+	synctest.Test(t, func(t *testing.T) {
+		f := New()
+		f.SetSlice(nil, slice)
+		f.SetDetour(nil, node("home1", "10.42.1.0/24"))
+		calls := make(chan []Entry, 10)
+		go f.Follow(t.Context(), func(changed []Entry) { calls <- changed })
+		expect := func(want ...string) {
+			t.Helper()
+			time.Sleep(time.Second)
+			var got []string
+			for len(calls) > 0 {
+				entry := (<-calls)[0]
+				for _, e := range slice.Endpoints {
+					got = append(got, entry.Detours.Resolve(&e, netip.MustParseAddr(e.Addresses[0])).String())
+				}
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		}
+		expect("10.42.1.0", "192.168.1.10", "10.42.1.7", "192.168.1.10")
+		f.SetDetour(nil, node("home2", "10.42.2.0/24"))
+		expect("10.42.1.0", "10.42.2.0", "10.42.1.7", "192.168.1.10")
+		f.SetDetour(node("home2", "10.42.2.0/24"), node("home2", "10.42.2.0/24"))
+		f.SetDetour(nil, node("home3", "10.42.3.0/24"))
+		expect()
+		f.SetDetour(node("home1", "10.42.1.0/24"), nil)
+		expect("192.168.1.10", "10.42.2.0", "10.42.1.7", "192.168.1.10")
 	})
 }

@@ -117,6 +117,7 @@ func (e *endpoints) addresses(entry servicefeed.Entry, portName string) []netip.
 		number := ingress.TargetPort(slice, port)
 		for i := range slice.Endpoints {
 			addr, allowed := e.externals.cfg.Guard.endpoint(&slice.Endpoints[i])
+			addr = entry.Detours.Resolve(&slice.Endpoints[i], addr)
 			switch c := slice.Endpoints[i].Conditions; {
 			case !allowed, number == 0:
 			case ptr.Deref(c.Ready, true):

@@ -123,7 +123,7 @@ func (v visit) backend(key routing.EndpointsKey, ofHolt bool) {
 		v.fail("has no TCP port "+key.Port, next, "")
 	case s.Spec.Type != corev1.ServiceTypeExternalName:
 		v.withTraffic(s, v.trafficTo(s, v.root), func(v visit) {
-			v.pathsToPods(s, ofHolt)
+			v.brokenPaths(s)
 			v.endpoints(s, &port, ofHolt)
 		})
 	case ofHolt && strings.Contains(s.Spec.ExternalName+".", ".svc."):

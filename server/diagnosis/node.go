@@ -98,7 +98,7 @@ func (v visit) node(n *corev1.Node) {
 		case c.Type == noderules.Condition:
 			v.fail("cannot apply its network rules: "+c.Message, nextRetry, v.kubectl("describe"))
 		default:
-			v.networkCondition(c)
+			v.networkCondition(n, c)
 		}
 	}
 	v.diskReport(n)

@@ -16,8 +16,6 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/contract/serviceproxy"
-	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -36,7 +34,7 @@ var (
 )
 
 // networkCondition reports a condition about the network between machines. It ignores any other.
-func (v visit) networkCondition(c corev1.NodeCondition) {
+func (v visit) networkCondition(n *corev1.Node, c corev1.NodeCondition) {
 	switch c.Type {
 	case nodenet.APIUnreachable:
 		v.fail("cannot reach any server's API, so it gets no new pods, and the status of its pods is out of date",
@@ -47,16 +45,12 @@ func (v visit) networkCondition(c corev1.NodeCondition) {
 				"check that this machine can reach the API port of every server, and read the agent's log", "journalctl -u 'holt@*'   # on "+v.key.Name)
 		}
 	case nodenet.PodsUnreachable:
-		v.fail(c.Message, cmp.Or(pathAdvice[nodenet.Fault(c.Reason)], pathAdvice[nodenet.NoRoute]), v.kubectl("describe"))
+		if hasBrokenPath(n) {
+			v.fail(c.Message, cmp.Or(pathAdvice[nodenet.Fault(c.Reason)], pathAdvice[nodenet.NoRoute]), v.kubectl("describe"))
+		}
 	case nodenet.EncryptionPending:
 		v.warn(c.Message, allowWireGuard, v.kubectl("describe"))
 	}
-}
-
-// pathsToPods examines the network between the nodes and the ready pods of a Service.
-func (v visit) pathsToPods(s *corev1.Service, forSite bool) {
-	v.brokenPaths(s)
-	v.hostNetworkBehindNAT(s, forSite)
 }
 
 // brokenPaths warns if a ready pod of a Service runs on a node whose pod network is broken. A survey lists that for the node.
@@ -64,7 +58,7 @@ func (v visit) brokenPaths(s *corev1.Service) {
 	if v.Survey {
 		return
 	}
-	for _, node := range v.readyEndpoints(s) {
+	for node := range v.nodesOfReadyEndpoints(s) {
 		if hasBrokenPath(node) {
 			v.addFinding(whyapi.Finding{
 				Severity: whyapi.Warning, Problem: problem.PodNetworkBroken,
@@ -77,15 +71,20 @@ func (v visit) brokenPaths(s *corev1.Service) {
 	}
 }
 
+// hasBrokenPath does not believe a node that reaches no server, because that node could not withdraw its report.
 func hasBrokenPath(node *corev1.Node) bool {
+	return hasCondition(node, nodenet.PodsUnreachable) && !hasCondition(node, nodenet.APIUnreachable)
+}
+
+func hasCondition(node *corev1.Node, kind corev1.NodeConditionType) bool {
 	return slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
-		return c.Type == nodenet.PodsUnreachable && c.Status == corev1.ConditionTrue
+		return c.Type == kind && c.Status == corev1.ConditionTrue
 	})
 }
 
-// readyEndpoints yields the address and the node of each ready endpoint of a Service that has a node.
-func (v visit) readyEndpoints(s *corev1.Service) iter.Seq2[netip.Addr, *corev1.Node] {
-	return func(yield func(netip.Addr, *corev1.Node) bool) {
+// nodesOfReadyEndpoints yields the node of each ready endpoint of a Service that has a node.
+func (v visit) nodesOfReadyEndpoints(s *corev1.Service) iter.Seq[*corev1.Node] {
+	return func(yield func(*corev1.Node) bool) {
 		if !v.may(endpointSlices, s.Namespace, "") {
 			return
 		}
@@ -95,8 +94,7 @@ func (v visit) readyEndpoints(s *corev1.Service) iter.Seq2[netip.Addr, *corev1.N
 				if !exists || !ptr.Deref(endpoint.Conditions.Ready, true) {
 					continue
 				}
-				address, _ := netip.ParseAddr(endpoint.Addresses[0]) // a DNS name matches no node's address
-				if !yield(address, node.Value.(*corev1.Node)) {
+				if !yield(node.Value.(*corev1.Node)) {
 					return
 				}
 			}
@@ -110,7 +108,7 @@ func (v visit) unpublishedBackends(s *corev1.Service) {
 		return
 	}
 	var unlisted string
-	for _, node := range v.readyEndpoints(s) {
+	for node := range v.nodesOfReadyEndpoints(s) {
 		isListed := slices.ContainsFunc(s.Status.LoadBalancer.Ingress, func(in corev1.LoadBalancerIngress) bool {
 			return slices.ContainsFunc(node.Status.Addresses, func(a corev1.NodeAddress) bool { return a.Address == in.IP })
 		})
@@ -129,40 +127,6 @@ func (v visit) unpublishedBackends(s *corev1.Service) {
 			Command: v.kubectl("patch") + ` --patch '{"spec":{"externalTrafficPolicy":"Cluster"}}'`,
 		})
 	}
-}
-
-// hostNetworkBehindNAT reports an endpoint that has the private address of an outside node. That is only a warning for a Service
-// whose clients may all be on that node.
-func (v visit) hostNetworkBehindNAT(s *corev1.Service, forSite bool) {
-	staysOnTheNode := ptr.Deref(s.Spec.InternalTrafficPolicy, "") == corev1.ServiceInternalTrafficPolicyLocal
-	if !forSite && (!serviceproxy.HasClusterIP(s) || staysOnTheNode) {
-		return
-	}
-	var behindNAT string
-	harm := whyapi.Down
-	for address, node := range v.readyEndpoints(s) {
-		if nodenet.IsOutside(node) && !dualstack.IsPublic(address) && slices.Contains(dualstack.NodeAddrs(node), address) {
-			behindNAT = node.Name
-		} else {
-			harm = whyapi.Degraded
-		}
-	}
-	if behindNAT == "" {
-		return
-	}
-	f := whyapi.Finding{
-		Severity: whyapi.Warning,
-		Cause:    fmt.Sprintf("has a pod with hostNetwork on node %s, which is behind NAT, so requests through other nodes fail", behindNAT),
-		Next:     "turn hostNetwork off, or run the pod on another node",
-		Command:  v.kubectl("describe"),
-	}
-	balancesOverNodes := s.Spec.Type == corev1.ServiceTypeLoadBalancer && !kinds.HealthChecked(&s.Spec)
-	if forSite || balancesOverNodes {
-		f.Severity = whyapi.Error
-		f.Harm = harm
-		f.Problem = problem.NoPublishedBackend
-	}
-	v.addFinding(f)
 }
 
 // unannouncedAddresses warns of a load balancer's address that lies in no node's network, so that nobody hears its announcements.

@@ -12,12 +12,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
-	siteingress "github.com/holt-project/holt/internal/sites/ingress"
-	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
-	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/diagnosis"
 )
 
@@ -39,8 +35,23 @@ func TestAReadyNodeWithABrokenNetworkIsAnError(t *testing.T) {
 	}
 }
 
-// serviceAtHome has one ready endpoint with the address, on a node behind NAT.
-func serviceAtHome(t *testing.T, address string, change func(*corev1.Service)) *ct.Cluster {
+func TestANodeWithoutTheAPIHasNoCurrentPathReport(t *testing.T) {
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "mine"}}
+	for _, kind := range []corev1.NodeConditionType{corev1.NodeReady, nodenet.PodsUnreachable, nodenet.APIUnreachable} {
+		node.Status.Conditions = append(node.Status.Conditions, corev1.NodeCondition{Type: kind, Status: corev1.ConditionTrue, Message: "outdated"})
+	}
+	c := ct.New(t)
+	c.Put(node)
+	x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now()}
+	o, _ := x.View.Get(fsm.Key{Resource: "nodes", Name: "mine"})
+	findings := x.Examine(t.Context(), o).Findings
+	if len(findings) == 0 || slices.ContainsFunc(findings, func(f whyapi.Finding) bool { return f.Cause == "outdated" }) {
+		t.Errorf("the findings are %+v", findings)
+	}
+}
+
+// serviceAtHome has one ready endpoint on a node behind NAT.
+func serviceAtHome(t *testing.T, change func(*corev1.Service)) *ct.Cluster {
 	c := ct.New(t)
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "home", Annotations: map[string]string{nodenet.OutsideAnnotation: "true"}}}
 	node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: "192.168.1.10"}}
@@ -56,30 +67,14 @@ func serviceAtHome(t *testing.T, address string, change func(*corev1.Service)) *
 		ObjectMeta:  metav1.ObjectMeta{Namespace: "default", Name: "mine", Labels: map[string]string{discoveryv1.LabelServiceName: "mine"}},
 		AddressType: discoveryv1.AddressTypeIPv4,
 		Ports:       []discoveryv1.EndpointPort{{Name: new(""), Port: new(int32(80)), Protocol: new(corev1.ProtocolTCP)}},
-		Endpoints:   []discoveryv1.Endpoint{{Addresses: []string{address}, NodeName: new("home")}},
+		Endpoints:   []discoveryv1.Endpoint{{Addresses: []string{"10.42.1.2"}, NodeName: new("home")}},
 	})
 	return c
 }
 
-func TestAHostNetworkPodBehindNATIsReported(t *testing.T) {
-	const cause = "has a pod with hostNetwork on node home"
-	c := serviceAtHome(t, "192.168.1.10", func(*corev1.Service) {})
-	if f := findingWith(t, c, nil, "services", cause); f.Severity != whyapi.Warning {
-		t.Errorf("a Service that the pods at home can still use: %+v", f)
-	}
-	c.Create(ingress.NewClass(true), ingresstest.New("mine", "Prefix h.example/ mine"))
-	if f := findingWith(t, c, nil, siteingress.Resource, cause); f.Level() != whyapi.Down {
-		t.Errorf("an Ingress: %+v", f)
-	}
-	c = serviceAtHome(t, "192.168.1.10", func(svc *corev1.Service) { svc.Spec.Type = corev1.ServiceTypeLoadBalancer })
-	if f := findingWith(t, c, nil, "services", cause); f.Level() != whyapi.Down || f.Problem != problem.NoPublishedBackend {
-		t.Errorf("a load balancer: %+v", f)
-	}
-}
-
 func TestALocalLoadBalancerWithPodsOnlyBehindNATIsAnError(t *testing.T) {
 	for published, wantErrors := range map[string]int{"198.51.100.1": 1, "192.168.1.10": 0} {
-		c := serviceAtHome(t, "10.42.1.2", func(svc *corev1.Service) {
+		c := serviceAtHome(t, func(svc *corev1.Service) {
 			svc.Spec.Type = corev1.ServiceTypeLoadBalancer
 			svc.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
 			ingress := []corev1.LoadBalancerIngress{{IP: published, Ports: []corev1.PortStatus{{Port: 80, Protocol: corev1.ProtocolTCP}}}}

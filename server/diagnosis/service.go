@@ -63,18 +63,18 @@ func (v visit) service(s *corev1.Service) {
 		v.unusedService(s)
 		return
 	}
-	v.withTraffic(s, traffic, func(v visit) { v.servicePorts(s, false) })
+	v.withTraffic(s, traffic, func(v visit) { v.servicePorts(s) })
 	v.rateUnratedErrors(whyapi.Down)
 }
 
-func (v visit) servicePorts(s *corev1.Service, forSite bool) {
-	v.pathsToPods(s, forSite)
+func (v visit) servicePorts(s *corev1.Service) {
+	v.brokenPaths(s)
 	for i, port := range s.Spec.Ports {
 		if i == whyapi.MaxEntries {
 			v.unchecked("a Service's remaining ports (only the first %d are checked)", whyapi.MaxEntries)
 			break
 		}
-		v.endpoints(s, &port, forSite)
+		v.endpoints(s, &port, false)
 	}
 	if len(s.Spec.Ports) == 0 {
 		v.endpoints(s, nil, false)
@@ -95,7 +95,7 @@ func (v visit) unusedService(s *corev1.Service) {
 		_, exists := v.View.Get(v.keyOf(resource, s.Name))
 		return exists
 	})
-	v.amend(func() { v.servicePorts(s, false) }, func(f *whyapi.Finding) bool {
+	v.amend(func() { v.servicePorts(s) }, func(f *whyapi.Finding) bool {
 		f.Advisory = app == nil && !hasNamesake
 		if f.Advisory || app != nil && len(s.Spec.Ports) > 1 {
 			f.Severity = whyapi.Warning

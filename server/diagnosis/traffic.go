@@ -232,7 +232,7 @@ func (v visit) wayOf(t *failingTraffic) {
 	if !t.ofSite() || !exists {
 		at := v.at(services, t.service.Namespace, t.service.Name)
 		at.closely = true
-		at.servicePorts(t.service, false)
+		at.servicePorts(t.service)
 		return
 	}
 	at := v.at(route.Resource, route.Namespace, route.Name)

@@ -42,6 +42,14 @@ func PublishedAddrs(n *corev1.Node) dualstack.Addrs {
 	return addrs
 }
 
+// TunnelAddrs returns the addresses that a node has inside the pod network, which are the first ones of its pod subnets.
+func TunnelAddrs(n *corev1.Node) (addrs dualstack.Addrs) {
+	for _, subnet := range dualstack.PodSubnets(n) {
+		addrs = append(addrs, subnet.Addr())
+	}
+	return addrs
+}
+
 // MayAnnounce reports whether a node may be on the same network as an address. It is true for a node that reports no networks.
 func MayAnnounce(n *corev1.Node, address netip.Addr) bool {
 	list := n.Annotations[NetworksAnnotation]

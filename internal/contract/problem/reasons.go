@@ -55,7 +55,7 @@ const (
 const (
 	// PodNetworkBroken means that a ready pod runs on a node that cannot exchange pod traffic with some other node.
 	PodNetworkBroken Reason = "PodNetworkBroken"
-	// NoPublishedBackend means that the nodes at whose addresses a load balancer or a site is published cannot forward to its pods.
+	// NoPublishedBackend means that the nodes at whose addresses a load balancer is published cannot forward to its pods.
 	NoPublishedBackend Reason = "NoPublishedBackend"
 )
 

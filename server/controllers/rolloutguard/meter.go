@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -124,7 +125,7 @@ func (m *meter) round(ctx context.Context, nodes []*corev1.Node, t trial) {
 	m.isAsking = false
 	m.current.silent = nil
 	counts := roundCounts{time: time.Now()}
-	byAddress := counts.byAddress(t)
+	byAddress := counts.byAddress(t, nodes)
 	for i, node := range nodes {
 		if failures[i] != nil {
 			m.current.silent = append(m.current.silent, node.Name)
@@ -181,20 +182,37 @@ func (m *meter) restartIfSharesChanged(t trial) {
 
 // byAddress says where the requests of each pod are added up. While the new pod is not ready it gets no requests, so those of the
 // old pods do not count either.
-func (r *roundCounts) byAddress(t trial) map[string]*versionCounts {
+func (r *roundCounts) byAddress(t trial, nodes []*corev1.Node) map[string]*versionCounts {
 	counts := map[string]*versionCounts{}
 	if !t.isReady() {
 		return counts
 	}
 	for _, pod := range t.oldPods {
-		for _, address := range pod.Status.PodIPs {
-			counts[address.IP] = &r.old
+		for _, address := range dialedAddresses(pod, nodes) {
+			counts[address] = &r.old
 		}
 	}
-	for _, address := range t.pod.Status.PodIPs {
-		counts[address.IP] = &r.new
+	for _, address := range dialedAddresses(t.pod, nodes) {
+		counts[address] = &r.new
 	}
 	return counts
+}
+
+// dialedAddresses returns the addresses at which proxies reach a pod. Across NAT, they reach a pod with hostNetwork at its node's
+// address in the pod network.
+func dialedAddresses(pod *corev1.Pod, nodes []*corev1.Node) (addresses []string) {
+	for _, address := range pod.Status.PodIPs {
+		addresses = append(addresses, address.IP)
+	}
+	if !pod.Spec.HostNetwork {
+		return addresses
+	}
+	if i := slices.IndexFunc(nodes, func(n *corev1.Node) bool { return n.Name == pod.Spec.NodeName }); i >= 0 {
+		for _, address := range nodenet.TunnelAddrs(nodes[i]) {
+			addresses = append(addresses, address.String())
+		}
+	}
+	return addresses
 }
 
 // addNode adds the difference between a node's counters and its last ones. A node's first answer only sets the starting point.
