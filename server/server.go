@@ -143,6 +143,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		Log:              cfg.Log,
 
 		FloatingIPProblems: m.floatingIP.Problems,
+		Tunnels:            &m.tunnels,
 	})
 	plans := newPlans(cfg, m, users.authz, fields, c.services)
 	upgrader := upgrades.Handler(upgrades.Config{Process: cfg.Upgrades, Version: cfg.Version, Store: m.store, Raft: m.raft,

@@ -18,6 +18,8 @@ const (
 	// aliveWithin is how long data from an agent proves that it is alive. Its tunnel may have closed since, so that a quick
 	// restart goes unnoticed, as it does in gossip.
 	aliveWithin = 5 * time.Second
+	// MissingAfter is how long a node has been silent when Missing reports it. That outlasts the restart of an agent or a router.
+	MissingAfter = 30 * time.Second
 	// maxTunnels is how many tunnels of one node stay open. A node has several if it knows a server by several names.
 	maxTunnels = 8
 )
@@ -70,7 +72,7 @@ func (h *Hub) add(node string, t tunnel) (surplus []tunnel) {
 	if h.tunnels == nil {
 		h.tunnels = map[string][]tunnel{}
 	}
-	isGone := func(t tunnel) bool { return t.session.IsClosed() && t.conn.silence() > aliveWithin }
+	isGone := func(t tunnel) bool { return t.session.IsClosed() && t.conn.silence() > MissingAfter }
 	maps.DeleteFunc(h.tunnels, func(_ string, all []tunnel) bool {
 		return !slices.ContainsFunc(all, func(t tunnel) bool { return !isGone(t) })
 	})
@@ -108,6 +110,11 @@ func (h *Hub) Dial(node string) (net.Conn, error) {
 // Alive reports whether data has recently arrived through a tunnel of the node.
 func (h *Hub) Alive(node string) bool {
 	return slices.ContainsFunc(h.of(node), func(t tunnel) bool { return t.conn.silence() < aliveWithin })
+}
+
+// Missing reports whether no data has arrived from the node for MissingAfter, or ever.
+func (h *Hub) Missing(node string) bool {
+	return !slices.ContainsFunc(h.of(node), func(t tunnel) bool { return t.conn.silence() < MissingAfter })
 }
 
 // Nodes returns the names of the nodes that are Alive.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/agenttunnel"
 	"github.com/holt-project/holt/internal/holtapi/keysapi"
 	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/server/backup"
@@ -30,6 +31,7 @@ type Config struct {
 	Keyring *keyring.Manager
 	Backups backup.Service
 	Images  *replica.Replica
+	Tunnels *agenttunnel.Hub
 	// ImageUploader may be nil.
 	ImageUploader *imagebackup.Uploader
 	// AlertProblems lists the receivers of alerts that this server cannot reach. It may be nil.
@@ -44,13 +46,14 @@ type Config struct {
 
 // Reporter reports on one server.
 type Reporter struct {
-	cfg   Config
-	speed machineSpeed
-	usage usageMeter
+	cfg     Config
+	speed   machineSpeed
+	usage   usageMeter
+	started time.Time
 }
 
 // New creates a Reporter.
-func New(c Config) *Reporter { return &Reporter{cfg: c} }
+func New(c Config) *Reporter { return &Reporter{cfg: c, started: time.Now()} }
 
 // Run measures the machine's speed, and logs a warning while the state nears a limit, until ctx ends.
 func (r *Reporter) Run(ctx context.Context) {
@@ -110,6 +113,9 @@ func (r *Reporter) Own() Status {
 		capacityProblems(r.cfg.Raft),
 		diskProblems(st.Disk),
 	)
+	if st.Leader != st.Name {
+		out.Problems = append(out.Problems, tunnelProblems(r.cfg.Store.View(), r.cfg.Tunnels.Missing, r.started, time.Now())...)
+	}
 	if r.cfg.FloatingIPProblems != nil {
 		out.Problems = append(out.Problems, r.cfg.FloatingIPProblems()...)
 	}
