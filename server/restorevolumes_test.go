@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/contract/volumedata"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
@@ -146,6 +148,8 @@ func TestTheOptionsOfARestore(t *testing.T) {
 	testkit.Must(t, errors.Join(err, ann.PinState(ctx), bob.PinState(ctx)))
 	testkit.Must(t, cl.Create(ctx, configMaps, note("later")))
 	testkit.Must(t, cl.Create(ctx, configMaps, volumedata.TrashSetting(time.Hour)))
+	encryptAlways := nodenet.EncryptAlways.Setting()
+	testkit.Must(t, cl.Update(ctx, configMaps, encryptAlways, ""))
 
 	if _, err := ann.Restore(ctx, file, encryption.Ring{}); !strings.Contains(fmt.Sprint(err), "--no-backup") {
 		t.Errorf("without a place for the backup: %v", err)
@@ -158,6 +162,11 @@ func TestTheOptionsOfARestore(t *testing.T) {
 	}
 	if err := cl.Get(ctx, configMaps, volumedata.TrashNamespace, volumedata.TrashName, &corev1.ConfigMap{}); err != nil {
 		t.Errorf("the restore has turned the trash off: %v", err)
+	}
+	var network corev1.ConfigMap
+	testkit.Must(t, cl.Get(ctx, configMaps, encryptAlways.Namespace, encryptAlways.Name, &network))
+	if !maps.Equal(network.Data, encryptAlways.Data) {
+		t.Errorf("the restore has changed the encryption of pod traffic to %v", network.Data)
 	}
 
 	bob.Options.NoBackup = true
