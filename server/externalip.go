@@ -23,7 +23,7 @@ func (c *Config) validateNetwork() error {
 		errs = errors.Join(errs, fmt.Errorf("--node-external-ip %s: must be the machine's public address, in the same IP family as --bind", ip))
 	}
 	if c.ExternalAPI && !c.ExternalIP.IsValid() {
-		errs = errors.Join(errs, errors.New("--external-api needs --node-external-ip"))
+		errs = errors.Join(errs, errors.New("--external-api needs --node-external-ip on the server itself, and not only in its agent's configuration"))
 	}
 	return errs
 }

@@ -15,8 +15,15 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// moveLogInterval is the delay between two warnings while the agent waits for the certificate of its new address.
-const moveLogInterval = 10 * time.Second
+const (
+	// moveLogInterval is the delay between two warnings while the agent waits for the certificate of its new address.
+	moveLogInterval = 10 * time.Second
+	// moveGrace is how long the agent stays connected during that wait. Servers take an open connection for a sign of life, so
+	// the node keeps its pods. After a longer wait it has to count as lost, because it serves nothing.
+	moveGrace = 20 * time.Second
+	// lateMoveRetry is the delay between two attempts after moveGrace.
+	lateMoveRetry = 5 * time.Second
+)
 
 // moveCertificate returns an identity for c.NodeIP in place of id, which has another address. It waits until a server
 // grants it. After an error it returns id unchanged.
@@ -38,6 +45,7 @@ func (c *Config) moveCertificate(ctx context.Context, id pki.Identity, servers [
 		}
 		return c.saveIdentity(next)
 	}
+	began := time.Now()
 	var warned time.Time
 	for {
 		// A rejection by the server is final. Any other error is retried, and logged at most once per moveLogInterval.
@@ -55,6 +63,11 @@ func (c *Config) moveCertificate(ctx context.Context, id pki.Identity, servers [
 			c.Log.Warn("waiting for a certificate for the node's new address; if the servers have moved too, update --join",
 				"address", c.NodeIP, "before", before, "error", err)
 		}
-		sleep.For(ctx, joinRetry)
+		if time.Since(began) < moveGrace {
+			sleep.For(ctx, joinRetry)
+			continue
+		}
+		api.Close() // the next attempt connects again
+		sleep.For(ctx, lateMoveRetry)
 	}
 }

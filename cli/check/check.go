@@ -77,7 +77,7 @@ var topics = []struct {
 	{"latency", false, latency, "none of the open connections to servers are slow"},
 	{"ports", false, freePorts, "no other program is using Holt's ports"},
 	{"public", false, publicPorts, "nothing listens on a public address"},
-	{"address", false, privateAddress, "no better cluster address was found"},
+	{"address", false, privateAddress, "the cluster address looks right"},
 	{"wireguard", true, encryption, "nothing is missing"},
 	{"firewall", false, firewalls, "drops nothing by default"},
 	{"dns", true, resolvers, "a name server is configured"},

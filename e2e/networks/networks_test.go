@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -143,6 +144,23 @@ func TestTwoHomes(t *testing.T) {
 	reconnect()
 	vps.awaitKubectl(t, "True", "get", "node/home1", ready)
 	vps.checkFullNodes(t, vps.deploy(t, 3))
+}
+
+// After a reboot, the home's router hands out the address that the server has in its own network.
+func TestAHomeThatGetsNoCertificateCountsAsLost(t *testing.T) {
+	begin(t)
+	s1 := launch(t, newNAT(t), "s1", "172.31.0.1")
+	s1.startServer(t, "--node-external-ip", s1.publicIP)
+	home := atHome(t, "home")
+	join := s1.joinFlags("agent", s1.publicIP)
+	home.startAgent(t, join...)
+	s1.awaitNodes(t, 2)
+
+	home.Shell(t, "ip address add 172.31.0.1/32 dev eth0")
+	home.cutPower(t)
+	home.boot(t, slices.Concat([]string{"agent", "--node-ip", s1.ip, "--config", home.dir + "/agent.yaml"}, join))
+	await(t, "is the address of the live node s1", home.readLog)
+	s1.awaitStatus(t, "node/home.*not ready.*\n.*Next: start the machine")
 }
 
 func TestHomesChangeTheirRelayWithoutAServer(t *testing.T) {

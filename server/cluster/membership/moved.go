@@ -59,8 +59,8 @@ func (h *Handler) checkAPIAddress(address, from netip.Addr) error {
 	})
 	switch {
 	case isServerAddress && from != address:
-		return fmt.Errorf("%s is a server's address, but the request came from %s: only an agent on that server's machine can use the address, "+
-			"and the agent must list it first in --join", address, from)
+		return fmt.Errorf("%s is a server's address, but the request came from %s: give this machine another address, "+
+			"or if it is that server's machine, list the address first in --join", address, from)
 	case h.isExternalAddress(address) && !isServerAddress:
 		return rejection{http.StatusBadRequest, fmt.Sprintf("%s is a server's external address: give the machine a different address", address)}
 	case isTLSSAN && !isServerAddress:

@@ -186,7 +186,10 @@ func (h planner) markLost(p *controllers.Plan, node *corev1.Node, reachesAPI boo
 	next := node.DeepCopy()
 	at := metav1.NewTime(now.Truncate(time.Second))
 	setUnknown(next, at)
-	if reachesAPI && !slices.ContainsFunc(node.Status.Conditions, aboutGossip) {
+	switch {
+	case !reachesAPI: // the condition would claim otherwise
+		next.Status.Conditions = slices.DeleteFunc(next.Status.Conditions, aboutGossip)
+	case !slices.ContainsFunc(node.Status.Conditions, aboutGossip):
 		next.Status.Conditions = append(next.Status.Conditions, h.gossipBlocked(node, at))
 	}
 	p.UpdateStatus("nodes", next)
