@@ -173,7 +173,7 @@ func (s *starter) ensure(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	case f.Running() && (f.Unhealthy || f.Outdated):
 		return s.killer.killMarked(ctx, pod, c, f)
 	case f.InPostStart(c):
-		return forever, s.afterStart(ctx, pod, c, f)
+		return s.afterStart(ctx, pod, c, f)
 	case f.Running():
 		return s.resize(ctx, pod, c, f)
 	}

@@ -2,6 +2,7 @@ package pods
 
 import (
 	"context"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -44,25 +45,25 @@ func (h *hookRun) finished() bool {
 
 // afterStart runs a container's postStart hook. The container shows as being created until the hook has finished, and is
 // stopped if the hook fails. If the agent exits in the meantime, the next agent runs the hook again.
-func (s *starter) afterStart(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container) error {
+func (s *starter) afterStart(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container) (time.Duration, error) {
 	run := s.hooks[f.ID]
 	if run == nil {
 		s.hooks[f.ID] = s.box.startHook(ctx, c, f, c.Lifecycle.PostStart)
-		return nil
+		return forever, nil
 	}
 	if !run.finished() {
-		return nil
+		return forever, nil
 	}
 	delete(s.hooks, f.ID)
 	if run.err != nil && ctx.Err() != nil {
-		return ctx.Err() // the hook was canceled, so it has not really failed
+		return 0, ctx.Err() // the hook was canceled, so it has not really failed
 	}
-	f.Hooked = true
+	f.Hooked = run.err == nil // otherwise the container would count as ready while it is being stopped
 	if run.err != nil {
 		s.state.log.Info("the postStart hook failed", "container", c.Name, "error", run.err)
 		s.state.event(c.Name, corev1.EventTypeWarning, "FailedPostStartHook", "PostStartHook failed")
 		s.failed[c.Name] = waitFor("PostStartHookError", "PostStartHook failed") // the hook's output may hold secrets
 		s.killer.markForRestart(pod, c, f, "Container "+c.Name+" "+problem.TextPostStartFailed, nil)
 	}
-	return s.state.save()
+	return 0, s.state.save()
 }

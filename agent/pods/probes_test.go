@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/agent/pods"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
 // inside is a handler that runs a command in the container.
@@ -194,13 +196,21 @@ func TestAFailedHookEndsItsContainer(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	main := container("main", "sleep")
-	main.Lifecycle = &corev1.Lifecycle{PostStart: &corev1.LifecycleHandler{Exec: inside("exit", "3")}}
+	main.Lifecycle = &corev1.Lifecycle{
+		PostStart: &corev1.LifecycleHandler{Exec: inside("exit", "3")},
+		PreStop:   &corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: 1}}, // it runs for a while after the failure
+	}
 	n.api.create(newPod("unhooked", main))
 	got := n.waitPod("unhooked", "over", func(p *corev1.Pod) bool {
 		return p.Status.Phase == corev1.PodFailed || p.Status.Phase == corev1.PodSucceeded
 	})
 	if !n.api.hasEvent("FailedPostStartHook") || got.Status.ContainerStatuses[0].State.Terminated == nil {
 		t.Errorf("status %+v", got.Status)
+	}
+	n.api.mu.Lock()
+	defer n.api.mu.Unlock()
+	if slices.ContainsFunc(n.api.history, podutil.Ready) {
+		t.Error("the pod was ready after its hook had failed")
 	}
 }
 

@@ -62,7 +62,7 @@ type Container struct {
 	Ended *corev1.ContainerStateTerminated `json:"ended,omitempty"`
 	// Last is how the attempt before it ended, or nil.
 	Last *corev1.ContainerStateTerminated `json:"last,omitempty"`
-	// Hooked means that the postStart hook of the current attempt has finished.
+	// Hooked means that the postStart hook of the current attempt has succeeded.
 	Hooked bool `json:"hooked,omitempty"`
 	// Passed means that the startup probe of the current attempt has passed.
 	Passed bool `json:"passed,omitempty"`
@@ -116,7 +116,7 @@ func (c *Container) NextAttempt() {
 // Running reports whether the container's command is running.
 func (c *Container) Running() bool { return c != nil && !c.Started.IsZero() && c.Ended == nil }
 
-// InPostStart reports whether the container is running and its postStart hook has not finished. Until then, the container
+// InPostStart reports whether the container is running and its postStart hook has not succeeded. Until then, the container
 // shows as waiting and is not probed.
 func (c *Container) InPostStart(spec *corev1.Container) bool {
 	return c.Running() && !c.Hooked && HasPostStart(spec)
