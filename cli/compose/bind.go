@@ -129,6 +129,7 @@ func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *directory) {
 	}
 	objectName := s.t.addData(at, label(s.w.name+"-"+path.Base(v.Target)), data, secret)
 	source := dataVolume(objectName, items, secret)
+	s.copiedTargets = append(s.copiedTargets, path.Clean(v.Target))
 	for _, part := range sorted(parts) {
 		s.mount(at, source, corev1.VolumeMount{MountPath: path.Join(v.Target, part), SubPath: path.Join(mountedRoot, part), ReadOnly: true})
 	}

@@ -30,6 +30,26 @@ func TestTheVolumesOfAnEarlierReleaseChangeNoPod(t *testing.T) {
 	expect(t, objects(t, load(t, withClaims(dir, map[string]string{"data": ""}))), "claimName:data\n! fill-volumes\n! compose-source")
 }
 
+func TestAnImageVolumeInsideMountedFiles(t *testing.T) {
+	const note = "gets no PVC, so it cannot keep data"
+	for volumes, want := range map[string]struct{ isNoted, discards bool }{
+		"'./src:/app:ro'":                   {isNoted: true},
+		"'./src:/app:ro', '/app/data'":      {discards: true},
+		"'./src:/app:ro', 'data:/app/data'": {},
+		"'./src:/app/data:ro'":              {},
+		"'data:/app'":                       {},
+	} {
+		dir := shop(t, "services: {web: {image: x, volumes: ["+volumes+"]}}\nvolumes: {data: }\n-- src/main.py --\npass")
+		p, err := load(t, Options{Dir: dir}).WithImages(t.Context(), map[string]imageapi.Settings{"web": {Volumes: []string{"/app/data"}}})
+		must(t, err)
+		isNoted := strings.Contains(fmt.Sprint(p.Notes), note)
+		discards := strings.Contains(objects(t, p), DiscardsAnnotation)
+		if isNoted != want.isNoted || discards != want.discards {
+			t.Errorf("with %s, the annotation is set: %t, and the notes are %v", volumes, discards, p.Notes)
+		}
+	}
+}
+
 func TestImageVolumes(t *testing.T) {
 	dir := shop(t, `services:
   cache: {image: x, deploy: {update_config: {order: start-first}}}

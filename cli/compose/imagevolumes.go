@@ -37,6 +37,11 @@ func (s *service) imageVolumes() {
 	for _, dir := range s.declaredVolumes() {
 		subject := dir + " of " + s.Name
 		switch {
+		case s.isHiddenByFiles(dir):
+			s.noteAbout(risky, subject, "an image's VOLUME inside a directory of mounted files gets no PVC, so it cannot keep data: %s; "+
+				"if the program writes there, mount a named volume at that path")
+		case s.hasOnlyImageFilesAt(dir): // anonymousVolume has said that changes are lost
+			s.w.annotations[DiscardsAnnotation] = "true"
 		case s.hasMountAt(dir):
 		case isReplicated:
 			s.w.annotations[DiscardsAnnotation] = "true"
@@ -65,6 +70,36 @@ func (s *service) declaredVolumes() []string {
 	dirs = slices.DeleteFunc(dirs, IsTransient)
 	slices.Sort(dirs)
 	return slices.Compact(dirs)
+}
+
+// isHiddenByFiles reports whether the closest mount around a directory is a copy of the project's files.
+func (s *service) isHiddenByFiles(dir string) bool {
+	closest := s.closestMount(dir)
+	return closest != dir && slices.Contains(s.copiedTargets, closest)
+}
+
+// hasOnlyImageFilesAt reports whether the closest mount around a directory is an anonymous volume that got no PVC.
+func (s *service) hasOnlyImageFilesAt(dir string) bool {
+	return slices.Contains(s.unmountedTargets, s.closestMount(dir))
+}
+
+// closestMount returns the longest target in the file that is at or above a directory, or "".
+func (s *service) closestMount(dir string) (closest string) {
+	consider := func(target string) {
+		target = path.Clean(target)
+		if isAtOrBelow(dir, target) && len(target) > len(closest) {
+			closest = target
+		}
+	}
+	for _, v := range s.Volumes {
+		consider(v.Target)
+	}
+	for _, m := range s.container.VolumeMounts {
+		if !m.ReadOnly { // a copied directory can consist of several mounts
+			consider(m.MountPath)
+		}
+	}
+	return closest
 }
 
 // hasMountAt reports whether the file already decides what the service sees in a directory.

@@ -40,6 +40,8 @@ type service struct {
 	claims           []string
 	settings         map[string]string // of x-holt
 	nodeRequirements []corev1.NodeSelectorRequirement
+	// copiedTargets have copies of the project's files. unmountedTargets are the anonymous volumes that get no PVC.
+	copiedTargets, unmountedTargets []string
 	// writesHostPath and hasImageVolumes mean that two pods of the service would share data.
 	writesHostPath, hasImageVolumes bool
 	texts                           []text

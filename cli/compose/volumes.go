@@ -126,6 +126,7 @@ func (s *service) anonymousVolume(at key, v types.ServiceVolumeConfig) {
 		return outer.Type == types.VolumeTypeBind && isBelow(v.Target, outer.Target)
 	}) {
 		at.note("%s contains the image's files, and changes to them are lost when the container exits: use a named volume if it holds data", v.Target)
+		s.unmountedTargets = append(s.unmountedTargets, path.Clean(v.Target))
 		return
 	}
 	s.mountOwnClaim(at, v, volumeSource)
