@@ -81,6 +81,8 @@ type run struct {
 	// tasks are the Deployments that may turn out to run only once, and finished marks those that have.
 	tasks    map[key]object
 	finished map[key]bool
+	// skippedBackOff marks the services whose crashed pods this run has recreated.
+	skippedBackOff map[key]bool
 	// rerunReasons says why an unchanged Job or task runs again.
 	rerunReasons map[key]string
 	// backends has compose.BackendsAnnotation for all objects in the files, including those that a partial deploy leaves out.
@@ -118,6 +120,7 @@ func newRun(p *Project, o Options) *run {
 		tasks:    map[key]object{},
 		finished: map[key]bool{},
 	}
+	r.skippedBackOff = map[key]bool{}
 	r.rerunReasons = map[key]string{}
 	r.plannedVolumes = map[string][]string{}
 	r.cluster.Adopt = adoptedManagers

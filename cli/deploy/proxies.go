@@ -10,7 +10,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/cli/apply"
@@ -90,12 +89,8 @@ func (r *run) restartProxy(ctx context.Context, proxy outdatedProxy) error {
 
 // recreatePods deletes a proxy's outdated pods, and waits until their ReplicaSet has brought them back.
 func (r *run) recreatePods(ctx context.Context, proxy outdatedProxy) error {
-	for _, pod := range proxy.pods {
-		u := newObject(podKind, pod.Namespace, pod.Name)
-		u.SetUID(pod.UID)
-		if err := r.cluster.Delete(ctx, u, metav1.DeletePropagationBackground); err != nil {
-			return err
-		}
+	if err := r.deletePods(ctx, proxy.pods); err != nil {
+		return err
 	}
 	began := time.Now()
 	for time.Since(began) < r.Patience && sleep.For(ctx, pollInterval) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,9 @@ const (
 	// quietWait is how long to wait before printing a finding that is not an error yet. A pod's first probes often fail.
 	quietWait = 10 * time.Second
 )
+
+// elapsedTime matches durations such as 85s and 2m5s, which would make a lasting cause look new every second.
+var elapsedTime = regexp.MustCompile(`\b([0-9]+[smh])+\b`)
 
 // observation is the state of an object at one time.
 type observation struct {
@@ -160,8 +164,11 @@ func (r *run) report(w *waiter, waited time.Duration) bool {
 	urgent := !w.starting() && time.Since(w.faultySince) >= steady
 	worthPrinting := urgent || waited >= quietWait
 	findings := w.last.why.Findings
-	if worthPrinting && len(findings) > 0 && !w.reported[findings[0].Cause] {
-		w.reported[findings[0].Cause] = true
+	if !worthPrinting || len(findings) == 0 {
+		return false
+	}
+	if cause := elapsedTime.ReplaceAllString(findings[0].Cause, ""); !w.reported[cause] {
+		w.reported[cause] = true
 		r.say("%s is waiting: %s", apply.Name(w.object), findings[0].Reason())
 	}
 	return false

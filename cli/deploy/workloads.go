@@ -62,6 +62,9 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 		if seen[u], err = r.readWorkload(ctx, live); err != nil {
 			return o, err
 		}
+		if err := r.skipBackOff(ctx, seen[u]); err != nil {
+			return o, err
+		}
 		// observe cannot fail. If the diagnosis does, the workload stays unready and is polled again.
 		o = r.observe(ctx, u, seen[u])
 		wasUnready[u] = wasUnready[u] || !o.ready || o.restarts > 0
