@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/holt-project/holt/agent/node"
+	"github.com/holt-project/holt/internal/contract/nodenet"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/fdstore"
 	"github.com/holt-project/holt/internal/linux/kernel"
@@ -129,6 +130,11 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	t.startVital("pod subnet", func(ctx context.Context) error {
 		return node.WatchSubnet(ctx, registered.subnets, cluster.wake.subnet, cluster.ownNode)
 	})
+	registered.config.Measure = func() map[string]string {
+		annotations := measureNetwork(cfg, self)
+		annotations[nodenet.SilentRelaysAnnotation] = traffic.network.SilentRelays()
+		return annotations
+	}
 	t.start(func(ctx context.Context) { reportNode(ctx, cfg, registered, cluster, workloads.health.status, images) })
 	return t.wait()
 }

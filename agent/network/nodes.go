@@ -23,17 +23,18 @@ func PeersOf(nodes []*corev1.Node) []Peer {
 		if len(ips) > 0 && len(subnets) > 0 {
 			mtu, _ := strconv.Atoi(n.Annotations[nodenet.MTUAnnotation]) // an older agent has none
 			peers = append(peers, Peer{
-				Node:       n.Name,
-				NodeIPs:    ips,
-				PodCIDRs:   subnets,
-				Overlay:    Overlay(n.Annotations[OverlayAnnotation]),
-				WireGuard:  n.Annotations[wireguard.Annotation],
-				Offer:      n.Annotations[nodenet.OfferAnnotation],
-				ExternalIP: dualstack.ExternalAddrs(n).For(ips[0]),
-				Outside:    nodenet.IsOutside(n),
-				MTU:        mtu,
-				HasServer:  metav1.HasLabel(n.ObjectMeta, "node-role.kubernetes.io/control-plane"),
-				IsDown:     !podrules.NodeReady(n),
+				Node:         n.Name,
+				NodeIPs:      ips,
+				PodCIDRs:     subnets,
+				Overlay:      Overlay(n.Annotations[OverlayAnnotation]),
+				WireGuard:    n.Annotations[wireguard.Annotation],
+				Offer:        n.Annotations[nodenet.OfferAnnotation],
+				ExternalIP:   dualstack.ExternalAddrs(n).For(ips[0]),
+				Outside:      nodenet.IsOutside(n),
+				MTU:          mtu,
+				HasServer:    metav1.HasLabel(n.ObjectMeta, "node-role.kubernetes.io/control-plane"),
+				SilentRelays: n.Annotations[nodenet.SilentRelaysAnnotation],
+				IsDown:       !podrules.NodeReady(n),
 			})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -43,8 +44,8 @@ type PathProblems struct {
 // pathReport is the result of the last check.
 type pathReport struct {
 	problems PathProblems
-	// silent lists the nodes that have answered no probe at all for maxFailedChecks.
-	silent []string
+	// silentRelays has the possible relays that have answered no probe at all for maxFailedChecks, separated by commas.
+	silentRelays string
 }
 
 // PathProblems returns the result of the last check.
@@ -68,6 +69,8 @@ type checkedPath struct {
 	way    path
 	// lacksRelay is set if the two nodes cannot connect, and no third one can help.
 	lacksRelay bool
+	// mayRelay is set if this node uses a relay, and the peer is one of the candidates.
+	mayRelay bool
 	// mtu is the path MTU that both nodes assume, of which the tunnel takes headers.
 	mtu, headers int
 	// minPayload is the size below which the tunnel cannot limit the pods' packets.
@@ -96,8 +99,7 @@ func (n *Network) checkPaths(ctx context.Context) {
 		}
 		var report pathReport
 		report, failures = summarize(paths, answered, failures)
-		before := n.pathReport.Swap(&report)
-		if before.problems != report.problems || !slices.Equal(before.silent, report.silent) {
+		if before := n.pathReport.Swap(&report); *before != report {
 			n.cfg.PathsChanged()
 		}
 		delay = checkInterval
@@ -110,6 +112,7 @@ func (n *Network) checkPaths(ctx context.Context) {
 // summarize judges one check. earlier and failures count the failed checks in a row of each node.
 func summarize(paths []checkedPath, answered map[ping]bool, earlier map[string]int) (report pathReport, failures map[string]int) {
 	failures = map[string]int{}
+	var silentRelays []string
 	for _, c := range paths {
 		fault, message := c.judge(answered)
 		if fault == "" {
@@ -120,13 +123,14 @@ func summarize(paths []checkedPath, answered map[ping]bool, earlier map[string]i
 		if failures[name] < maxFailedChecks {
 			continue
 		}
-		if fault != nodenet.SmallPathMTU {
-			report.silent = append(report.silent, name)
+		if c.mayRelay && fault != nodenet.SmallPathMTU {
+			silentRelays = append(silentRelays, name)
 		}
 		if report.problems.Fault == "" {
 			report.problems = PathProblems{Fault: fault, Unreachable: message}
 		}
 	}
+	report.silentRelays = strings.Join(silentRelays, ",")
 	return report, failures
 }
 
@@ -147,6 +151,7 @@ func (n *Network) pathsToCheck() (paths []checkedPath) {
 			c := checkedPath{subnet: s, way: way, mtu: min(s.pathMTU(ownMTU), usualMTU)}
 			c.minPayload = n.node.minLinkMTU()
 			c.lacksRelay = n.peering.encryption.needsRelay(s.peer)
+			c.mayRelay = slices.ContainsFunc(n.peering.relayCandidates, func(p Peer) bool { return p.Node == s.owner.Node })
 			switch way {
 			case overlayPath:
 				c.headers = n.overlay.overhead()
@@ -160,9 +165,7 @@ func (n *Network) pathsToCheck() (paths []checkedPath) {
 	next := max(0, slices.IndexFunc(paths, func(c checkedPath) bool { return c.subnet.owner.Node > n.cfg.Node }))
 	paths = slices.Concat(paths[next:], paths[:next])
 	following := paths[:min(len(paths), checkedPeers)]
-	relays := slices.DeleteFunc(paths[len(following):], func(c checkedPath) bool {
-		return !slices.ContainsFunc(n.peering.relayCandidates, func(p Peer) bool { return p.Node == c.subnet.owner.Node })
-	})
+	relays := slices.DeleteFunc(paths[len(following):], func(c checkedPath) bool { return !c.mayRelay })
 	return slices.Concat(following, relays)
 }
 

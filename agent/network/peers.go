@@ -29,6 +29,8 @@ type Peer struct {
 	// Offer is the value of nodenet.OfferAnnotation. It is empty for an older agent, and MTU is then zero.
 	Offer string
 	MTU   int
+	// SilentRelays is the value of nodenet.SilentRelaysAnnotation.
+	SilentRelays string
 	// ExternalIP may be the zero value.
 	ExternalIP                 netip.Addr
 	Outside, IsDown, HasServer bool
@@ -66,7 +68,7 @@ func (n *Network) SetPeers(peers []Peer) error {
 	pods := n.PodRanges()
 	encryption := n.peering.encryption
 	candidates := relayCandidates(peers)
-	relay := chooseRelay(candidates, n.pathReport.Load().silent)
+	silentRelays := n.pathReport.Load().silentRelays
 	usesRelay := false
 	for _, p := range peers {
 		if p.Node == n.cfg.Node {
@@ -79,8 +81,8 @@ func (n *Network) SetPeers(peers []Peer) error {
 				break
 			}
 			taken[s.prefix] = p.Node
-			if relay != nil && encryption.needsRelay(&p) {
-				s = s.through(relay)
+			if len(candidates) > 0 && encryption.needsRelay(&p) {
+				s = s.through(chooseRelay(candidates, silentRelays, p.SilentRelays))
 				usesRelay = true
 			}
 			valid = append(valid, s)

@@ -1,6 +1,9 @@
 package network
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Two nodes of which neither has a public endpoint cannot connect if one of them is an outside node. Both then route each other's
 // subnets as if those belonged to a third node, the relay, whose kernel forwards the packets like any others.
@@ -31,15 +34,16 @@ func relayCandidates(peers []Peer) []Peer {
 	return all[:min(len(all), maxRelayCandidates)]
 }
 
-// chooseRelay returns the first candidate that is not silent, or else the first one, or nil. It needs no server, which may well be
-// the relay that has failed.
-func chooseRelay(candidates []Peer, silent []string) *Peer {
-	if len(candidates) == 0 {
-		return nil
-	}
+// chooseRelay returns the first candidate that answers both nodes of a pair, or else the first one. ours and theirs are in the format
+// of nodenet.SilentRelaysAnnotation. If a relay fails for both, they agree without a server, which may well be that relay.
+func chooseRelay(candidates []Peer, ours, theirs string) *Peer {
+	silent := strings.Split(ours+","+theirs, ",")
 	answering := slices.IndexFunc(candidates, func(p Peer) bool { return !slices.Contains(silent, p.Node) })
 	return &candidates[max(answering, 0)]
 }
+
+// SilentRelays returns the value of this node's nodenet.SilentRelaysAnnotation.
+func (n *Network) SilentRelays() string { return n.pathReport.Load().silentRelays }
 
 // through returns the subnet as one of the relay's.
 func (s remoteSubnet) through(relay *Peer) remoteSubnet {

@@ -163,14 +163,15 @@ func TestAHomeThatGetsNoCertificateCountsAsLost(t *testing.T) {
 	s1.awaitStatus(t, "node/home.*not ready.*\n.*Next: start the machine")
 }
 
-func TestHomesChangeTheirRelayWithoutAServer(t *testing.T) {
+func TestHomesChangeTheirRelay(t *testing.T) {
 	begin(t)
 	vps := rent(t, "vps")
 	vps.startServer(t)
-	rent(t, "spare").startAgent(t, vps.joinFlags("agent", vps.ip)...)
+	join := vps.joinFlags("agent", vps.ip)
+	rent(t, "spare").startAgent(t, join...)
 	home := atHome(t, "home1")
-	home.startAgent(t, vps.joinFlags("agent", vps.ip)...)
-	atHome(t, "home2").startAgent(t, vps.joinFlags("agent", vps.ip)...)
+	home.startAgent(t, join...)
+	atHome(t, "home2").startAgent(t, join...)
 	vps.deploy(t, 4)
 	remote := pod{ip: vps.kubectl(t, "get", "pods", "--field-selector=spec.nodeName=home2", "-o=jsonpath={..podIP}")}
 	connect := func() (string, error) {
@@ -179,6 +180,14 @@ func TestHomesChangeTheirRelayWithoutAServer(t *testing.T) {
 	}
 	await(t, "", connect)
 
+	// Only one home loses the relay.
+	undo := home.site.drop(t, "ip daddr "+vps.ip+" udp dport 51872")
+	await(t, "", connect)
+	undo()
+	vps.awaitKubectl(t, "^$", "get", "nodes", `-o=jsonpath={..annotations.holt\.dev/silent-relays}`)
+	await(t, "", connect)
+
+	// Both lose it, and their only server with it.
 	vps.cutPower(t)
 	vps.site.drop(t, "ip version 4")
 	await(t, "", connect)

@@ -18,6 +18,8 @@ const (
 	OutsideAnnotation = "holt.dev/outside"
 	// MTUAnnotation of a Node has the size of the largest packet that the node sends to other nodes. Older agents do not set it.
 	MTUAnnotation = "holt.dev/mtu"
+	// SilentRelaysAnnotation of a Node lists the possible relays that do not answer it, separated by commas.
+	SilentRelaysAnnotation = "holt.dev/silent-relays"
 	// NetworksAnnotation of a Node lists the networks that the machine is attached to, separated by commas. It is NoNetworks if
 	// the machine has only routed addresses.
 	NetworksAnnotation = "holt.dev/networks"

@@ -20,7 +20,7 @@ const (
 
 // annotations are the annotations that agents read from other Nodes.
 var annotations = []string{fence.Annotation, "holt.dev/gossip-port", "holt.dev/overlay", "holt.dev/proxy-tunnel", nodenet.ForcedAnnotation,
-	nodenet.OfferAnnotation, nodenet.EncryptionAnnotation, nodenet.OutsideAnnotation, nodenet.MTUAnnotation}
+	nodenet.OfferAnnotation, nodenet.EncryptionAnnotation, nodenet.OutsideAnnotation, nodenet.MTUAnnotation, nodenet.SilentRelaysAnnotation}
 
 // Peer is the view of one Node. Its JSON is that of a Node, without the empty fields that a Node always has.
 type Peer struct {

@@ -41,7 +41,7 @@ func tunnelProblems(v fsm.View, isMissing func(node string) bool, started, now t
 	return []statusapi.OwnProblem{{
 		Severity: whyapi.Warning,
 		Reason: "has no tunnel from " + nodes + ", so logs and exec for the pods there fail through this server; " +
-			"give it an address and an API port that outside nodes can reach",
+			"check that the node can reach this server's API port",
 		Command: "journalctl -u 'holt@*'   # on " + missing[0],
 	}}
 }
