@@ -8,6 +8,7 @@ import (
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/composepod"
 	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
@@ -52,5 +53,33 @@ func TestVolumesThatAnImageDeclares(t *testing.T) {
 		if got := n.log(pod.Name, "root"); !strings.Contains(got, "read-only") {
 			t.Errorf("%s wrote to its root: %q", pod.Name, got)
 		}
+	}
+}
+
+func TestAStandInForAnImageVolumeHidesNoMountBehindASymlink(t *testing.T) {
+	t.Parallel()
+	const name = "holt.local/linked:1"
+	n := newNode(t)
+	importImage(t, n.store, ociarchive.Spec{
+		Name:   name,
+		Layers: []ociarchive.Layer{{"/inside": {Source: insideProgram(t), Mode: 0o755}, "/data/": {}, "/app/data": {Link: "/data"}}},
+		Config: ociv1.ImageConfig{Entrypoint: []string{"/inside"}, Volumes: map[string]struct{}{"/data": {}}},
+	})
+	writer := container("writer", "write", "/v/file", "precious\n")
+	writer.VolumeMounts = []corev1.VolumeMount{{Name: "mine", MountPath: "/v"}}
+	main := container("main", "cat", "/app/data/file")
+	main.Image = name
+	main.VolumeMounts = []corev1.VolumeMount{{Name: "mine", MountPath: "/app/data"}, {Name: "stand-in", MountPath: "/data"}}
+	pod := newPod("linked", main)
+	pod.Annotations = map[string]string{composepod.ImageVolumesAnnotation: "stand-in"}
+	pod.Spec.InitContainers = []corev1.Container{writer}
+	empty := corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}
+	pod.Spec.Volumes = []corev1.Volume{{Name: "mine", VolumeSource: empty}, {Name: "stand-in", VolumeSource: empty}}
+	n.api.create(pod)
+	n.waitPod(pod.Name, "over", func(p *corev1.Pod) bool {
+		return p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
+	})
+	if got := n.log(pod.Name, "main"); got != "precious\n" {
+		t.Errorf("the container read %q", got)
 	}
 }

@@ -15,21 +15,14 @@ import (
 
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/contract/composepod"
 )
 
-// volumeMounts returns the mounts of a container's volumes, with each directory before the mounts inside it. volumes maps
-// each volume's name to its path on the node.
+// volumeMounts returns the mounts of a container's volumes. volumes maps each volume's name to its path on the node.
 func (p *podFiles) volumeMounts(ctx context.Context, pod *corev1.Pod, c *corev1.Container, volumes map[string]string,
 	env *oci.Variables) ([]specs.Mount, error) {
-	order := make([]int, len(c.VolumeMounts))
-	for i := range order {
-		order[i] = i
-	}
-	slices.SortStableFunc(order, func(a, b int) int {
-		return strings.Compare(filepath.Clean(c.VolumeMounts[a].MountPath), filepath.Clean(c.VolumeMounts[b].MountPath))
-	})
 	var out []specs.Mount
-	for _, i := range order {
+	for _, i := range mountOrder(pod, c) {
 		m := &c.VolumeMounts[i]
 		source, ok := volumes[m.Name]
 		if !ok {
@@ -69,6 +62,25 @@ func (p *podFiles) volumeMounts(ctx context.Context, pod *corev1.Pod, c *corev1.
 		out = append(out, specs.Mount{Destination: target, Type: "bind", Source: source, Options: options})
 	}
 	return out, nil
+}
+
+// mountOrder returns the indexes of a container's mounts, with each directory before the mounts inside it. The volumes that stand
+// in for an image's VOLUME come first, so that they never hide another.
+func mountOrder(pod *corev1.Pod, c *corev1.Container) []int {
+	var imageVolumes, others []int
+	for i, m := range c.VolumeMounts {
+		if composepod.IsImageVolume(pod.Annotations, m.Name) {
+			imageVolumes = append(imageVolumes, i)
+		} else {
+			others = append(others, i)
+		}
+	}
+	byPath := func(a, b int) int {
+		return strings.Compare(filepath.Clean(c.VolumeMounts[a].MountPath), filepath.Clean(c.VolumeMounts[b].MountPath))
+	}
+	slices.SortStableFunc(imageVolumes, byPath)
+	slices.SortStableFunc(others, byPath)
+	return slices.Concat(imageVolumes, others)
 }
 
 // subPaths returns the directory in which the containers' subPaths are bind-mounted.

@@ -64,7 +64,7 @@ func TestImageVolumes(t *testing.T) {
 	}
 	p, err := p.WithImages(t.Context(), images)
 	must(t, err)
-	const kept = "Deployment cache ...Recreate...fill-volumes:data-0...claimName:cache-data"
+	const kept = "Deployment cache ...Recreate...fill-volumes:data-0...image-volumes:data-0...claimName:cache-data"
 	expect(t, objects(t, p), kept+"\nDeployment out ...RollingUpdate\n! 0 Ingress")
 	if got := strings.Count(objects(t, p), "0 PersistentVolumeClaim"); got != 1 {
 		t.Errorf("there are %d PVCs", got)

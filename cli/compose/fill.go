@@ -22,8 +22,13 @@ func (s *service) fillByAgent(claim, source string) {
 	if source == volumeSource && s.t.isUnmarked(claim) {
 		return
 	}
+	s.listLastMountIn(composepod.FillAnnotation)
+}
+
+// listLastMountIn adds the volume of the last mount to a list in the pods' annotations.
+func (s *service) listLastMountIn(annotation string) {
 	annotations := s.w.template.Annotations
-	annotations[composepod.FillAnnotation] = strings.TrimPrefix(annotations[composepod.FillAnnotation]+","+s.lastMount().Name, ",")
+	annotations[annotation] = strings.TrimPrefix(annotations[annotation]+","+s.lastMount().Name, ",")
 }
 
 func (s *service) lastMount() corev1.VolumeMount {

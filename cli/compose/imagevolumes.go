@@ -9,6 +9,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/composepod"
 	"github.com/holt-project/holt/internal/yamlfile"
 )
 
@@ -49,6 +50,7 @@ func (s *service) imageVolumes() {
 				"mount a named volume there, or set "+extension+": {image_volumes: false} to accept that")
 		default:
 			s.mountOwnClaim(s.key, types.ServiceVolumeConfig{Target: dir}, s.imageSource()+dir)
+			s.listLastMountIn(composepod.ImageVolumesAnnotation)
 			s.hasImageVolumes = true
 			s.noteAbout(risky, subject, "an image's VOLUME is kept in a PVC, which pins its service to one node and ends its rolling updates: %s; "+
 				"if that data may be lost, set "+extension+": {image_volumes: false}")
