@@ -214,12 +214,12 @@ func installToken(file string) (string, error) {
 	}
 	f, err := os.Open(file)
 	if err != nil {
-		return "", fmt.Errorf("--token-file: %w; copy it from the data directory of a server", err)
+		return "", fmt.Errorf("--token-file: %w; copy it from the first server's data directory, or run holt token create", err)
 	}
 	defer f.Close()
 	token, err := io.ReadAll(io.LimitReader(f, 4096))
 	if err == nil && len(token) == 0 {
-		err = fmt.Errorf("--token-file: %s is empty; copy it from the data directory of a server", file)
+		err = fmt.Errorf("--token-file: %s is empty; copy it from the first server's data directory, or run holt token create", file)
 	}
 	return string(token), err
 }

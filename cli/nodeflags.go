@@ -141,7 +141,7 @@ func (n *nodeFlags) readToken() (string, error) {
 	}
 	data, err := os.ReadFile(n.tokenFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("--token-file: %w; copy it from the data directory of a server", err)
+		return "", fmt.Errorf("--token-file: %w; copy it from the first server's data directory, or run holt token create", err)
 	}
 	if err != nil {
 		return "", fmt.Errorf("--token-file: %w", err)
