@@ -144,7 +144,7 @@ func Run(ctx context.Context, p *Project, o Options) error {
 		fmt.Fprintln(o.Progress, "Note:", note)
 	}
 	if err == nil {
-		err = runSteps(ctx, r.compare, r.findLeftovers, r.showPlan, r.checkVolumes)
+		err = runSteps(ctx, r.compare, r.findLeftovers, r.warnOfUnknownNodes, r.showPlan, r.checkVolumes)
 	}
 	if err != nil && ctx.Err() != nil {
 		return errors.New("the deploy was interrupted before it changed anything")

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"context"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -8,6 +9,25 @@ import (
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 )
+
+// warnOfUnknownNodes points out the Compose services that are pinned to a node that does not exist, which is usually a typo. It says
+// nothing to a user who may not list the Nodes.
+func (r *run) warnOfUnknownNodes(ctx context.Context) error {
+	for _, u := range r.objects() {
+		if !isWorkload(u) || !isComposeService(u) {
+			continue
+		}
+		name := compose.PinnedNode(typed[corev1.PodSpec](podSpec(u)))
+		if name == "" {
+			continue
+		}
+		nodes, err := r.cluster.List(ctx, nodeKind, corev1.LabelHostname+"="+name, "")
+		if err == nil && len(nodes) == 0 {
+			r.say("Warning: %s is pinned to the node %s, which does not exist. Compare that name with kubectl get nodes.", apply.Name(u), name)
+		}
+	}
+	return nil
+}
 
 // warnOfLeftHostPaths points out the directories of nodes whose data a Compose service would no longer see.
 func (r *run) warnOfLeftHostPaths() {
