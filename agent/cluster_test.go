@@ -21,7 +21,7 @@ import (
 	"github.com/holt-project/holt/internal/gossip"
 )
 
-// Until it has both lists, an agent that was started again does not know what Services there are.
+// Until it has the Services, their endpoints and the Nodes, an agent that was started again does not know where to send a client.
 func TestServicesAreUsedOnlyWhenComplete(t *testing.T) {
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Has("watch") {
@@ -44,13 +44,17 @@ func TestServicesAreUsedOnlyWhenComplete(t *testing.T) {
 	defer cancel()
 	complete := make(chan bool, 1)
 	wg.Go(func() {
-		view.feed.Follow(ctx, func([]servicefeed.Entry) { complete <- isClosed(view.slices.Synced()) })
+		view.feed.Follow(ctx, func([]servicefeed.Entry) {
+			complete <- isClosed(view.slices.Synced()) && isClosed(view.nodes.Synced())
+		})
 	})
 	wg.Go(func() { view.services.Run(ctx) })
 	<-view.services.Synced()
 	wg.Go(func() { view.slices.Run(ctx) })
+	<-view.slices.Synced()
+	wg.Go(func() { view.nodes.Run(ctx) })
 	if !<-complete {
-		t.Error("a follower got the Services before their endpoints")
+		t.Error("a follower got the Services before their endpoints or the Nodes")
 	}
 }
 
