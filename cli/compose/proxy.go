@@ -12,30 +12,46 @@ var proxyPrograms = regexp.MustCompile(`nginx|proxy|openresty|varnish|httpd`)
 // NamesProxy reports whether one of the texts, such as an image or a command, has the name of a proxy in it.
 func NamesProxy(texts []string) bool { return slices.ContainsFunc(texts, proxyPrograms.MatchString) }
 
-// backends records the services whose addresses a proxy may keep, so that holt deploy restarts it when they get new pods. It
+// backends records the services whose addresses this one may keep, so that holt deploy restarts it when they get new pods. It
 // leaves out the services that have a fixed address.
 func (s *service) backends() {
-	if s.w.kind == job || !s.looksLikeProxy() {
+	if s.w.kind == job {
 		return
 	}
 	others := slices.DeleteFunc(slices.Clone(s.t.services), func(other *service) bool { return other == s || other.w.kind == job })
-	backends := slices.DeleteFunc(slices.Clone(others), func(other *service) bool {
-		// Two proxies must not keep restarting each other.
-		isInFront := slices.Contains(other.w.dependsOn, s.Name) && other.looksLikeProxy()
-		return isInFront || !s.refersTo(other)
-	})
-	if len(backends) == 0 && s.w.builtBy != "" { // the names are in a file of the image
-		backends = slices.DeleteFunc(others, (*service).looksLikeProxy)
-	}
+	proxied := s.proxiedAmong(others)
 	var names []string
-	for _, other := range backends {
-		if !other.hasFixedAddress() {
+	for _, other := range others {
+		isKept := slices.Contains(proxied, other) || s.restartsWith(other)
+		if isKept && !other.hasFixedAddress() {
 			names = append(names, other.w.name)
 		}
 	}
 	if len(names) > 0 {
 		s.w.annotations[BackendsAnnotation] = strings.Join(names, ",")
 	}
+}
+
+// proxiedAmong returns the services that this one forwards to, if it is a proxy.
+func (s *service) proxiedAmong(others []*service) []*service {
+	if !s.looksLikeProxy() {
+		return nil
+	}
+	backends := slices.DeleteFunc(slices.Clone(others), func(other *service) bool {
+		// Two proxies must not keep restarting each other.
+		isInFront := slices.Contains(other.w.dependsOn, s.Name) && other.looksLikeProxy()
+		return isInFront || !s.refersTo(other)
+	})
+	if len(backends) == 0 && s.w.builtBy != "" { // the names are in a file of the image
+		return slices.DeleteFunc(slices.Clone(others), (*service).looksLikeProxy)
+	}
+	return backends
+}
+
+// restartsWith reports whether the service depends on another with restart: true. That does not count if the other is its proxy,
+// because the two would keep restarting each other.
+func (s *service) restartsWith(other *service) bool {
+	return s.DependsOn[other.Name].Restart && len(other.proxiedAmong([]*service{s})) == 0
 }
 
 // looksLikeProxy judges by the service's name, image, command, Dockerfile and mounted files.
