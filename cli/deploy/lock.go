@@ -136,15 +136,28 @@ func (r *run) renew(ctx context.Context, lease *coordinationv1.Lease) error {
 	return nil
 }
 
-// checkUnchanged fails if another deploy has run since the plan was made.
+// checkUnchanged fails if another deploy has run since the plan was made, or if a workload has been stopped or started.
 func (r *run) checkUnchanged(ctx context.Context) error {
+	errChanged := fmt.Errorf("another command has changed the project %s in the meantime, so nothing was changed: run this one again", r.project.name)
 	for u, version := range map[object]string{r.record.object(): r.record.version, r.history.key(): r.history.version} {
 		live, err := r.cluster.Get(ctx, u)
 		if err != nil {
 			return err
 		}
 		if live != nil && live.GetResourceVersion() != version {
-			return fmt.Errorf("another command has changed the project %s in the meantime, so nothing was changed: run this one again", r.project.name)
+			return errChanged
+		}
+	}
+	for _, planned := range r.live {
+		if !isStoppable(planned) {
+			continue
+		}
+		live, err := r.cluster.Get(ctx, planned)
+		if err != nil {
+			return err
+		}
+		if live != nil && isStopped(live) != isStopped(planned) {
+			return errChanged
 		}
 	}
 	return nil
