@@ -28,7 +28,7 @@ func (r *run) findLeftovers(ctx context.Context) error {
 		return err
 	}
 	if r.selected != nil {
-		return r.checkClaims(r.removedServices(members))
+		return r.checkClaims(r.removedServices(slices.Clone(members)), members)
 	}
 	if r.target != nil {
 		members = slices.DeleteFunc(members, func(live object) bool { return !r.rollbackMayPrune(live) })
@@ -51,7 +51,7 @@ func (r *run) findLeftovers(ctx context.Context) error {
 	if err := r.checkName(common); err != nil {
 		return err
 	}
-	return r.checkClaims(r.toPrune())
+	return r.checkClaims(r.toPrune(), members)
 }
 
 // checkName keeps two unrelated directories with the same name, such as k8s, from pruning each other's objects.
@@ -103,15 +103,17 @@ func (r *run) toPrune() (all []object) {
 }
 
 // checkClaims fails if a new workload would mount a PVC that a leftover Recreate Deployment still uses. Pruning comes last,
-// so a database that was renamed would otherwise run twice on the same volume.
-func (r *run) checkClaims(removed []object) error {
+// so a database that was renamed would otherwise run twice on the same volume. A Job is exempt if a Job among the members has shared the PVC.
+func (r *run) checkClaims(removed, members []object) error {
 	for _, old := range removed {
 		if !isRecreated(old) || field[int64](old, "spec.replicas") == 0 {
 			continue
 		}
 		for _, u := range r.created {
-			if overlap(mountedClaims(old), mountedClaims(u)) {
-				return fmt.Errorf("%s would start on a volume that %s still uses: first run %s",
+			isPredecessor := func(other object) bool { return is(other, jobKind) && overlap(mountedClaims(other), mountedClaims(u)) }
+			hasSharedBefore := is(u, jobKind) && slices.ContainsFunc(members, isPredecessor)
+			if overlap(mountedClaims(old), mountedClaims(u)) && !hasSharedBefore {
+				return fmt.Errorf("%s would start on a volume that %s still uses: first run %s, or add --profile if that service is in a profile",
 					apply.Name(u), apply.Name(old), r.command("delete --cascade=foreground", old))
 			}
 		}
