@@ -245,6 +245,13 @@ func TestARestartingDependencyIsABackend(t *testing.T) {
 	}
 }
 
+func TestAProxysPodsChangeWithItsBackendsEndpointMode(t *testing.T) {
+	for mode, want := range map[string]string{"vip": "Deployment nginx ...template...fixed-backends:api", "dnsrr": "! fixed-backends"} {
+		dir := shop(t, "services: {nginx: {image: x, depends_on: [api]}, api: {image: x, expose: [80], deploy: {endpoint_mode: "+mode+"}}}")
+		expect(t, objects(t, load(t, Options{Dir: dir})), want)
+	}
+}
+
 func TestChangedContentGetsNewNames(t *testing.T) {
 	const archive = `services:
   db: {image: x, secrets: [pw]}

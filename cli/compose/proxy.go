@@ -12,23 +12,32 @@ var proxyPrograms = regexp.MustCompile(`nginx|proxy|openresty|varnish|httpd`)
 // NamesProxy reports whether one of the texts, such as an image or a command, has the name of a proxy in it.
 func NamesProxy(texts []string) bool { return slices.ContainsFunc(texts, proxyPrograms.MatchString) }
 
-// backends records the services whose addresses this one may keep, so that holt deploy restarts it when they get new pods. It
-// leaves out the services that have a fixed address.
+// fixedBackendsAnnotation of a proxy's pods lists its backends that have a fixed address. The pods are thereby replaced when a
+// backend gains or loses that address.
+const fixedBackendsAnnotation = "holt.dev/fixed-backends"
+
+// backends records the services whose addresses this one may keep, so that holt deploy restarts it when those addresses change.
 func (s *service) backends() {
 	if s.w.kind == job {
 		return
 	}
 	others := slices.DeleteFunc(slices.Clone(s.t.services), func(other *service) bool { return other == s || other.w.kind == job })
 	proxied := s.proxiedAmong(others)
-	var names []string
+	var moving, fixed []string
 	for _, other := range others {
-		isKept := slices.Contains(proxied, other) || s.restartsWith(other)
-		if isKept && !other.hasFixedAddress() {
-			names = append(names, other.w.name)
+		switch {
+		case !slices.Contains(proxied, other) && !s.restartsWith(other):
+		case other.hasFixedAddress():
+			fixed = append(fixed, other.w.name)
+		default:
+			moving = append(moving, other.w.name)
 		}
 	}
-	if len(names) > 0 {
-		s.w.annotations[BackendsAnnotation] = strings.Join(names, ",")
+	if len(moving) > 0 {
+		s.w.annotations[BackendsAnnotation] = strings.Join(moving, ",")
+	}
+	if len(fixed) > 0 {
+		s.w.template.Annotations[fixedBackendsAnnotation] = strings.Join(fixed, ",")
 	}
 }
 

@@ -163,14 +163,12 @@ func stoppedAmong(workloads []object, names []string) (stopped []string) {
 	return stopped
 }
 
-// backendsOf returns the names of a proxy's backends. It prefers the files, because they may be newer than the live object. If there
-// are none, a proxy that v0.3.0 has deployed may use any of the project's other workloads.
+// backendsOf returns the names of a proxy's backends. The files may know of new ones, and the live object of those whose addresses
+// its pods still have. If there are no files, a proxy that v0.3.0 has deployed may use any of the other workloads.
 func (r *run) backendsOf(live object, workloads []object) (names []string) {
-	list, isInFiles := r.backends[keyOf(live)]
-	if !isInFiles {
-		list = live.GetAnnotations()[compose.BackendsAnnotation]
-	}
+	inFiles, isInFiles := r.backends[keyOf(live)]
 	if isInFiles || !predatesStages(live) {
+		list := inFiles + "," + live.GetAnnotations()[compose.BackendsAnnotation]
 		return strings.FieldsFunc(list, func(c rune) bool { return c == ',' })
 	}
 	for _, other := range workloads {
