@@ -50,6 +50,13 @@ func TestAnImageVolumeInsideMountedFiles(t *testing.T) {
 	}
 }
 
+func TestAnImageVolumeKeepsItsPVCBelowANewOne(t *testing.T) {
+	options := withClaims(shop(t, "services: {db: {image: x}}"), map[string]string{"db-data-db": imageSourcePrefix + "db:/data/db"})
+	p, err := load(t, options).WithImages(t.Context(), map[string]imageapi.Settings{"db": {Volumes: []string{"/data"}}})
+	must(t, err)
+	expect(t, objects(t, p), "mountPath:/data,...mountPath:/data/db,...claimName:db-data}...claimName:db-data-db")
+}
+
 func TestImageVolumes(t *testing.T) {
 	dir := shop(t, `services:
   cache: {image: x, deploy: {update_config: {order: start-first}}}

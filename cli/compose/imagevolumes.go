@@ -35,6 +35,8 @@ func (s *service) imageVolumes() {
 		return
 	}
 	isReplicated := s.w.kind == daemonSet || s.GetScale() > 1
+	// These may hold data, so they keep their PVCs even if a newer image has a VOLUME around them.
+	withData := slices.DeleteFunc(s.volumesWithClaims(), s.hasMountAt)
 	for _, dir := range s.declaredVolumes() {
 		subject := dir + " of " + s.Name
 		switch {
@@ -43,7 +45,7 @@ func (s *service) imageVolumes() {
 				"if the program writes there, mount a named volume at that path")
 		case s.hasOnlyImageFilesAt(dir): // anonymousVolume has said that changes are lost
 			s.w.annotations[DiscardsAnnotation] = "true"
-		case s.hasMountAt(dir):
+		case s.hasMountAt(dir) && !slices.Contains(withData, dir):
 		case isReplicated:
 			s.w.annotations[DiscardsAnnotation] = "true"
 			s.noteAbout(risky, subject, "replicas cannot each keep their image's VOLUME, so its data is lost whenever a container restarts: %s; "+
@@ -63,15 +65,20 @@ func (s *service) imageSource() string { return imageSourcePrefix + s.w.name + "
 // declaredVolumes lists the image's volumes, parents first. It includes those that already have a PVC, so that the service keeps
 // its data if the image cannot be read, or no longer declares them.
 func (s *service) declaredVolumes() []string {
-	dirs := slices.Clone(s.t.options.images[s.Name].Volumes)
+	dirs := slices.Concat(s.t.options.images[s.Name].Volumes, s.volumesWithClaims())
+	dirs = slices.DeleteFunc(dirs, IsTransient)
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
+// volumesWithClaims lists the VOLUMEs for which an earlier deploy has created a PVC.
+func (s *service) volumesWithClaims() (dirs []string) {
 	for _, source := range s.t.storage.Sources {
 		if dir, isOwn := strings.CutPrefix(source, s.imageSource()); isOwn {
 			dirs = append(dirs, path.Join("/", dir))
 		}
 	}
-	dirs = slices.DeleteFunc(dirs, IsTransient)
-	slices.Sort(dirs)
-	return slices.Compact(dirs)
+	return dirs
 }
 
 // isHiddenByFiles reports whether the closest mount around a directory is a copy of the project's files.
