@@ -43,7 +43,7 @@ func (h *hookRun) finished() bool {
 	}
 }
 
-// afterStart runs a container's postStart hook. The container shows as being created until the hook has finished, and is
+// afterStart runs a container's postStart hook. The container shows as being created until the hook has succeeded, and is
 // stopped if the hook fails. If the agent exits in the meantime, the next agent runs the hook again.
 func (s *starter) afterStart(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container) (time.Duration, error) {
 	run := s.hooks[f.ID]

@@ -13,6 +13,15 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
+// delivered lets the feed's batch delay pass in virtual time, and returns the entries that a follower has got since the last call.
+func delivered(calls <-chan []Entry) (entries []Entry) {
+	time.Sleep(time.Second)
+	for len(calls) > 0 {
+		entries = append(entries, <-calls...)
+	}
+	return entries
+}
+
 func TestFollowersGetWhatChanged(t *testing.T) {
 	service := func(name string) *corev1.Service { return &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: name}} }
 	slice := func(name, service string) *discoveryv1.EndpointSlice {
@@ -25,12 +34,9 @@ func TestFollowersGetWhatChanged(t *testing.T) {
 		go f.Follow(t.Context(), func(changed []Entry) { calls <- changed })
 		expect := func(want ...string) {
 			t.Helper()
-			time.Sleep(time.Second)
 			var got []string
-			for len(calls) > 0 {
-				for _, e := range <-calls {
-					got = append(got, fmt.Sprintf("%s %t %d", e.Name.Name, e.Service != nil, len(e.Slices)))
-				}
+			for _, e := range delivered(calls) {
+				got = append(got, fmt.Sprintf("%s %t %d", e.Name.Name, e.Service != nil, len(e.Slices)))
 			}
 			slices.Sort(got)
 			if !slices.Equal(got, want) {
@@ -81,10 +87,8 @@ func TestDetoursFollowTheNodes(t *testing.T) {
 		go f.Follow(t.Context(), func(changed []Entry) { calls <- changed })
 		expect := func(want ...string) {
 			t.Helper()
-			time.Sleep(time.Second)
 			var got []string
-			for len(calls) > 0 {
-				entry := (<-calls)[0]
+			for _, entry := range delivered(calls) {
 				for _, e := range slice.Endpoints {
 					got = append(got, entry.Detours.Resolve(&e, netip.MustParseAddr(e.Addresses[0])).String())
 				}

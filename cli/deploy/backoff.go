@@ -17,8 +17,9 @@ import (
 func (r *run) skipBackOff(ctx context.Context, w workload) error {
 	k := keyOf(w.live)
 	crashed := slices.DeleteFunc(slices.Clone(w.pods), func(pod *corev1.Pod) bool { return crashTime(pod).IsZero() })
-	isUnchanged := isStoppable(w.live) && isComposeService(w.live) && !r.changed.Has(k.String())
-	if len(crashed) == 0 || !isUnchanged || r.skippedBackOff[k] {
+	isService := isStoppable(w.live) && isComposeService(w.live)
+	isChanged := r.changed.Has(k.String())
+	if len(crashed) == 0 || !isService || isChanged || r.skippedBackOff[k] {
 		return nil
 	}
 	ready, err := r.readyPods(ctx)
