@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -64,13 +63,7 @@ func TestCommandsWithoutAQuorum(t *testing.T) {
 
 	// A server that starts during the outage has no state, so even kubectl's discovery fails.
 	testkit.Must(t, c.Local.KillProcess(t.Context(), "server-1"))
-	var starting sync.WaitGroup
-	defer starting.Wait()
-	starting.Go(func() { // it returns when the server is ready
-		if err := c.Local.Start(within(t, bound), "server-1"); err != nil {
-			t.Error(err)
-		}
-	})
+	testkit.Must(t, c.Local.Start(within(t, bound), "server-1"))
 	testkit.Must(t, harness.Await(within(t, bound), "the server reports the outage", func(ctx context.Context) error {
 		_, err := c.At("server-1").Fetch(ctx, "/api")
 		if !strings.Contains(fmt.Sprint(err), noLeader) {
@@ -83,5 +76,6 @@ func TestCommandsWithoutAQuorum(t *testing.T) {
 	runQuickly("nodes and workloads were not checked", programs.Holt, "status")
 
 	testkit.Must(t, c.Local.Start(within(t, bound), "server-2"))
+	awaitCaughtUp(t, c, "server-1") // until server-2 has started and voted, the outage goes on
 	run("created", programs.Kubectl, "create", "configmap", "accepted")
 }
