@@ -93,36 +93,6 @@ func (s *source) lineOf(pattern string) int {
 	return 1 + strings.Count(s.text[:found[0]], "\n")
 }
 
-// explain reports an error from compose-go, at the key that the error's text mentions.
-func (r *report) explain(err error) {
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		for _, err := range joined.Unwrap() {
-			r.explain(err)
-		}
-		return
-	}
-	text := err.Error()
-	advice := "correct the file"
-	switch {
-	case strings.Contains(text, "invalid interpolation format"):
-		text, _, _ = strings.Cut(text, ".\n") // the rest shows the value
-		advice = "write $$ for a $"
-	case strings.Contains(text, "required variable"):
-		advice = "set it in .env or in the shell"
-		r.dropUnsetNote(text)
-	case strings.Contains(text, "project name"):
-		advice = "give the project a name, such as \"name: shop\""
-	}
-	text = regexp.MustCompile(`^validating .*?: |^decoding failed.*|: invalid compose project$`).ReplaceAllString(text, "")
-	k := r.top()
-	if path := regexp.MustCompile(`\b(services|volumes|networks|secrets|configs)[.\[][^\s:']+`).FindString(text); path != "" {
-		k = k.at(strings.FieldsFunc(path, func(c rune) bool { return strings.ContainsRune(".[]", c) })...)
-	} else if name := regexp.MustCompile(`(?:service|reference:)\s+"?([\w.-]+)`).FindStringSubmatch(text); name != nil {
-		k = k.at("services", name[1])
-	}
-	r.rejectAt(k.find().position, "%s: %s", strings.Join(strings.Fields(text), " "), advice)
-}
-
 // cutLine splits a parser's message at "line N: ". The line is 0 if the message names no line.
 func cutLine(text string) (line int, rest string) {
 	found := regexp.MustCompile(`line (\d+): (.*)`).FindStringSubmatch(text)

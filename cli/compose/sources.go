@@ -191,8 +191,24 @@ func (r *report) checkShortForm(s *source, item *yaml.Node, list tree.Path) {
 			r.rejectAt(at, `%v: write a port as "8080:80" or "53:53/udp"`, err)
 		}
 	case list == "services.*.volumes":
-		if _, err := format.ParseVolume(text); err != nil {
+		volume, err := format.ParseVolume(text)
+		if err != nil {
 			r.rejectAt(at, "%v: write a volume as SOURCE:/TARGET or SOURCE:/TARGET:ro", err)
+			return
+		}
+		_, options, _ := strings.Cut(text, ":"+volume.Target+":")
+		r.checkMountOptions(at, options)
+	}
+}
+
+// mountOptions are the options that Compose defines for a volume in the short syntax.
+var mountOptions = append([]string{"ro", "rw", "nocopy", "z", "Z", "cached", "delegated", "consistent"}, format.Propagations...)
+
+// checkMountOptions notes the options that compose-go drops in silence. A misspelled "ro" leaves the mount writable.
+func (r *report) checkMountOptions(at position, options string) {
+	for option := range strings.SplitSeq(options, ",") {
+		if option != "" && !slices.Contains(mountOptions, option) {
+			r.noteAboutAt(at, risky, option, "Holt ignores these mount options, as Docker Compose does: %s; write ro for a read-only mount")
 		}
 	}
 }
