@@ -105,7 +105,7 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 		cause := whyapi.Joined(waiting.Reason, message)
 		next := adviceForProblem(reason, cause, legacyWaitingAdvice, waitingAdvice)
 		v.fail(whyapi.Joined("container "+c.Name, cause), next, v.kubectl("describe"))
-	case end != nil && end.ExitCode != 0:
+	case end != nil && (end.ExitCode != 0 || mustKeepRunning(pod, c)):
 		v.exited(whyapi.Error, pod, c, "exited", end, false)
 	case end != nil, last == nil:
 	case waiting != nil, v.Now.Before(apps.RecoversAt(s)):
@@ -118,6 +118,16 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 		exit := describeExit(c, "last exited at "+last.FinishedAt.UTC().Format(time.RFC3339), last)
 		v.note("%s; its restart count is %d", exit, s.RestartCount)
 	}
+}
+
+// mustKeepRunning reports whether a main container is restarted even after an exit with code 0.
+func mustKeepRunning(pod *corev1.Pod, c *corev1.Container) bool {
+	policy := pod.Spec.RestartPolicy
+	if c.RestartPolicy != nil {
+		policy = corev1.RestartPolicy(*c.RestartPolicy)
+	}
+	isMain := slices.ContainsFunc(pod.Spec.Containers, func(main corev1.Container) bool { return main.Name == c.Name })
+	return isMain && policy == corev1.RestartPolicyAlways && pod.DeletionTimestamp == nil
 }
 
 // exited adds a finding about a container's exit, with the log of that run.

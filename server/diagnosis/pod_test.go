@@ -33,3 +33,12 @@ func TestAdviceForAContainerThatWasStopped(t *testing.T) {
 		})
 	}
 }
+
+func TestAContainerThatHasJustExitedWithZeroIsNotStarting(t *testing.T) {
+	exited := func(policy string) objects {
+		return objects{namespaced("v1", "Pod", "p", "spec: {nodeName: a, restartPolicy: "+policy+", containers: [{name: c}]}, "+
+			"status: {phase: Running, containerStatuses: [{name: c, state: {terminated: {exitCode: 0, reason: Completed}}}]}")}
+	}
+	wantFinding(t, nil, exited("Always"), `container c exited \(exit code 0\).* => make the program run in the foreground`)
+	wantFinding(t, nil, exited("OnFailure"), "is finishing")
+}
