@@ -24,6 +24,7 @@ var (
 	extensions     = []string{"extensions"}
 	gatewayAPI     = []string{"gateway.networking.k8s.io"}
 	images         = []string{"images.holt.dev"}
+	metrics        = []string{"metrics.k8s.io"}
 	networking     = []string{"networking.k8s.io"}
 	nodes          = []string{"node.k8s.io"}
 	rbac           = []string{rbacv1.GroupName}
@@ -88,6 +89,7 @@ func viewing() []rbacv1.PolicyRule {
 		allow(follow, images, "imagetags"), // get would pull the image
 		allow(read, images, "imagemanifests"),
 		allow(read, dynamic, "resourceclaims", "resourceclaims/status", "resourceclaimtemplates"),
+		allow(read, metrics, "pods"), // kubectl top pods
 	}
 }
 
