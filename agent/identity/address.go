@@ -60,8 +60,11 @@ func (c *Config) moveCertificate(ctx context.Context, id pki.Identity, servers [
 			return id, fmt.Errorf("the node's address has changed from %s to %s, but it cannot get a new certificate: %w", before, c.NodeIP, err)
 		case time.Since(warned) >= moveLogInterval:
 			warned = time.Now()
-			c.Log.Warn("waiting for a certificate for the node's new address; if the servers have moved too, update --join",
-				"address", c.NodeIP, "before", before, "error", err)
+			message := "waiting for a certificate for the node's new address"
+			if !apierrors.IsServiceUnavailable(err) { // no server has answered with a reason
+				message += "; if the servers have moved too, update --join"
+			}
+			c.Log.Warn(message, "address", c.NodeIP, "before", before, "error", err)
 		}
 		if time.Since(began) < moveGrace {
 			sleep.For(ctx, joinRetry)

@@ -159,7 +159,7 @@ func TestAHomeThatGetsNoCertificateCountsAsLost(t *testing.T) {
 	home.Shell(t, "ip address add 172.31.0.1/32 dev eth0")
 	home.cutPower(t)
 	home.boot(t, slices.Concat([]string{"agent", "--node-ip", s1.ip, "--config", home.dir + "/agent.yaml"}, join))
-	await(t, "is the address of the live node s1", home.readLog)
+	await(t, `new address" .*is the address of the live node s1`, home.readLog)
 	s1.awaitStatus(t, "node/home.*not ready.*\n.*Next: start the machine")
 }
 
