@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/terminal"
 )
 
@@ -42,7 +43,8 @@ type ServiceStatus struct {
 	State string `json:"state"`
 	// Detail says how many pods are ready.
 	Detail string `json:"detail"`
-	Image  string `json:"image"`
+	// Image is that of the old pods while only they are ready.
+	Image string `json:"image"`
 	// Digest is empty unless the image is pinned.
 	Digest string `json:"digest,omitempty"`
 }
@@ -106,7 +108,7 @@ func isLaterRun(u, job object) bool {
 }
 
 func (r *run) serviceStatus(ctx context.Context, live object, project *Status) ServiceStatus {
-	image, digest, _ := strings.Cut(typed[corev1.PodSpec](podSpec(live)).Containers[0].Image, "@")
+	image, digest, _ := strings.Cut(r.servingImage(ctx, live), "@")
 	s := ServiceStatus{Name: serviceName(live), Object: apply.Name(live), Image: image, Digest: digest}
 	switch {
 	case hasFinished(live), is(live, jobKind) && rolledOut(live):
@@ -119,6 +121,26 @@ func (r *run) serviceStatus(ctx context.Context, live object, project *Status) S
 		s.Detail = d.State
 	}
 	return s
+}
+
+// servingImage returns the image of a workload's first container. While only pods of an earlier revision are ready, as after a
+// failed rollout, it returns theirs.
+func (r *run) servingImage(ctx context.Context, live object) string {
+	container := typed[corev1.PodSpec](podSpec(live)).Containers[0]
+	if !is(live, deploymentKind, statefulSetKind, daemonSetKind) || rolledOut(live) {
+		return container.Image
+	}
+	w, err := r.readWorkload(ctx, live)
+	oldReady := slices.IndexFunc(w.oldPods, podutil.Ready)
+	if err != nil || oldReady < 0 || slices.ContainsFunc(w.pods, podutil.Ready) {
+		return container.Image
+	}
+	for _, old := range w.oldPods[oldReady].Spec.Containers {
+		if old.Name == container.Name {
+			return old.Image
+		}
+	}
+	return container.Image
 }
 
 func (r *run) stoppedState(ctx context.Context, live object) string {
