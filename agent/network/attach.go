@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/vishvananda/netns"
 
@@ -69,19 +70,39 @@ func (n *Network) linkMTU() (int, error) {
 	return n.links.mtu()
 }
 
+// Unlink removes the link of a pod whose sandbox has died, and keeps its addresses for the next Attach. It releases an address that
+// is outside the node's pod subnet, because the node may have been given another subnet since.
+func (n *Network) Unlink(ctx context.Context, uid string) error {
+	defer n.cfg.AddressesChanged()
+	if err := n.removeLink(ctx, uid); err != nil {
+		return err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	outdated := slices.DeleteFunc(slices.Clone(n.leases), func(l *leases) bool { return l.usable(l.state.Pods[uid]) })
+	return releaseAll(outdated, func(have string) bool { return have == uid })
+}
+
 // Detach removes the pod's link and releases its addresses. Detaching a pod without a link is not an error. Calls for
 // different pods run concurrently, and all of them must return before Close.
 func (n *Network) Detach(ctx context.Context, uid string) error {
 	defer n.cfg.AddressesChanged()
+	if err := n.removeLink(ctx, uid); err != nil {
+		return err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return releaseAll(n.leases, func(have string) bool { return have == uid })
+}
+
+func (n *Network) removeLink(ctx context.Context, uid string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if err := n.links.remove(LinkName(uid)); err != nil {
 		return fmt.Errorf("network: detach pod %s: %w", uid, err)
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return releaseAll(n.leases, func(have string) bool { return have == uid })
+	return nil
 }
 
 // Addresses returns the addresses of each pod that has some, by UID.

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holt-project/holt/agent/network"
+	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -77,4 +78,35 @@ func TestASlowAttachHoldsUpNothing(t *testing.T) {
 	}
 	serveAddress(t, ns, ":8080")
 	wantAnswer(t, n.NS, addrs[0].String()+":8080", "192.0.2.1")
+}
+
+func TestAnUnlinkedPodKeepsItsAddressWhileTheSubnetStays(t *testing.T) {
+	n := oneNode(t)
+	n.setup(t)
+	_, first := n.pod(t, "pod")
+	unlink := func() {
+		t.Helper()
+		testkit.Must(t, n.net.Unlink(t.Context(), "pod"))
+		if strings.Contains(fmt.Sprint(state(t, n.NS)), network.LinkName("pod")) {
+			t.Fatal("the link is left")
+		}
+	}
+	unlink()
+	n.pod(t, "other")
+	sandbox, second := n.pod(t, "pod")
+	if second != first {
+		t.Errorf("the address has changed from %s to %s", first, second)
+	}
+	serveAddress(t, sandbox, ":8080")
+	wantAnswer(t, n.NS, first.String()+":8080", "192.0.2.1")
+
+	rebooted := oneNode(t)
+	rebooted.cfg.StateDir = n.cfg.StateDir
+	rebooted.cfg.PodCIDRs = prefixes("10.42.7.0/24")
+	n = rebooted
+	n.setup(t)
+	unlink()
+	if _, third := n.pod(t, "pod"); !n.cfg.PodCIDRs[0].Contains(third) {
+		t.Errorf("the address %s is not in the new subnet", third)
+	}
 }

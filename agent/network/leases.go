@@ -138,7 +138,7 @@ func (l *leases) release(drop func(uid string) bool) error {
 }
 
 // save replaces the file atomically, so a crash leaves either the old or the new version. It does not sync to disk,
-// because no pod keeps its address through a power cut.
+// which would slow down every start. A power cut stops all pods, so a pod whose lease is lost only gets another address.
 func (l *leases) save() error {
 	raw, err := json.Marshal(l.state)
 	if err != nil {

@@ -53,6 +53,8 @@ type Images interface {
 // Links connects pods to the network. All methods are idempotent, and a repeated Attach returns the same addresses.
 type Links interface {
 	Attach(ctx context.Context, uid, netnsPath string) (dualstack.Addrs, error)
+	// Unlink removes the link, but keeps the addresses for the next Attach.
+	Unlink(ctx context.Context, uid string) error
 	Detach(ctx context.Context, uid string) error
 	// Sweep removes the links and addresses of all pods except those in keep.
 	Sweep(keep []string) error

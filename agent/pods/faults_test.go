@@ -54,6 +54,7 @@ func TestANodeThatLosesItsPower(t *testing.T) {
 		n.api.create(pod)
 		n.waitReady(pod.Name)
 	}
+	address := n.api.get("kept").Status.PodIP
 	n.stop()
 	group, err := cgroup.Open(n.cfg.CgroupRoot)
 	if err != nil {
@@ -63,11 +64,19 @@ func TestANodeThatLosesItsPower(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
-	n.waitPod("kept", "up again", func(p *corev1.Pod) bool {
+	restarted := n.waitPod("kept", "up again", func(p *corev1.Pod) bool {
 		return condition(p, corev1.PodReady) == corev1.ConditionTrue && p.Status.ContainerStatuses[0].RestartCount == 1
 	})
+	if restarted.Status.PodIP != address {
+		t.Errorf("the pod's address has changed from %s to %s", address, restarted.Status.PodIP)
+	}
 	if s := n.waitPhase("once", corev1.PodFailed).Status.ContainerStatuses[0].State.Terminated; s == nil || s.ExitCode != 137 {
 		t.Errorf("the pod that is not restarted: %+v", s)
+	}
+	n.links.mu.Lock()
+	defer n.links.mu.Unlock()
+	if address, ok := n.links.addrs[string(once.UID)]; ok {
+		t.Errorf("the pod that is not restarted still holds the address %s", address)
 	}
 }
 

@@ -313,9 +313,16 @@ func (l *links) Attach(ctx context.Context, uid, netns string) (dualstack.Addrs,
 	return dualstack.Addrs{l.addrs[uid]}, nil
 }
 
-func (l *links) Detach(_ context.Context, uid string) error {
+func (l *links) Unlink(context.Context, string) error {
 	if l.stuck.Load() {
 		return errors.New("the link is stuck")
+	}
+	return nil
+}
+
+func (l *links) Detach(ctx context.Context, uid string) error {
+	if err := l.Unlink(ctx, uid); err != nil {
+		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -271,7 +271,8 @@ func (box *sandbox) cleanUpDeadShim(ctx context.Context) error {
 		return err
 	}
 	if !box.state.rec.HostNetwork {
-		if err := box.m.parts.Links.Detach(ctx, string(box.state.uid)); err != nil {
+		// The pod keeps its addresses, because clients that have looked them up cannot tell that its sandbox is new.
+		if err := box.m.parts.Links.Unlink(ctx, string(box.state.uid)); err != nil {
 			return err
 		}
 	}
