@@ -96,8 +96,13 @@ func (r *run) remainingPod(ctx context.Context, live object) (object, error) {
 
 func (r *run) awaitNoPods(ctx context.Context, live object) error {
 	began := time.Now()
+	announced := false
 	for {
 		pod, err := r.remainingPod(ctx, live)
+		if pod != nil && !announced && time.Since(began) >= quietWait {
+			announced = true
+			r.say("%s is waiting for %s to exit. To see why, run: %s", apply.Name(live), apply.Name(pod), r.command("why", pod))
+		}
 		switch {
 		case pod == nil:
 			return err
