@@ -12,9 +12,9 @@ var proxyPrograms = regexp.MustCompile(`nginx|proxy|openresty|varnish|httpd`)
 // NamesProxy reports whether one of the texts, such as an image or a command, has the name of a proxy in it.
 func NamesProxy(texts []string) bool { return slices.ContainsFunc(texts, proxyPrograms.MatchString) }
 
-// fixedBackendsAnnotation of a proxy's pods lists its backends that have a fixed address. The pods are thereby replaced when a
+// FixedBackendsAnnotation of a proxy's pods lists its backends that have a fixed address. The pods are thereby replaced when a
 // backend gains or loses that address.
-const fixedBackendsAnnotation = "holt.dev/fixed-backends"
+const FixedBackendsAnnotation = "holt.dev/fixed-backends"
 
 // backends records the services whose addresses this one may keep, so that holt deploy restarts it when those addresses change.
 func (s *service) backends() {
@@ -37,7 +37,7 @@ func (s *service) backends() {
 		s.w.annotations[BackendsAnnotation] = strings.Join(moving, ",")
 	}
 	if len(fixed) > 0 {
-		s.w.template.Annotations[fixedBackendsAnnotation] = strings.Join(fixed, ",")
+		s.w.template.Annotations[FixedBackendsAnnotation] = strings.Join(fixed, ",")
 	}
 }
 

@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
@@ -57,6 +60,35 @@ func hostsAndPorts(u object) (all []string) {
 		}
 	}
 	return all
+}
+
+// warnOfMovedPorts points out the Services of a Compose project that switch to another port of their pods. Services are applied
+// first, while the old pods still listen on the old port.
+func (r *run) warnOfMovedPorts() {
+	if r.project.compose == nil {
+		return
+	}
+	for _, u := range r.objects() {
+		live := r.live[keyOf(u)]
+		if live == nil || !is(u, serviceKind) {
+			continue
+		}
+		before := targetPorts(live)
+		after := targetPorts(u)
+		dropped := sets.List(before.Difference(after))
+		if len(dropped) > 0 && !before.IsSuperset(after) {
+			r.say("Warning: %s stops forwarding to the port %s as soon as the deploy begins. Requests will fail until the new pods are ready, "+
+				"or until you roll back if the deploy fails.", apply.Name(u), strings.Join(dropped, ", "))
+		}
+	}
+}
+
+func targetPorts(service object) sets.Set[string] {
+	ports := sets.New[string]()
+	for _, port := range typed[corev1.Service](service.Object).Spec.Ports {
+		ports.Insert(port.TargetPort.String())
+	}
+	return ports
 }
 
 func (r *run) awaitAddresses(ctx context.Context) error {

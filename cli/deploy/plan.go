@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -105,7 +104,6 @@ func (r *run) skipsNamespace(ctx context.Context, u, live object) bool {
 // which have immutable fields and hold no data.
 // If the dry run fails for any reason other than Invalid, the Job is not replaced.
 func (r *run) mustReplace(ctx context.Context, u, live object) bool {
-	headless := func(u object) bool { return field[string](u, "spec.clusterIP") == corev1.ClusterIPNone }
 	switch kindOf(u) {
 	case jobKind:
 		if hasFailed(live) || isSuperseded(live) || live.GetDeletionTimestamp() != nil {
@@ -114,7 +112,7 @@ func (r *run) mustReplace(ctx context.Context, u, live object) bool {
 		_, err := r.cluster.DryRun(ctx, u)
 		return apierrors.IsInvalid(err)
 	case serviceKind:
-		return headless(u) != headless(live)
+		return isHeadless(u) != isHeadless(live)
 	}
 	return false
 }
@@ -141,6 +139,7 @@ func (r *run) showPlan(ctx context.Context) error {
 	if err := display.Plan(r.Out, &report); err != nil {
 		return err
 	}
+	r.warnOfMovedPorts()
 	if err := runSteps(ctx, r.announceRestarts, r.announceReruns, r.announcePostponedReruns, r.announceStoppedJobs); err != nil {
 		return err
 	}

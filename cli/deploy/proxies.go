@@ -9,8 +9,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
@@ -19,17 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// outdatedProxy is a proxy with pods that are older than a pod of one of its backends.
-type outdatedProxy struct {
-	live object
-	pods []*corev1.Pod
-	// readyCount is the number of its ready pods, including those that are not outdated.
-	readyCount int
-	// stopped names the backends that are stopped. nginx does not start while one of its backends has no address.
-	stopped []string
-}
-
-// refreshProxies restarts the proxies whose backends have newer pods than they do, because nginx and others look up a name only once.
+// refreshProxies restarts the proxies whose backends have new addresses, because nginx and others look up a name only once.
 // It runs right after a stage, while the backends' old pods are still draining.
 func (r *run) refreshProxies(ctx context.Context, stage []object) error {
 	if !slices.ContainsFunc(stage, func(u object) bool { return isStoppable(u) && isComposeService(u) }) {
@@ -76,7 +64,7 @@ func (r *run) restartProxy(ctx context.Context, proxy outdatedProxy) error {
 	if !rolledOut(proxy.live) && !is(proxy.live, deploymentKind) {
 		return fmt.Errorf("%s cannot be restarted, because its last rollout has not finished: fix it, or roll the project back", name)
 	}
-	r.say("Restarting %s, so that it finds the new pods of its backends.", name)
+	r.say("Restarting %s, so that it finds the new addresses of its backends.", name)
 	if len(proxy.stopped) > 0 {
 		r.say("Warning: it may not start while %s is stopped.", strings.Join(proxy.stopped, ", "))
 	}
@@ -119,72 +107,6 @@ func (r *run) asInFiles(live object) object {
 		}
 	}
 	return live
-}
-
-func (r *run) outdatedProxies(ctx context.Context) (outdated []outdatedProxy, err error) {
-	var workloads []object
-	for _, kind := range []schema.GroupKind{deploymentKind, daemonSetKind} {
-		all, err := r.cluster.List(ctx, kind, partOfLabel+"="+r.record.id(), r.record.namespace)
-		if err != nil && !apierrors.IsForbidden(err) {
-			return nil, err
-		}
-		workloads = append(workloads, all...)
-	}
-	proxies := slices.DeleteFunc(slices.Clone(workloads), func(u object) bool { return len(r.backendsOf(u, workloads)) == 0 })
-	if len(proxies) == 0 {
-		return nil, nil
-	}
-	ready, err := r.readyPods(ctx)
-	for _, proxy := range proxies {
-		backends := r.backendsOf(proxy, workloads)
-		var newest time.Time
-		for _, backend := range backends {
-			for _, pod := range ready[backend] {
-				if created := pod.GetCreationTimestamp().Time; created.After(newest) {
-					newest = created
-				}
-			}
-		}
-		serving := ready[proxy.GetName()]
-		older := slices.DeleteFunc(slices.Clone(serving), func(pod *corev1.Pod) bool { return !newest.After(pod.GetCreationTimestamp().Time) })
-		if len(older) > 0 {
-			outdated = append(outdated, outdatedProxy{live: proxy, pods: older, readyCount: len(serving), stopped: stoppedAmong(workloads, backends)})
-		}
-	}
-	return outdated, err
-}
-
-func stoppedAmong(workloads []object, names []string) (stopped []string) {
-	for _, u := range workloads {
-		if slices.Contains(names, u.GetName()) && isStopped(u) && !hasFinished(u) {
-			stopped = append(stopped, u.GetName())
-		}
-	}
-	return stopped
-}
-
-// backendsOf returns the names of a proxy's backends. The files may know of new ones, and the live object of those whose addresses
-// its pods still have. If there are no files, a proxy that v0.3.0 has deployed may use any of the other workloads.
-func (r *run) backendsOf(live object, workloads []object) (names []string) {
-	inFiles, isInFiles := r.backends[keyOf(live)]
-	if isInFiles || !predatesStages(live) {
-		list := inFiles + "," + live.GetAnnotations()[compose.BackendsAnnotation]
-		return strings.FieldsFunc(list, func(c rune) bool { return c == ',' })
-	}
-	for _, other := range workloads {
-		if looksLikeProxy(live) && !looksLikeProxy(other) {
-			names = append(names, other.GetName())
-		}
-	}
-	return names
-}
-
-func looksLikeProxy(u object) bool {
-	if !isComposeService(u) {
-		return false
-	}
-	c := typed[corev1.PodSpec](podSpec(u)).Containers[0]
-	return compose.NamesProxy(slices.Concat([]string{c.Name, c.Image}, c.Command, c.Args))
 }
 
 // proxiesOf returns the workloads in the files that may keep the address of a backend.
