@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/compose"
 )
@@ -67,18 +68,21 @@ func (r *run) listOwn(ctx context.Context, kinds ...schema.GroupKind) (all []obj
 	return all, nil
 }
 
-// addressChanges returns the times at which a backend's name began to resolve to something new. mayMove says that the proxy was
-// deployed for a backend without a fixed address.
+// addressChanges returns the times at which one of a backend's names began to resolve to something new. mayMove says that the
+// proxy was deployed for a backend without a fixed address.
 //
-// The live Service has the last word, because a failed deploy may have changed it without reaching the proxy. It is created again
-// whenever the backend gains or loses its fixed address.
+// The live Services have the last word, because a failed deploy may have changed them without reaching the proxy. They change when
+// the backend gains or loses its fixed address, or takes over an alias.
 func addressChanges(backend string, ready []*corev1.Pod, services []object, mayMove bool) (times []time.Time) {
 	if len(ready) == 0 { // a restarted proxy would find nothing
 		return nil
 	}
-	if at := slices.IndexFunc(services, func(u object) bool { return u.GetName() == backend }); at >= 0 {
-		times = append(times, services[at].GetCreationTimestamp().Time)
-		mayMove = mayMove || isHeadless(services[at])
+	for _, service := range services {
+		isName := isHeadless(service) || field[string](service, "spec.externalName") != ""
+		if isName && servesAny(service, sets.New(backend)) {
+			times = append(times, lastDeployedChange(service))
+			mayMove = mayMove || isHeadless(service)
+		}
 	}
 	if mayMove {
 		for _, pod := range ready {
@@ -86,6 +90,16 @@ func addressChanges(backend string, ready []*corev1.Pod, services []object, mayM
 		}
 	}
 	return times
+}
+
+// lastDeployedChange returns when a deploy last changed a live object, by the server's clock.
+func lastDeployedChange(live object) time.Time {
+	for _, entry := range live.GetManagedFields() {
+		if entry.Manager == manager && entry.Time != nil {
+			return entry.Time.Time
+		}
+	}
+	return live.GetCreationTimestamp().Time
 }
 
 func isHeadless(service object) bool {

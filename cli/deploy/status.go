@@ -97,7 +97,7 @@ func (d Deployed) Status(ctx context.Context) (Status, error) {
 	outdated, err := r.outdatedProxies(ctx)
 	for _, proxy := range outdated {
 		s.Problems = append(s.Problems, Problem{Object: apply.Name(proxy.live), Next: "run holt project start, which restarts it",
-			Reason: "one of its backends has a newer pod or another endpoint mode, so it may still be using an old address"})
+			Reason: "one of its backends has a newer pod or a changed Service, so it may still be using an old address"})
 	}
 	return s, err
 }
