@@ -47,6 +47,11 @@ func (r *run) outdatedProxies(ctx context.Context) (outdated []outdatedProxy, er
 		for _, name := range slices.Concat(moving, fixedBackendsOf(proxy)) {
 			changes = append(changes, addressChanges(name, ready[name], services, slices.Contains(moving, name))...)
 		}
+		for _, backend := range workloads {
+			if slices.Contains(moving, backend.GetName()) && len(ready[backend.GetName()]) > 0 && r.hasScaledDown(backend) {
+				changes = append(changes, lastDeployedChange(backend))
+			}
+		}
 		serving := ready[proxy.GetName()]
 		older := slices.DeleteFunc(slices.Clone(serving), func(pod *corev1.Pod) bool { return !slices.ContainsFunc(changes, pod.CreationTimestamp.Time.Before) })
 		if len(older) > 0 {
@@ -54,6 +59,12 @@ func (r *run) outdatedProxies(ctx context.Context) (outdated []outdatedProxy, er
 		}
 	}
 	return outdated, nil
+}
+
+// hasScaledDown reports whether this run has lowered the replicas of a live workload. The pods that are left do not show that.
+func (r *run) hasScaledDown(live object) bool {
+	before := r.live[keyOf(live)]
+	return before != nil && field[int64](live, "spec.replicas") < field[int64](before, "spec.replicas")
 }
 
 // listOwn returns the project's objects of some kinds in its own namespace. It skips the kinds that the user may not list.
