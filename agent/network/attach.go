@@ -73,36 +73,29 @@ func (n *Network) linkMTU() (int, error) {
 // Unlink removes the link of a pod whose sandbox has died, and keeps its addresses for the next Attach. It releases an address that
 // is outside the node's pod subnet, because the node may have been given another subnet since.
 func (n *Network) Unlink(ctx context.Context, uid string) error {
-	defer n.cfg.AddressesChanged()
-	if err := n.removeLink(ctx, uid); err != nil {
-		return err
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	outdated := slices.DeleteFunc(slices.Clone(n.leases), func(l *leases) bool { return l.usable(l.state.Pods[uid]) })
-	return releaseAll(outdated, func(have string) bool { return have == uid })
+	isInSubnet := func(l *leases) bool { return l.usable(l.state.Pods[uid]) }
+	return n.detach(ctx, uid, isInSubnet)
 }
 
 // Detach removes the pod's link and releases its addresses. Detaching a pod without a link is not an error. Calls for
 // different pods run concurrently, and all of them must return before Close.
 func (n *Network) Detach(ctx context.Context, uid string) error {
-	defer n.cfg.AddressesChanged()
-	if err := n.removeLink(ctx, uid); err != nil {
-		return err
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return releaseAll(n.leases, func(have string) bool { return have == uid })
+	return n.detach(ctx, uid, func(*leases) bool { return false })
 }
 
-func (n *Network) removeLink(ctx context.Context, uid string) error {
+// detach removes the pod's link, and releases its address in each IP family for which keep returns false.
+func (n *Network) detach(ctx context.Context, uid string, keep func(*leases) bool) error {
+	defer n.cfg.AddressesChanged()
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if err := n.links.remove(LinkName(uid)); err != nil {
 		return fmt.Errorf("network: detach pod %s: %w", uid, err)
 	}
-	return nil
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	families := slices.DeleteFunc(slices.Clone(n.leases), keep)
+	return releaseAll(families, func(have string) bool { return have == uid })
 }
 
 // Addresses returns the addresses of each pod that has some, by UID.

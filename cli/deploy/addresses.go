@@ -76,7 +76,8 @@ func (r *run) warnOfMovedPorts() {
 		before := targetPorts(live)
 		after := targetPorts(u)
 		dropped := sets.List(before.Difference(after))
-		if len(dropped) > 0 && !before.IsSuperset(after) {
+		added := after.Difference(before)
+		if len(dropped) > 0 && len(added) > 0 {
 			r.say("Warning: %s stops forwarding to the port %s as soon as the deploy begins. Requests will fail until the new pods are ready, "+
 				"or until you roll back if the deploy fails.", apply.Name(u), strings.Join(dropped, ", "))
 		}

@@ -53,7 +53,8 @@ func (r *run) outdatedProxies(ctx context.Context) (outdated []outdatedProxy, er
 			}
 		}
 		serving := ready[proxy.GetName()]
-		older := slices.DeleteFunc(slices.Clone(serving), func(pod *corev1.Pod) bool { return !slices.ContainsFunc(changes, pod.CreationTimestamp.Time.Before) })
+		isCurrent := func(pod *corev1.Pod) bool { return !slices.ContainsFunc(changes, pod.CreationTimestamp.Time.Before) }
+		older := slices.DeleteFunc(slices.Clone(serving), isCurrent)
 		if len(older) > 0 {
 			outdated = append(outdated, outdatedProxy{live: proxy, pods: older, readyCount: len(serving), stopped: stoppedAmong(workloads, moving)})
 		}

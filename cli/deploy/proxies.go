@@ -115,7 +115,7 @@ func (r *run) proxiesOf(backend object) (proxies []object) {
 		return nil
 	}
 	for k, list := range r.backends {
-		if slices.Contains(strings.Split(list, ","), backend.GetName()) {
+		if slices.Contains(splitNames(list), backend.GetName()) {
 			proxies = append(proxies, newObject(k.kind, k.namespace, k.name))
 		}
 	}
