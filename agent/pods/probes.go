@@ -97,10 +97,10 @@ func (p *probes) start(ctx context.Context, pod *corev1.Pod, c *corev1.Container
 	task := probe.Task{
 		Kind: kind, Spec: spec, Started: f.Started,
 		Check: func(ctx context.Context) (probe.Outcome, error) {
-			// A probe that could not run is counted too, and its error is left to probe.Watch.
-			outcome, err := p.box.m.pauses.checkOutsidePauses(ctx, pod.UID, func() (probe.Outcome, error) { return probe.Check(ctx, spec, at) })
+			return p.box.m.pauses.checkOutsidePauses(ctx, pod.UID, func() (probe.Outcome, error) { return probe.Check(ctx, spec, at) })
+		},
+		Count: func(outcome probe.Outcome, err error) {
 			p.count(ProbeSeries{pod.Namespace, pod.Name, pod.UID, c.Name, kind, resultLabel(outcome, err)})
-			return outcome, err
 		},
 		Report: func(v probe.State) {
 			p.mu.Lock()

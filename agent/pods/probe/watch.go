@@ -6,6 +6,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // Task is one probe of one attempt of a container.
@@ -18,6 +20,8 @@ type Task struct {
 	Before State
 	// Check runs the probe once, and applies the probe's timeout.
 	Check func(ctx context.Context) (Outcome, error)
+	// Count is called with the result of each check, except for the extra checks that fail.
+	Count func(Outcome, error)
 	// Report is called with each new state.
 	Report func(State)
 	// Event records an Event about a failure or a warning.
@@ -26,11 +30,6 @@ type Task struct {
 
 // maxTries is how often a check that cannot be run is attempted.
 const maxTries = 3
-
-// firstRetryDelay is the delay after a readiness probe's first check, if that fails. The first check comes before most
-// programs listen. The kubelet's comes about a second later, so there a quick program is ready without waiting for a whole
-// period.
-const firstRetryDelay = time.Second
 
 // The reasons of events, as the kubelet's.
 const (
@@ -41,43 +40,23 @@ const (
 // Watch runs the probe periodically, until ctx ends or the probe's state is final.
 func Watch(ctx context.Context, task Task) {
 	tracker := NewTracker(task.Kind, task.Spec, task.Before)
-	if tracker.Over() {
-		return
-	}
-	timer := time.NewTimer(time.Until(task.Started.Add(FirstDelay(task.Spec))))
-	defer timer.Stop()
-	// The kubelet's first check is at the end of the first period, so an earlier failure must not count toward a restart.
-	failuresCountFrom := task.Started.Add(Period(task.Spec))
-	for first := true; ; first = false {
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return
-		}
-		timer.Reset(Period(task.Spec))
-		early := time.Now().Before(failuresCountFrom)
+	checks := newSchedule(task, time.Now())
+	for !tracker.Over() && sleep.For(ctx, time.Until(checks.next)) {
+		began := time.Now()
 		// An error means that the probe could not be run. It is reported in an Event, but does not change the state.
 		outcome, err := checkWithRetries(ctx, task)
 		if ctx.Err() != nil {
 			return
 		}
-		failed := err != nil || outcome.Result == Failure
-		switch {
-		case failed && task.Kind != Readiness && early:
-			timer.Reset(time.Until(failuresCountFrom))
+		succeeded := err == nil && outcome.Result != Failure
+		counts := checks.advance(began, time.Now(), succeeded)
+		if !counts {
 			continue
-		case failed && task.Kind == Readiness && first && task.Before == Undecided:
-			timer.Reset(firstRetryDelay)
 		}
+		task.Count(outcome, err)
 		recordEvent(task, outcome, err)
-		if err != nil {
-			continue
-		}
-		if tracker.Take(outcome.Result != Failure) {
+		if err == nil && tracker.Take(succeeded) {
 			task.Report(tracker.State())
-		}
-		if tracker.Over() {
-			return
 		}
 	}
 }
