@@ -100,11 +100,11 @@ func (r *round) refuse(w *waiting, d *decision, nominated []*placed) {
 		nodeName, message = r.preempt(w.pod, d, nominated)
 		if a.volumes.usesImages() {
 			d.wakes |= copiesChanged | nodeTaints // a second copy needs a node that is not cordoned
-			w.records = a.volumes.recordKeys
 		}
+		w.awaited = a.volumes.awaited()
 		r.state.queue.park(w, d.wakes, r.now)
 	}
-	if d.soon || a.volumes.waitsForEphemeralClaim() {
+	if d.soon {
 		w.attempts = 0
 		w.failed = time.Time{}
 	}

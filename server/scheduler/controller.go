@@ -159,13 +159,27 @@ func (r *round) catchUp() {
 			}
 		}
 	}
-	r.wakeByRecords()
+	r.wakeByAwaited()
 	clear(r.state.changed)
 	r.checkEvictions()
 	for _, pod := range r.state.queue.nominated {
 		r.nominate(pod, pod.Status.NominatedNodeName)
 	}
 	slices.SortFunc(r.nominated, func(a, b *placed) int { return compareKeys(keyOf(a.pod), keyOf(b.pod)) })
+}
+
+// wakeByAwaited activates the pods whose claim or disk image record has changed. They skip their backoff, because the change is
+// likely to be the one that they were waiting for.
+func (r *round) wakeByAwaited() {
+	if r.state.happened&(storageChanged|copiesChanged) == 0 {
+		return
+	}
+	for _, w := range r.state.queue.idle {
+		if slices.ContainsFunc(w.awaited, func(k fsm.Key) bool { return r.state.changed[k] }) {
+			w.attempts = 0
+			r.state.queue.activate(w)
+		}
+	}
 }
 
 // read updates the cache and the queue from the view's object at k, and returns the resulting events.

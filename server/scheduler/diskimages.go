@@ -165,16 +165,3 @@ func (s *volumes) refuseOrders(node *corev1.Node, found []*corev1.PersistentVolu
 func (s *volumes) usesImages() bool {
 	return s != nil && (s.records != nil || slices.ContainsFunc(s.supplies, func(one supply) bool { return one.class.Provisioner == copies.Driver }))
 }
-
-// wakeByRecords activates the idle pods whose own records have changed, because a failover must not wait for a backoff.
-func (r *round) wakeByRecords() {
-	if r.state.happened&copiesChanged == 0 {
-		return
-	}
-	for _, w := range r.state.queue.idle {
-		if slices.ContainsFunc(w.records, func(k fsm.Key) bool { return r.state.changed[k] }) {
-			w.attempts = 0
-			r.state.queue.activate(w)
-		}
-	}
-}

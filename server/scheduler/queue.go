@@ -32,7 +32,7 @@ type waiting struct {
 
 	provisioning   provisioning
 	resourceClaims []fsm.Key // a change of one of them wakes the pod
-	records        []fsm.Key // of its disk images; a change of one of them ends the pod's backoff
+	awaited        []fsm.Key // see volumes.awaited; a change of one of them ends the pod's backoff
 	slowSearch     bool      // its search for devices needs the background
 }
 

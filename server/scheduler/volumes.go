@@ -28,8 +28,8 @@ type volumes struct {
 	view fsm.View
 	// stop is a reason that rules out every node, or empty.
 	stop string
-	// awaitsEphemeral is set if the missing claim belongs to an ephemeral volume, so a controller is about to create it.
-	awaitsEphemeral bool
+	// unusableClaim is the claim that stop is about, if the pod cannot use it yet.
+	unusableClaim fsm.Key
 	// claims are all claims of the pod, each once.
 	claims []*corev1.PersistentVolumeClaim
 	// bound are the volumes that the pod has already.
@@ -75,7 +75,7 @@ func (cache *clusterCache) volumesOf(pod *corev1.Pod) *volumes {
 		}
 		c := volumeutil.Claim(v, pod.Namespace, name)
 		if why := unusable(v, pod, c, name, ephemeral); why != "" {
-			return &volumes{view: v, stop: why, awaitsEphemeral: ephemeral && c == nil}
+			return &volumes{view: v, stop: why, unusableClaim: fsm.Key{Resource: volumeutil.Claims, Namespace: pod.Namespace, Name: name}}
 		}
 		all.add(c)
 	}
@@ -109,8 +109,17 @@ func unusable(v fsm.View, pod *corev1.Pod, c *corev1.PersistentVolumeClaim, name
 	return ""
 }
 
-// waitsForEphemeralClaim reports whether the pod waits only for an ephemeral volume's claim. It may be called on nil.
-func (s *volumes) waitsForEphemeralClaim() bool { return s != nil && s.awaitsEphemeral }
+// awaited returns the objects that the pod is waiting for: a claim that it cannot use yet, or the records of its disk images.
+// It may be called on nil.
+func (s *volumes) awaited() []fsm.Key {
+	switch {
+	case s == nil:
+		return nil
+	case s.unusableClaim != fsm.Key{}:
+		return []fsm.Key{s.unusableClaim}
+	}
+	return s.recordKeys
+}
 
 func (s *volumes) add(c *corev1.PersistentVolumeClaim) {
 	if slices.Contains(s.claims, c) {

@@ -218,3 +218,23 @@ func TestAPodWaitsWhileItsRestoredClaimWaitsForNodes(t *testing.T) {
 		t.Errorf("without the annotation, the pod's place is %q", got)
 	}
 }
+
+func TestAPodWhoseClaimIsBoundSkipsItsBackoff(t *testing.T) {
+	c, loops := volumeCluster(t)
+	c.Create(podUsing("p", "data"))
+	c.Settle(nil, loops...)
+	c.Create(claimOf("data", "", corev1.ReadWriteOnce))
+	c.Settle(nil, loops...)
+	if at := place(c, "p"); !strings.Contains(at, "unbound immediate") {
+		t.Fatalf("before its claim is bound, the pod is at %q", at)
+	}
+	c.Create(&corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "disk"}, Spec: corev1.PersistentVolumeSpec{
+		AccessModes:            []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce},
+		Capacity:               ct.Get[*corev1.PersistentVolumeClaim](c, "data").Spec.Resources.Requests,
+		PersistentVolumeSource: corev1.PersistentVolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: "/data"}},
+	}})
+	c.Settle(nil, loops...) // the clock stands still
+	if at := place(c, "p"); at != "a" && at != "b" {
+		t.Errorf("after its claim was bound, the pod is at %q", at)
+	}
+}
