@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
-	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/nodesupport"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -92,10 +92,4 @@ func Of(n *corev1.Node, first dualstack.Prefixes) dualstack.Prefixes {
 }
 
 // Unsupported reports whether a Node has an agent that knows only the first ranges. A virtual node has no agent.
-func Unsupported(n *corev1.Node) bool {
-	version, ok := n.Annotations[SupportAnnotation]
-	running := n.Status.NodeInfo.ContainerRuntimeVersion // empty until the node has a subnet
-	hasAgent := n.Annotations[localvolume.PathAnnotation] != ""
-	rolledBack := running != "" && running != "holt://"+version
-	return hasAgent && (!ok || rolledBack)
-}
+func Unsupported(n *corev1.Node) bool { return nodesupport.Lacks(n, SupportAnnotation) }

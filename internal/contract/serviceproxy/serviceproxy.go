@@ -1,6 +1,8 @@
 package serviceproxy
 
 import (
+	"net/netip"
+
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 )
@@ -27,3 +29,7 @@ func Ignores(slice *discoveryv1.EndpointSlice) bool {
 	_, ok := slice.Labels[corev1.IsHeadlessService]
 	return ok
 }
+
+// UnknownBackend stands for all backends of a Service whose pods may start only after a client has come. NetworkPolicies must then
+// let every client reach the proxy, which checks the client once it knows the pod.
+var UnknownBackend = netip.AddrPortFrom(netip.IPv4Unspecified(), 0)

@@ -1,0 +1,31 @@
+package appsleep
+
+import (
+	"fmt"
+	"time"
+)
+
+const (
+	// Annotation says for how long a workload must have had no connections before its pods stop.
+	Annotation = "holt.dev/sleep-after"
+	// MinAfter is the shortest such time. Conditions have a precision of a second, and their times tell one sleep from the next.
+	MinAfter = time.Second
+
+	// SupportAnnotation of a Node has the version of an agent that obeys Label. See nodesupport.Lacks.
+	SupportAnnotation = "holt.dev/sleep-support"
+)
+
+// IsRequested reports whether a workload's annotations ask for it to sleep.
+func IsRequested(annotations map[string]string) bool {
+	_, isSet := annotations[Annotation]
+	return isSet
+}
+
+// ParseAfter parses the value of Annotation.
+func ParseAfter(text string) (time.Duration, error) {
+	after, err := time.ParseDuration(text)
+	if err != nil || after < MinAfter {
+		return 0, fmt.Errorf("%.40q is not a duration of at least %s; write one such as 90s, 10m or 24h", text, MinAfter)
+	}
+	return after, nil
+}

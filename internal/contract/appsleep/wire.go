@@ -1,0 +1,44 @@
+package appsleep
+
+import (
+	"net/netip"
+	"time"
+)
+
+// ActivityPath is a route of agents. It answers a POST of a list of Services, as types.NamespacedName, with one Activity for each.
+const ActivityPath = "/stats/activity"
+
+// MaxServices bounds that list.
+const MaxServices = 1000
+
+// Activity says how much a Service is in use.
+type Activity struct {
+	// Open counts the connections and requests, including those that are waiting.
+	Open int64 `json:"open,omitempty"`
+	// Idle is the time since the last of them ended, or since the proxy began to pay attention.
+	Idle time.Duration `json:"idle"`
+	// Mark was in effect before Open was read. So if it is asleep and nothing is open, no client can still reach a pod.
+	Mark Mark `json:"mark,omitempty"`
+}
+
+// Merge combines the activity in two proxies. The result has a mark only if both have the same one.
+func (a Activity) Merge(other Activity) Activity {
+	merged := Activity{Open: a.Open + other.Open, Idle: min(a.Idle, other.Idle)}
+	if a.Mark == other.Mark {
+		merged.Mark = a.Mark
+	}
+	return merged
+}
+
+// WakePath is a route of servers. It takes a node's POST of a WakeRequest, and succeeds even if no app was asleep.
+const WakePath = "/holt/v1/wake"
+
+// WakeRequest asks for the apps behind a Service to be woken.
+type WakeRequest struct {
+	Namespace string `json:"namespace"`
+	Service   string `json:"service"`
+	// Client is the address of the first client, if it is known.
+	Client netip.Addr `json:"client,omitzero"`
+	// Site is set if the client came through an Ingress or a route, as in ingress/wiki.
+	Site string `json:"site,omitempty"`
+}
