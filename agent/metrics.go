@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/agent/stats"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/pki"
 )
@@ -48,6 +49,7 @@ func statsHandler(meter *stats.Meter, services *proxy.Proxy, routes *sites.Sites
 		return append(counters, services.Counters()...), err
 	}, log))
 	mux.Handle(nodestats.EndpointsPath, stats.Endpoints(routes.EndpointCounters, log))
+	mux.Handle(appsleep.ActivityPath, stats.Activity(services.Activity, routes.Activity, log))
 	return mux
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	fencing "github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/nodenet"
@@ -59,6 +60,7 @@ func register(ctx context.Context, cfg *Config, self member, gossipPort string) 
 			pki.MachineAnnotation:       pki.MachineID(self.identity.Certificate()),
 			gossip.PortAnnotation:       gossipPort,
 			podranges.SupportAnnotation: cfg.Version,
+			appsleep.SupportAnnotation:  cfg.Version,
 			proxy.TunnelAnnotation:      proxy.TunnelID(self.identity.Grant.GossipKey),
 		}}
 	// If the Node has another address and an agent of this name answers there, this data directory is a copy.

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/agent/sites/siteprocess"
+	"github.com/holt-project/holt/agent/waker"
 	"github.com/holt-project/holt/internal/contract/ports"
 	"github.com/holt-project/holt/internal/linux/memory"
 )
@@ -30,6 +31,7 @@ type traffic struct {
 	policies *networkpolicy.Enforcer
 	dns      *dns.Server
 	proxy    *proxy.Proxy
+	waker    *waker.Waker
 	syncs    syncMetrics
 }
 
@@ -58,12 +60,13 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 	nat := sctp.New(sctp.Config{PodCIDRs: r.subnets, Transact: podNet.Transact})
 	podNet.KeepTable("holt-sctp", nat.Ensure)
 	warnings := newClientWarnings(podNet, policies, cluster, desired, granted.Domain)
+	wakes := waker.New(t.ctx, self.api, cluster.feed, cfg.Log)
 	relay, err := proxy.Start(proxy.Config{
 		Node: cfg.Name, NodeIPs: self.ips, ExternalIPs: cfg.externalIPs(), PodCIDRs: r.subnets,
 		PodRanges: podNet.PodRanges, ServiceRanges: podNet.ServiceRanges,
 		Nodes: cluster.nodes.List, Secrets: self.identity.GossipKeys(), Inherited: handover,
 		Answered: dns.NewFailures(warnings.lookupFailed).Observe, Clients: warnings,
-		Permits: policies.Permits, Changed: policies.SetDestination,
+		Permits: policies.Permits, Changed: policies.SetDestination, Wake: wakes.Wake,
 		Interceptor: podNet, Holder: podNet, Misses: podNet, Translate: nat.Set, DNS: names, DNSAddr: netip.AddrPortFrom(granted.DNS, ports.DNS),
 	}, cfg.Log)
 	if err != nil {
@@ -74,7 +77,7 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 		relay.SetSecrets(keys)
 		return nil
 	}
-	tr := &traffic{network: podNet, policies: policies, dns: names, proxy: relay, syncs: newSyncMetrics()}
+	tr := &traffic{network: podNet, policies: policies, dns: names, proxy: relay, waker: wakes, syncs: newSyncMetrics()}
 	return tr, self.identity.UseGossipKeys(setSecrets)
 }
 
@@ -99,6 +102,7 @@ func newSites(cfg *Config, self member, cluster *cluster, desired *desired, tr *
 		Permits:   tr.policies.PermitsSite, PermitsChanged: tr.policies.Changed(),
 		Dial:      new(net.Dialer).DialContext,
 		Warn:      cluster.warn,
+		Wake:      tr.waker.Wake,
 		AccessLog: os.Stdout, Log: cfg.Log, TuneMemory: memory.New().Run,
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/contract/serviceproxy"
 	"github.com/holt-project/holt/internal/netpolicy"
 )
 
@@ -243,7 +244,7 @@ func (g *gate) update() {
 func (g *gate) updateFrontend(f *frontend) {
 	_, others, _ := g.sets(familyOf(f.addr.Addr()), f.addr.Addr().IsUnspecified())
 	delete(g.unchecked, f)
-	if len(f.backends) > 0 {
+	if len(f.backends) > 0 && f.backends[0] != serviceproxy.UnknownBackend {
 		if chain := g.check(f); chain != nil {
 			g.table.put(others, f.key(), chain)
 			return

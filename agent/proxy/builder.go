@@ -20,12 +20,13 @@ type builder struct {
 	topology *topology
 	health   *handlers
 	service  *service
-	previous []*route // their balancers are kept
+	previous *service // its balancers are kept
 }
 
 func (b *builder) build() {
 	s := b.service.Service
 	candidates := b.candidates()
+	b.applySleep(candidates)
 	b.service.reserved = slices.DeleteFunc(loadbalancer.Announced(s), func(ip netip.Addr) bool { return !b.isFree(ip) })
 	for _, text := range slices.Compact(append([]string{s.Spec.ClusterIP}, s.Spec.ClusterIPs...)) {
 		clusterIP, ok := b.cfg.parseAddr(text)
@@ -69,6 +70,9 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 		inside:   cluster,
 		balancer: b.balancer(key),
 		affinity: affinityOf(s),
+	}
+	if key.protocol == tcp {
+		r.sleep = b.service.sleep
 	}
 	if key.protocol == udp {
 		r.serving = addrsOf(filter(all, func(c candidate) bool { return c.serving }))
@@ -165,7 +169,7 @@ func (b *builder) isFree(ip netip.Addr) bool {
 }
 
 func (b *builder) balancer(key portKey) *balancer {
-	for _, r := range b.previous {
+	for _, r := range b.previous.routes {
 		if r.balancer != nil && r.balancer.port == key {
 			return r.balancer
 		}

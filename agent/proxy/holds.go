@@ -32,7 +32,7 @@ func (r *route) unconfirmed() bool {
 // inheritListening carries the confirmed backend over from the old route, if r still has that backend. r must not be in
 // the table yet, and old may be nil.
 func (r *route) inheritListening(old *route) {
-	if r.to.protocol != tcp || len(r.backends)+len(r.inside) == 0 {
+	if r.to.protocol != tcp || len(r.backends)+len(r.inside) == 0 || r.holdsClients() {
 		return
 	}
 	r.listening = &atomic.Pointer[netip.AddrPort]{}

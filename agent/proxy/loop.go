@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"math"
 	"runtime"
 	"slices"
 	"sync"
@@ -35,13 +36,16 @@ type loop struct {
 	timed      map[*conn]struct{} // connections with a deadline
 	unfinished []*conn            // connections that have used up their turn
 	waiting    []handedClient     // for Resume, or for the next proxy
+	parked     map[*conn]struct{} // connections that wait for an app to start; they are in timed too
+	nextRetry  time.Duration      // the earliest deadline in parked
+	hasResumed bool
 	copier     copier
 	now        time.Duration // uptime at the last wake-up
 }
 
 // newLoop creates a loop that does not run yet. If it fails, it leaves nothing open.
 func newLoop(d *dataPath) (_ *loop, err error) {
-	l := &loop{dataPath: d, timed: map[*conn]struct{}{}}
+	l := &loop{dataPath: d, timed: map[*conn]struct{}{}, parked: map[*conn]struct{}{}, nextRetry: math.MaxInt64}
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return nil, err
 	}
@@ -73,13 +77,11 @@ func (l *loop) run(ctx context.Context) {
 	var waker sync.WaitGroup
 	defer waker.Wait()
 	waker.Go(func() {
-		// The write cannot fail, because the eventfd stays open until run returns and its counter is far from full.
-		wake := func() { _, _ = unix.Write(l.wakeup, []byte{1, 0, 0, 0, 0, 0, 0, 0}) }
 		if client.AwaitAll(ctx, l.resumed) {
-			wake()
+			l.interrupt()
 		}
 		<-ctx.Done()
-		wake()
+		l.interrupt()
 	})
 	events := make([]unix.EpollEvent, 128)
 	var nextTick, nextYield time.Duration
@@ -93,9 +95,12 @@ func (l *loop) run(ctx context.Context) {
 		l.unfinished = nil
 		for _, e := range events[:n] {
 			if int(e.Fd) == l.wakeup && ctx.Err() == nil {
-				resumeLoop(l)
+				l.onInterrupt()
 			}
 			l.handle(e, n)
+		}
+		if l.now >= l.nextRetry {
+			l.retryParked()
 		}
 		for _, c := range unfinished {
 			c.queued = false
@@ -114,11 +119,32 @@ func (l *loop) run(ctx context.Context) {
 	}
 }
 
+// interrupt makes the loop call onInterrupt. Any goroutine may call it until the loop is closed.
+func (l *loop) interrupt() {
+	_, _ = unix.Write(l.wakeup, []byte{1, 0, 0, 0, 0, 0, 0, 0}) // cannot fail, because the eventfd's counter is far from full
+}
+
+func (l *loop) onInterrupt() {
+	select {
+	case <-l.resumed:
+	default:
+		return
+	}
+	if !l.hasResumed {
+		l.hasResumed = true
+		resumeLoop(l)
+	}
+	l.retryParked()
+}
+
 // timeout returns the timeout for epoll_wait. -1 means that it waits for the next event.
 func (l *loop) timeout() (milliseconds int) {
 	switch {
 	case len(l.unfinished) > 0:
 		return 0
+	case len(l.parked) > 0:
+		untilRetry := min(max(l.nextRetry-l.now, 0), tick)
+		return int((untilRetry + time.Millisecond - 1).Milliseconds())
 	case len(l.timed) > 0, l.paused, l.holding && l.handshakes.count.Load() > 0:
 		return int(tick.Milliseconds())
 	}

@@ -38,6 +38,9 @@ type stats struct {
 	failures            [len(failureNames)]atomic.Uint64
 	connects            [len(connectBuckets) + 1]atomic.Uint64
 	connectTime         atomic.Int64
+	// parked counts the active connections that are waiting for an app to start. lastUsed is the uptime at which the last
+	// connection ended.
+	parked, lastUsed atomic.Int64
 	// missed counts the connections that never reached the proxy. Proxy.updating guards it.
 	missed uint64
 }
@@ -90,6 +93,7 @@ func (l *limiter) add(s *stats) (all, own int64) {
 }
 
 func (l *limiter) release(s *stats) {
+	s.lastUsed.Store(int64(uptime()))
 	s.active.Add(-1)
 	l.active.Add(-1)
 }

@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/proxy/sctp"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -87,7 +88,10 @@ type Config struct {
 	Permits func(client netip.Addr, protocol uint8, backend netip.AddrPort) bool
 	// Changed gets the new backends of a destination before clients do. An unspecified address means all addresses
 	// of the node. Calls do not overlap, and must not modify the list or call the proxy. It may be nil.
+	// The only backend of a Service that may sleep is serviceproxy.UnknownBackend.
 	Changed func(protocol uint8, destination netip.AddrPort, backends []netip.AddrPort)
+	// Wake is called again and again while clients wait for a sleeping app. It is called concurrently, and must not block. It may be nil.
+	Wake func(appsleep.WakeRequest)
 	// Inherited holds the previous proxy's sockets, or is nil. Start takes ownership of it. Its TCP connections continue
 	// at once, and all other traffic waits for Resume.
 	Inherited *Handover
@@ -114,6 +118,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.Translate == nil {
 		c.Translate = func([]sctp.Route) error { return nil }
+	}
+	if c.Wake == nil {
+		c.Wake = func(appsleep.WakeRequest) {}
 	}
 	if c.Loops <= 0 {
 		c.Loops = DefaultLoops()

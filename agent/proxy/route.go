@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/serviceproxy"
 )
 
 // protocol is an IP protocol number.
@@ -79,6 +81,8 @@ type route struct {
 	// listening points to a backend that has accepted a connection, if one is known. Only TCP routes with backends have it.
 	listening *atomic.Pointer[netip.AddrPort]
 
+	sleep sleepState
+
 	// exposed and sources are for Interceptor.Expose.
 	exposed bool
 	sources []netip.Prefix
@@ -86,7 +90,7 @@ type route struct {
 
 // intercepted reports whether the route can serve a client. r may be nil.
 func (r *route) intercepted() bool {
-	return r != nil && (r.kind <= tunnelRoute || r.serve != nil || len(r.backends)+len(r.inside) > 0)
+	return r != nil && (r.kind <= tunnelRoute || r.serve != nil || r.holdsClients() || len(r.backends)+len(r.inside) > 0)
 }
 
 // reachable returns the backends that a new client may get. r may be nil.
@@ -98,6 +102,14 @@ func (r *route) reachable() []netip.AddrPort {
 		return r.backends
 	}
 	return sorted(slices.Concat(r.backends, r.inside))
+}
+
+// announced returns the backends for Config.Changed. r may be nil.
+func (r *route) announced() []netip.AddrPort {
+	if r.holdsClients() {
+		return []netip.AddrPort{serviceproxy.UnknownBackend}
+	}
+	return r.reachable()
 }
 
 // compareRoutes orders the routes to one destination, so that all nodes choose alike.

@@ -21,6 +21,7 @@ type service struct {
 	servicefeed.Entry
 	stats    *stats
 	routes   []*route
+	sleep    sleepState
 	reserved []netip.Addr // for Interceptor.Reserve
 	// dependsOnHosts is set if the routes depend on the addresses of nodes and servers.
 	dependsOnHosts bool
@@ -113,7 +114,7 @@ func (p *Proxy) rebuild(entries []servicefeed.Entry) {
 		}
 		after := &service{Entry: e, stats: before.stats}
 		if e.Service != nil && serviceproxy.Serves(e.Service) {
-			b := &builder{cfg: &p.cfg, topology: &p.topology, health: p.healthChecks, service: after, previous: before.routes}
+			b := &builder{cfg: &p.cfg, topology: &p.topology, health: p.healthChecks, service: after, previous: before}
 			b.build()
 			p.services[e.Name] = after
 		} else {
@@ -129,6 +130,7 @@ func (p *Proxy) rebuild(entries []servicefeed.Entry) {
 		}
 	}
 	p.report(p.table.replace(old, now))
+	p.announceRoutes(old)
 	p.report(p.reserve(reserved))
 }
 

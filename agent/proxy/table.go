@@ -91,8 +91,8 @@ func (t *table) replace(old, now []*route) error {
 			continue
 		}
 		changes[to.protocol].add(to.addr, t.routes[to], routes)
-		backends := first(routes).reachable()
-		if t.cfg.Changed != nil && !slices.Equal(backends, first(t.routes[to]).reachable()) {
+		backends := first(routes).announced()
+		if t.cfg.Changed != nil && !slices.Equal(backends, first(t.routes[to]).announced()) {
 			t.cfg.Changed(uint8(to.protocol), to.addr, backends)
 		}
 	}

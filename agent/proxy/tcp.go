@@ -30,6 +30,7 @@ const (
 	awaitingHeader connState = iota // at the exit of a tunnel
 	connecting
 	awaitingExit // at the entry of a tunnel
+	parked       // see loop.park
 	relaying
 	closed
 )
@@ -53,6 +54,7 @@ type attempt struct {
 	exit        *exit       // nil for a direct dial
 	header      []byte
 	began       time.Duration
+	giveUpAt    time.Duration // zero until the client is first parked
 	secondRound bool
 	timedOut    bool
 }
@@ -105,7 +107,7 @@ func (l *loop) admit(fd int, from netip.AddrPort) {
 
 	c := l.newConn(r, fd, flow{from, to})
 	if r.kind != tunnelRoute {
-		c.attempt.picker = newPicker(&l.cfg, r, client)
+		c.attempt.picker = newPicker(&l.cfg, l.currentRoute(r), client)
 		l.dialNext(c)
 	} else if l.watch(&c.client) != nil {
 		l.finish(c, true)
@@ -152,7 +154,7 @@ func (l *loop) readHeader(c *conn) {
 	}
 }
 
-// dialNext dials the next backend. If none is left or time has run out, it rejects the client.
+// dialNext dials the next backend. If none is left or time has run out, it parks or rejects the client.
 func (l *loop) dialNext(c *conn) {
 	a := c.attempt
 	for l.now-a.began < totalDialTimeout {
@@ -181,6 +183,9 @@ func (l *loop) dialNext(c *conn) {
 		a.secondRound = true
 	}
 
+	if l.park(c) {
+		return
+	}
 	l.noteRejection(&a.picker, a.backend.addr.IsValid())
 	if a.backend.addr.IsValid() {
 		l.table.holds.noteListening(a.picker.route, nil)
@@ -312,6 +317,7 @@ func (l *loop) expire(c *conn) {
 		delete(l.timed, c)
 	case awaitingHeader:
 		l.finish(c, true)
+	case parked: // retryParked handles it, because the ticks are too coarse
 	default:
 		c.attempt.timedOut = true
 		l.redial(c)

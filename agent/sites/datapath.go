@@ -10,9 +10,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/sites/httpproxy"
 	"github.com/holt-project/holt/agent/sites/siteprocess"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -103,6 +105,10 @@ func (p *process) flush(ctx context.Context) bool {
 
 func (p *process) setEndpoints(key routing.EndpointsKey, addrs []netip.AddrPort) {
 	p.Load().SetEndpoints(key, addrs) // only a table with listeners has endpoints
+}
+
+func (p *process) setMark(service types.NamespacedName, mark appsleep.Mark) {
+	p.Load().SetMark(service, mark)
 }
 
 // serveConn takes a client's connection over and returns at once.

@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/agent/servicefeed"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -20,12 +21,13 @@ type endpoints struct {
 	feed      *servicefeed.Feed
 	externals *externals
 	set       func(routing.EndpointsKey, []netip.AddrPort)
+	setMark   func(types.NamespacedName, appsleep.Mark)
 	used      map[types.NamespacedName][]string // the ports of each Service
 	started   bool
 }
 
-func newEndpoints(feed *servicefeed.Feed, x *externals, set func(routing.EndpointsKey, []netip.AddrPort)) *endpoints {
-	return &endpoints{feed: feed, externals: x, set: set, used: map[types.NamespacedName][]string{}}
+func newEndpoints(feed *servicefeed.Feed, x *externals, to *process) *endpoints {
+	return &endpoints{feed: feed, externals: x, set: to.setEndpoints, setMark: to.setMark, used: map[types.NamespacedName][]string{}}
 }
 
 func (e *endpoints) add(keys map[routing.EndpointsKey]bool) {
@@ -67,6 +69,7 @@ func (e *endpoints) keepOnly(keys map[routing.EndpointsKey]bool) {
 		})
 		if len(e.used[name]) == 0 {
 			delete(e.used, name)
+			e.setMark(name, "")
 		}
 	}
 }
@@ -90,22 +93,34 @@ func (e *endpoints) updateExternal() (complete bool) {
 	return complete
 }
 
+// refresh passes on the endpoints of some ports of a Service, and its mark. A mark is set before the endpoints, and removed after
+// them, so that a request never finds the Service with neither.
 func (e *endpoints) refresh(name types.NamespacedName, ports ...string) {
+	if len(ports) == 0 {
+		return
+	}
+	entry := e.feed.Get(name)
+	mark := appsleep.MarkOf(entry.Slices)
+	if mark != "" {
+		e.setMark(name, mark)
+	} else {
+		defer e.setMark(name, mark)
+	}
 	for _, port := range ports {
 		key := keyOf(name, port)
-		entry := e.feed.Get(name)
 		if target, ok := ingress.ExternalTarget(entry.Service, port); ok {
 			e.set(key, e.externals.follow(key, target))
 		} else {
 			e.externals.forget(key)
-			e.set(key, e.addresses(entry, port))
+			e.set(key, e.addresses(entry, port, mark))
 		}
 	}
 }
 
-// addresses returns the ready endpoints of a port, or else the terminating endpoints that still serve.
-func (e *endpoints) addresses(entry servicefeed.Entry, portName string) []netip.AddrPort {
-	if entry.Service == nil {
+// addresses returns the ready endpoints of a port, or else the terminating endpoints that still serve. See appsleep.Mark for
+// the exceptions.
+func (e *endpoints) addresses(entry servicefeed.Entry, portName string, mark appsleep.Mark) []netip.AddrPort {
+	if entry.Service == nil || mark.IsAsleep() {
 		return nil
 	}
 	port, ok := ingress.ServicePort(entry.Service, portName)
@@ -119,7 +134,7 @@ func (e *endpoints) addresses(entry servicefeed.Entry, portName string) []netip.
 			addr, allowed := e.externals.cfg.Guard.endpoint(&slice.Endpoints[i])
 			addr = entry.Detours.Resolve(&slice.Endpoints[i], addr)
 			switch c := slice.Endpoints[i].Conditions; {
-			case !allowed, number == 0:
+			case !allowed, number == 0, mark != "" && ptr.Deref(c.Terminating, false):
 			case ptr.Deref(c.Ready, true):
 				ready = append(ready, netip.AddrPortFrom(addr, number))
 			case ptr.Deref(c.Serving, true) && ptr.Deref(c.Terminating, false):

@@ -12,10 +12,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/sites/siteprocess"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -59,6 +61,8 @@ type Config struct {
 	PermitsChanged <-chan struct{}
 	// TuneMemory runs from the first site until its context is done.
 	TuneMemory func(context.Context)
+	// Wake is called while requests wait for a sleeping app. It must not block.
+	Wake func(appsleep.WakeRequest)
 	// Warn records an Event about the node.
 	Warn      func(reason, message string)
 	AccessLog io.Writer
@@ -96,6 +100,7 @@ func New(cfg Config) *Sites {
 		Launch:       cfg.Launch,
 		Permits:      cfg.Permits,
 		Warn:         cfg.Warn,
+		Wake:         cfg.Wake,
 		AccessLog:    cfg.AccessLog,
 		Log:          cfg.Log,
 		DialExternal: s.externals.dial,
@@ -225,7 +230,7 @@ func (s *Sites) start(ctx context.Context) bool {
 		case <-ctx.Done():
 		}
 	}
-	s.dataPath = &dataPath{&s.process, newEndpoints(s.cfg.Services, s.externals, s.process.setEndpoints)}
+	s.dataPath = &dataPath{&s.process, newEndpoints(s.cfg.Services, s.externals, &s.process)}
 	return ctx.Err() == nil
 }
 
@@ -259,6 +264,14 @@ func (s *Sites) Counters() ([]nodestats.Counter, error) {
 func (s *Sites) EndpointCounters(namespace string) ([]nodestats.Counter, error) {
 	if p := s.process.Load(); p != nil {
 		return p.EndpointCounters(namespace)
+	}
+	return nil, nil
+}
+
+// Activity returns how much the sites use each Service. An entry is nil if they do not use the Service at all.
+func (s *Sites) Activity(services []types.NamespacedName) ([]*appsleep.Activity, error) {
+	if p := s.process.Load(); p != nil {
+		return p.Activity(services)
 	}
 	return nil, nil
 }

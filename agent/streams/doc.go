@@ -12,6 +12,7 @@
 //	POST /images/settings, see internal/holtapi/imageapi
 //	GET /metrics
 //	GET /metrics/resource, /metrics/cadvisor, /metrics/probes, /stats/summary, /stats/sample, /stats/endpoints
+//	POST /stats/activity
 //	GET /pods, /runningpods, /configz
 //	GET /healthz
 //

@@ -42,7 +42,7 @@ type Config struct {
 	LogDir string
 	// Metrics serves /metrics; nil serves none.
 	Metrics http.Handler
-	// Stats serves /stats/summary, /stats/sample, /stats/endpoints, /metrics/resource and /metrics/cadvisor; nil serves none.
+	// Stats serves the routes below /stats, /metrics/resource and /metrics/cadvisor; nil serves none.
 	Stats http.Handler
 	// Probes serves /metrics/probes; nil serves none.
 	Probes http.Handler
@@ -123,6 +123,7 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 		mux.Handle("GET /stats/summary", cfg.Stats)
 		mux.Handle("GET /stats/sample", cfg.Stats)
 		mux.Handle("GET /stats/endpoints", cfg.Stats)
+		mux.Handle("POST /stats/activity", cfg.Stats)
 		mux.Handle("GET /metrics/resource", cfg.Stats)
 		mux.Handle("GET /metrics/cadvisor", cfg.Stats)
 	}

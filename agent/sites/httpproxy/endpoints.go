@@ -31,9 +31,10 @@ type externalKey struct{ namespace, address string }
 
 // endpoints holds the destinations of all backends.
 type endpoints struct {
-	config   *Config
-	services registry[routing.EndpointsKey, *service]
-	shares   shares
+	config     *Config
+	services   registry[routing.EndpointsKey, *service]
+	shares     shares
+	activities activities
 
 	mu        sync.Mutex // also serializes changes of services
 	externals map[externalKey]*endpoint

@@ -87,10 +87,10 @@ func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, 
 		o.target = u.RequestURI()
 		if spec.Backend == nil {
 			address := net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), strconv.Itoa(int(usualPort(u.Scheme)))))
-			b = &backend{spec: b.spec, external: externalKey{r.route.rule.spec.Source.Namespace, address}}
+			b = &backend{spec: b.spec, source: b.source, activity: b.activity, external: externalKey{r.route.rule.spec.Source.Namespace, address}}
 		}
 		if u.Scheme == "https" && b.tls == nil {
-			b = &backend{spec: b.spec, external: b.external, tls: &tls.Config{ServerName: u.Hostname()}, tlsID: "https://" + u.Hostname()}
+			b = &backend{spec: b.spec, source: b.source, activity: b.activity, external: b.external, tls: &tls.Config{ServerName: u.Hostname()}, tlsID: "https://" + u.Hostname()}
 		}
 	}
 	for _, f := range r.out.header {

@@ -2,6 +2,7 @@ package httpproxy
 
 import (
 	"net/http"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +22,7 @@ type field struct{ name, value string }
 
 // outbound is a request to a backend. All its strings are valid in their places.
 type outbound struct {
+	client               netip.Addr // for the record of a wake; invalid in a subrequest
 	method, host, target string
 	header               []field  // without Host and the framing headers
 	spellings            []string // of names that the client did not write in the canonical form

@@ -16,7 +16,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -38,6 +40,9 @@ type Config struct {
 	// ALPNChallenge returns the certificate for ACME's TLS-ALPN-01, or nil.
 	ALPNChallenge func(serverName string) *tls.Certificate
 
+	// Wake is called again and again while requests wait for a sleeping app. It is called concurrently.
+	Wake func(appsleep.WakeRequest)
+
 	Settings Settings // until the first SetSettings
 
 	ackTimeout, freshFor time.Duration // tests change them
@@ -56,7 +61,7 @@ type Settings struct {
 type Proxy struct {
 	config   Config
 	settings atomic.Pointer[settings]
-	tableMu  sync.Mutex // serializes SetTable and SetEndpoints
+	tableMu  sync.Mutex // serializes SetTable, SetEndpoints and SetMark
 	table    atomic.Pointer[table]
 
 	certificates certificates
@@ -92,6 +97,9 @@ func New(config Config) (*Proxy, error) {
 	if config.DialExternal == nil {
 		config.DialExternal = func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }
 	}
+	if config.Wake == nil {
+		config.Wake = func(appsleep.WakeRequest) {}
+	}
 	p := &Proxy{config: config, mirrors: make(chan struct{}, maxMirrors), hashing: newTurn()}
 	if err := p.SetSettings(config.Settings); err != nil {
 		return nil, err
@@ -99,6 +107,7 @@ func New(config Config) (*Proxy, error) {
 	p.background, p.stop = context.WithCancel(context.Background())
 	p.endpoints.config = &p.config
 	p.endpoints.retired = map[routing.EndpointsKey]*time.Timer{}
+	p.endpoints.activities.marked = map[types.NamespacedName]*activity{}
 	p.tlsConfig = &tls.Config{GetConfigForClient: p.configForClient}
 	empty := &table{unmatched: &routeStats{labels: routeLabels{source: routing.Source{Name: "-"}}}}
 	empty.services = empty.listServices
@@ -121,7 +130,7 @@ func (p *Proxy) SetSettings(s Settings) error {
 func (p *Proxy) SetTable(t *routing.Table) {
 	p.tableMu.Lock()
 	defer p.tableMu.Unlock()
-	next := compileTable(t, p.table.Load(), &p.certificates, &p.endpoints.shares)
+	next := compileTable(t, p.table.Load(), &p.certificates, &p.endpoints)
 	p.endpoints.dropRetired(next.services)
 	p.table.Store(next)
 }
@@ -130,6 +139,8 @@ func (p *Proxy) SetTable(t *routing.Table) {
 func (p *Proxy) SetEndpoints(key routing.EndpointsKey, addrs []netip.AddrPort) {
 	p.tableMu.Lock()
 	defer p.tableMu.Unlock()
+	becameReady := len(addrs) > 0 && p.endpoints.services.get(key) == nil
+	defer p.endpoints.activities.announceEndpoints(key, becameReady)
 	if len(addrs) == 0 && !p.table.Load().services()[key] {
 		p.endpoints.retire(key)
 	} else {

@@ -140,6 +140,7 @@ func (r *request) parse() bool {
 	var hostOK, pathOK bool
 	r.host, hostOK = parseHost(in.Host)
 	r.path, pathOK = parsePath(cmp.Or(in.URL.RawPath, in.URL.EscapedPath(), "/"))
+	out.client = r.origin.addr
 	out.method = in.Method
 	out.host = in.Host
 	out.target = r.target()
@@ -310,7 +311,7 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 			r.fail(errInvalidBackend)
 			return
 		}
-		if b.spec.Canary && r.proxy.endpoints.services.get(b.spec.Endpoints) == nil {
+		if b.spec.Canary && r.proxy.endpoints.services.get(b.spec.Endpoints) == nil && !b.activity.maySleep() {
 			b = rule.backends[0]
 		}
 	}
@@ -339,6 +340,8 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 		defer mirror(r) // the body can be copied only after it has been read
 	}
 	r.backendStart = time.Now()
+	b.activity.begin() // send counts the request only until the response begins
+	defer b.activity.end()
 	preferred := pinned
 	if pinned == nil && rule.spec.HashBy != "" {
 		preferred = r.proxy.endpoints.byHash(b.spec, r.expandText(rule.spec.HashBy))
@@ -379,6 +382,9 @@ func (r *request) fail(err error) {
 	default:
 		r.proxy.warn("a request to a site failed", r.route.rule.spec.Source, err)
 		r.ownOutcome = outcomeOfError(err)
+		if mustRetryLater(err) {
+			r.ownHeader().Set("Retry-After", "5")
+		}
 		r.reject(statusForError(err))
 	}
 }
@@ -389,6 +395,10 @@ func statusForError(err error) (status int, reason string) {
 		return http.StatusInternalServerError, "The request could not be authenticated."
 	case errors.Is(err, errInvalidBackend):
 		return http.StatusInternalServerError, "The route has no valid backend."
+	case errors.Is(err, errWakeTimeout):
+		return http.StatusServiceUnavailable, "The app did not start in time. Try again."
+	case errors.Is(err, errTooManyWaiters):
+		return http.StatusServiceUnavailable, "The app is starting, and too many requests are waiting for it. Try again."
 	case errors.Is(err, errNoEndpoints):
 		return http.StatusServiceUnavailable, "The backend has no ready endpoint."
 	case isTimeout(err):

@@ -34,6 +34,8 @@ type rule struct {
 
 type backend struct {
 	spec     *routing.Backend
+	source   routing.Source
+	activity *activity
 	filters  *filters
 	tls      *tls.Config
 	external externalKey // if set, it is dialed instead of the endpoints
@@ -43,14 +45,17 @@ type backend struct {
 // ruleCompiler remembers the first invalid setting of a rule.
 type ruleCompiler struct {
 	certificates *certificates
+	activities   *activities
+	source       routing.Source
 	services     []routing.EndpointsKey
 	err          error
 }
 
 // compileRule always returns a rule. If the spec is invalid, the rule's invalid field has the first error, and requests
 // that match the rule are rejected.
-func compileRule(spec *routing.Rule, certs *certificates, share *share) *rule {
-	c := ruleCompiler{certificates: certs}
+func compileRule(spec *routing.Rule, certs *certificates, endpoints *endpoints) *rule {
+	share := endpoints.shares.of(spec.Source.Namespace)
+	c := ruleCompiler{certificates: certs, activities: &endpoints.activities, source: spec.Source}
 	r := &rule{spec: spec, share: share, matcher: compileMatch(&spec.Match), filters: c.filters(&spec.Filters)}
 	r.turn.Store(rand.Uint64())
 	for i := range spec.Backends {
@@ -109,7 +114,7 @@ func (c *ruleCompiler) values(values ...string) {
 }
 
 func (c *ruleCompiler) backend(spec *routing.Backend) *backend {
-	b := &backend{spec: spec, filters: c.filters(&spec.Filters)}
+	b := &backend{spec: spec, source: c.source, activity: c.activities.of(serviceOf(spec.Endpoints)), filters: c.filters(&spec.Filters)}
 	c.services = append(c.services, spec.Endpoints)
 	if spec.TLS != nil {
 		b.tls, b.tlsID = backendTLS(spec.TLS, c.certificates)

@@ -20,9 +20,23 @@ func isTimeout(err error) bool {
 	return ok && netErr.Timeout()
 }
 
-// send returns a backend's response and the endpoint that was tried last. It begins with e, if that is set. After a failed
+// send is like sendNow, but waits for the backend's app if that is asleep or starting.
+func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, preferred *endpoint) (answer *http.Response, e *endpoint, err error) {
+	b.activity.begin()
+	defer b.activity.end()
+	err = s.whenAwake(ctx, b, o.client, func() (repeatable bool, err error) {
+		if preferred != nil && b.activity.maySleep() && preferred.listed.Err() != nil {
+			preferred = nil // its pod has stopped while the request was waiting
+		}
+		answer, e, err = s.sendNow(ctx, b, o, preferred)
+		return err != nil && !o.body.broken() && o.body.replayable(), err
+	})
+	return answer, e, err
+}
+
+// sendNow returns a backend's response and the endpoint that was tried last. It begins with e, if that is set. After a failed
 // attempt, retryState decides whether to try again. Only the last attempt's response or error is returned.
-func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoint) (*http.Response, *endpoint, error) {
+func (s *endpoints) sendNow(ctx context.Context, b *backend, o *outbound, e *endpoint) (*http.Response, *endpoint, error) {
 	if b.spec.Invalid {
 		return nil, nil, errInvalidBackend
 	}

@@ -63,13 +63,13 @@ func widen(key string) string {
 
 // compileTable compiles a table. It reuses the unchanged hosts of the old table, and changed hosts keep their compiled
 // rules and counters where possible.
-func compileTable(spec *routing.Table, old *table, certs *certificates, shares *shares) *table {
+func compileTable(spec *routing.Table, old *table, certs *certificates, endpoints *endpoints) *table {
 	t := &table{
 		ports: map[netip.AddrPort]*port{}, hosts: make(map[string][]*host, len(old.hosts)),
 		unmatched: old.unmatched, version: old.version + 1, loaded: time.Now(),
 	}
 	t.services = sync.OnceValue(t.listServices)
-	c := hostCompiler{certs, shares, map[*routing.Rule]*rule{}, map[routeLabels]*routeStats{}, map[string]bool{}}
+	c := hostCompiler{certs, endpoints, map[*routing.Rule]*rule{}, map[routeLabels]*routeStats{}, map[string]bool{}}
 	for _, ls := range spec.Listeners {
 		l := t.addListener(&ls, certs)
 		if l == nil {
@@ -89,7 +89,7 @@ func compileTable(spec *routing.Table, old *table, certs *certificates, shares *
 // hostCompiler lets the changed hosts of one table share rules and counters.
 type hostCompiler struct {
 	certificates *certificates
-	shares       *shares
+	endpoints    *endpoints
 	rules        map[*routing.Rule]*rule
 	stats        map[routeLabels]*routeStats
 	adopted      map[string]bool // the names whose old rules and counters are in the maps
@@ -116,7 +116,7 @@ func (c *hostCompiler) compile(spec *routing.Host, old []*host) *host {
 	h := &host{spec: *spec, key: nameKey(spec.Name)}
 	for _, rs := range spec.Rules {
 		if c.rules[rs] == nil {
-			c.rules[rs] = compileRule(rs, c.certificates, c.shares.of(rs.Source.Namespace))
+			c.rules[rs] = compileRule(rs, c.certificates, c.endpoints)
 		}
 		labels := routeLabels{rs.Source, spec.Name, rs.Match.Path}
 		if c.stats[labels] == nil {

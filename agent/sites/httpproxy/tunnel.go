@@ -3,6 +3,7 @@ package httpproxy
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"io"
 	"net"
 	"sync"
@@ -29,28 +30,38 @@ func (p *Proxy) serveStream(c *clientConn, stream net.Conn) error {
 	if b == nil || b.spec.Invalid || spec.Status != 0 {
 		return errInvalidBackend
 	}
-	// After a failed connection, try another endpoint. If none works, the last error is logged and returned.
+	config := b.tls
+	if stream == net.Conn(c) {
+		config = nil // the stream is encrypted already
+	}
+	b.activity.begin()
+	defer b.activity.end()
+	var conn net.Conn
+	err := p.endpoints.whenAwake(p.background, b, c.peer, func() (repeatable bool, err error) {
+		conn, err = p.endpoints.connectAny(p.background, b, spec.Timeouts.Connect, config)
+		return true, err
+	})
+	if err != nil {
+		p.warn("cannot connect a TLS stream to any backend", spec.Source, err)
+		return err
+	}
+	tunnel(p.background, tunnelEnd{stream, stream}, tunnelEnd{conn, conn}, spec.Timeouts.Read)
+	return nil
+}
+
+// connectAny tries one endpoint after the other. If none works, it returns the last error.
+func (s *endpoints) connectAny(ctx context.Context, b *backend, timeout time.Duration, config *tls.Config) (conn net.Conn, err error) {
 	var tried []*endpoint
-	err := errNoEndpoints
-	for len(tried) < maxTries {
-		e := p.endpoints.pick(b, tried)
+	err = errNoEndpoints
+	for err != nil && len(tried) < maxTries {
+		e := s.pick(b, tried)
 		if e == nil {
 			break
 		}
-		config := b.tls
-		if stream == net.Conn(c) {
-			config = nil // the stream is encrypted already
-		}
-		var conn net.Conn
-		conn, err = e.connect(p.background, spec.Timeouts.Connect, config)
-		if err == nil {
-			tunnel(p.background, tunnelEnd{stream, stream}, tunnelEnd{conn, conn}, spec.Timeouts.Read)
-			return nil
-		}
+		conn, err = e.connect(ctx, timeout, config)
 		tried = append(tried, e)
 	}
-	p.warn("cannot connect a TLS stream to any backend", spec.Source, err)
-	return err
+	return conn, err
 }
 
 // tunnelEnd is a connection with the reader that may hold its first bytes.

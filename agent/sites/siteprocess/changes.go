@@ -7,6 +7,9 @@ import (
 	"net/netip"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -15,6 +18,7 @@ type sentState struct {
 	state     State
 	tables    tableEncoder
 	endpoints map[routing.EndpointsKey][]netip.AddrPort
+	marks     map[types.NamespacedName]appsleep.Mark
 	listeners map[uint16]*listener
 }
 
@@ -31,7 +35,9 @@ func (c *changes) closeListeners() {
 	}
 }
 
-func (u *update) empty() bool { return u.Table == nil && len(u.Endpoints)+len(u.ClosedPorts) == 0 }
+func (u *update) empty() bool {
+	return u.Table == nil && len(u.Endpoints)+len(u.Marks)+len(u.ClosedPorts) == 0
+}
 
 // advance returns the changes since its last call. After an error the child must be replaced. Even then, the caller must
 // call closeListeners on the changes.
@@ -47,6 +53,10 @@ func (sent *sentState) advance(s *Supervisor) (c changes, err error) {
 		stale[key] = s.endpoints[key]
 	}
 	clear(s.stale)
+	c.update.Marks = changed(sent.marks, s.marks, func(a, b appsleep.Mark) bool { return a == b })
+	if len(c.update.Marks) > 0 {
+		sent.marks = maps.Clone(s.marks)
+	}
 	c.version = s.version
 	err = sent.advanceListeners(s.listeners, &c) // an error skips the table below, and is returned
 	s.mu.Unlock()

@@ -56,7 +56,7 @@ func Serve(ctx context.Context, files Files, o Options) error {
 	}
 	c.dialer = newRemoteDialer(c.send)
 	c.proxy, err = httpproxy.New(httpproxy.Config{Log: c.log, Node: o.Node, Dial: o.Dial, DialExternal: c.dialer.dial,
-		HTTPChallenge: c.challenges.HTTP, ALPNChallenge: c.challenges.ALPN})
+		HTTPChallenge: c.challenges.HTTP, ALPNChallenge: c.challenges.ALPN, Wake: c.requestWake})
 	if err != nil {
 		return err
 	}
@@ -102,6 +102,8 @@ func (c *child) handleOrders(drain func()) error {
 			go c.answer(file, c.writeMetrics)
 		case o.Counters:
 			go c.answer(file, func(encoder *cbor.Encoder) { c.writeCounters(encoder, o.EndpointsOf) })
+		case o.ActivityOf != nil:
+			go c.answer(file, func(encoder *cbor.Encoder) { c.writeActivity(encoder, o.ActivityOf) })
 		case o.Dialed != nil:
 			c.dialer.finish(*o.Dialed, file)
 		case o.Drain:
@@ -121,6 +123,9 @@ func (c *child) apply(u *update) {
 		c.closeListener(port)
 	}
 	c.load(u, true)
+	for service, mark := range u.Marks {
+		c.proxy.SetMark(service, mark)
+	}
 	if u.Table != nil {
 		if u.Settings.AccessLogFormat != "" {
 			u.Settings.AccessLog = c.accessLog

@@ -109,6 +109,8 @@ func (ss *session) read(markGone context.CancelCauseFunc) {
 		case r.Taken:
 			ss.taken.Add(1)
 			notify(ss.wake)
+		case r.Wake != nil:
+			ss.cfg.Wake(*r.Wake)
 		case r.Dial == nil || !dials.start(ss.gone, *r.Dial):
 			markGone(errBadReport)
 			_ = ss.conn.Close()

@@ -10,8 +10,11 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/holt-project/holt/agent/sites/httpproxy"
 	"github.com/holt-project/holt/internal/backoff"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -37,6 +40,8 @@ type Config struct {
 	Permits func(backend netip.AddrPort) bool
 	// Changed is called when a child has started serving or has exited. It must not block.
 	Changed func()
+	// Wake gets the child's requests, which it must not trust. It must not block.
+	Wake func(appsleep.WakeRequest)
 	// Warn records an Event about the node.
 	Warn      func(reason, message string)
 	AccessLog io.Writer
@@ -69,6 +74,7 @@ type Supervisor struct {
 	state     State
 	endpoints map[routing.EndpointsKey][]netip.AddrPort
 	stale     map[routing.EndpointsKey]bool // the child may have other endpoints for these keys
+	marks     map[types.NamespacedName]appsleep.Mark
 	listeners map[uint16]*listener
 	waiting   []int // clients, the oldest first; only Run's goroutine removes and closes them
 	full      bool  // a client was closed since waiting was last empty
@@ -92,6 +98,7 @@ func New(cfg Config) *Supervisor {
 		state:      State{Table: &routing.Table{}},
 		endpoints:  map[routing.EndpointsKey][]netip.AddrPort{},
 		stale:      map[routing.EndpointsKey]bool{},
+		marks:      map[types.NamespacedName]appsleep.Mark{},
 		listeners:  map[uint16]*listener{},
 	}
 }

@@ -14,8 +14,10 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 	"golang.org/x/sys/unix"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/sites/httpproxy"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -30,6 +32,8 @@ type order struct {
 	Drain    bool        `cbor:",omitempty"`
 	// EndpointsOf makes Counters ask for the counters of the endpoints in that namespace, instead of those of the routes.
 	EndpointsOf string `cbor:",omitempty"`
+	// ActivityOf asks for the activity of these Services. A socket for the answer comes with the message.
+	ActivityOf []types.NamespacedName `cbor:",omitempty"`
 }
 
 // update has the changes since the last update. An entry without data removes its key.
@@ -40,6 +44,7 @@ type update struct {
 	Certificates map[string]KeyPair
 	Users        map[string][]byte
 	Endpoints    map[routing.EndpointsKey][]netip.AddrPort
+	Marks        map[types.NamespacedName]appsleep.Mark
 	ClosedPorts  []uint16
 }
 
@@ -50,9 +55,10 @@ type dialResult struct {
 
 // report is a message from the child to the agent. It has one field set.
 type report struct {
-	Applied bool         `cbor:",omitempty"` // the last update has been applied
-	Taken   bool         `cbor:",omitempty"` // the child has the next client, and has read none of its bytes
-	Dial    *dialRequest `cbor:",omitempty"`
+	Applied bool                  `cbor:",omitempty"` // the last update has been applied
+	Taken   bool                  `cbor:",omitempty"` // the child has the next client, and has read none of its bytes
+	Dial    *dialRequest          `cbor:",omitempty"`
+	Wake    *appsleep.WakeRequest `cbor:",omitempty"`
 }
 
 // dialRequest has the arguments of Config.DialExternal.

@@ -1,0 +1,152 @@
+package proxy
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/contract/appsleep"
+)
+
+// policyLag is how long the NetworkPolicies may lack a pod that a Service already lists.
+const policyLag = 2 * time.Second
+
+// sleepState is what the routes of a Service know about its sleep. It is zero unless an app behind the Service may sleep.
+type sleepState struct {
+	mark appsleep.Mark
+	// readySince is the uptime at which the Service last went from no ready endpoints to some, or zero while it has none.
+	readySince time.Duration
+}
+
+// holdsClients reports whether a client that finds no backend waits for one. r may be nil.
+func (r *route) holdsClients() bool { return r != nil && r.sleep.mark != "" }
+
+// applySleep sets the Service's sleepState, and removes the candidates that its mark rules out. A terminating pod gets no clients,
+// because it may have been stopped for the sleep, and a new one is on its way.
+func (b *builder) applySleep(candidates map[portKey][]candidate) {
+	before := b.previous.sleep
+	now := sleepState{mark: appsleep.MarkOf(b.service.Slices)}
+	if now.mark == "" {
+		return
+	}
+	anyReady := false
+	for key, all := range candidates {
+		candidates[key] = filter(all, func(c candidate) bool { return c.ready && !c.terminating && !now.mark.IsAsleep() })
+		anyReady = anyReady || len(candidates[key]) > 0
+	}
+	if anyReady {
+		now.readySince = cmp.Or(before.readySince, uptime())
+	}
+	if now.readySince > before.readySince { // the app gets its whole idle time after each start
+		b.service.stats.lastUsed.Store(int64(now.readySince))
+	}
+	b.service.sleep = now
+}
+
+// currentRoute looks a route up again, after its client has been counted. Activity reads the count after the mark has changed the
+// table, so either Activity sees the client, or the client sees the mark.
+func (l *loop) currentRoute(r *route) *route {
+	if !r.holdsClients() {
+		return r
+	}
+	if current := l.table.find(r.to); current != nil && current.stats == r.stats {
+		return current
+	}
+	return r
+}
+
+// park makes a client that has got no backend wait for one, and asks for a wake if the app is asleep. It returns false if the client
+// must be rejected instead. The client's bytes stay in the kernel meanwhile.
+func (l *loop) park(c *conn) bool {
+	a := c.attempt
+	r := l.table.find(destination{tcp, a.to})
+	if !r.holdsClients() || r.stats != c.stats || a.synAck != nil {
+		return false
+	}
+	delay, isWorthWaiting := l.delayOfRetry(a, r)
+	a.giveUpAt = cmp.Or(a.giveUpAt, l.now+appsleep.MaxWait)
+	if !isWorthWaiting || l.now >= a.giveUpAt {
+		return false
+	}
+	if c.stats.parked.Add(1) > appsleep.MaxWaiters {
+		c.stats.parked.Add(-1)
+		l.warnings.warn("too many clients are waiting for a Service's app to start, so new ones are being rejected", "service", &c.stats.name)
+		return false
+	}
+	if r.sleep.mark.IsAsleep() {
+		l.cfg.Wake(appsleep.WakeRequest{Namespace: c.stats.name.Namespace, Service: c.stats.name.Name, Client: a.picker.client})
+	}
+	c.state = parked
+	c.deadline = min(l.now+delay, a.giveUpAt)
+	l.parked[c] = struct{}{}
+	l.nextRetry = min(l.nextRetry, c.deadline)
+	return true
+}
+
+// delayOfRetry says when a client should try the current route. A pod without a readiness probe is ready before it listens, so
+// a refusal is final only once the Service has had ready pods for a while.
+func (l *loop) delayOfRetry(a *attempt, current *route) (delay time.Duration, isWorthWaiting bool) {
+	switch {
+	case current != a.picker.route:
+		return 0, true
+	case len(a.picker.backends) == 0:
+		return appsleep.WakeInterval, true
+	}
+	readyFor := l.now - current.sleep.readySince
+	wasDenied := !a.backend.addr.IsValid()
+	if wasDenied {
+		return appsleep.RedialDelay(readyFor), readyFor < policyLag
+	}
+	return appsleep.RedialDelay(readyFor), readyFor < appsleep.MaxWait
+}
+
+// retryParked starts the search again for the parked clients whose delay has passed or whose route has changed.
+func (l *loop) retryParked() {
+	l.nextRetry = math.MaxInt64
+	for _, c := range slices.Collect(maps.Keys(l.parked)) {
+		a := c.attempt
+		r := l.table.find(destination{tcp, a.to})
+		if r == a.picker.route && l.now < c.deadline {
+			l.nextRetry = min(l.nextRetry, c.deadline)
+			continue
+		}
+		delete(l.parked, c)
+		c.stats.parked.Add(-1)
+		if r == nil || r.stats != c.stats {
+			l.finish(c, true)
+			continue
+		}
+		c.attempt = &attempt{flow: a.flow, picker: newPicker(&l.cfg, r, a.picker.client), began: l.now, giveUpAt: a.giveUpAt}
+		l.dialNext(c)
+	}
+}
+
+// announceRoutes makes the loops look at their parked clients, if the replaced routes may have any. The caller holds p.updating.
+func (p *Proxy) announceRoutes(old []*route) {
+	if !slices.ContainsFunc(old, (*route).holdsClients) {
+		return
+	}
+	for _, l := range p.loops {
+		l.interrupt()
+	}
+}
+
+// Activity returns how much the Services are in use on this node.
+func (p *Proxy) Activity(names []types.NamespacedName) []appsleep.Activity {
+	p.updating.Lock()
+	defer p.updating.Unlock()
+	all := make([]appsleep.Activity, len(names))
+	for i, name := range names {
+		if s := p.services[name]; s != nil {
+			// In this order, a connection that ends in between counts twice instead of not at all.
+			open := s.stats.active.Load()
+			idle := uptime() - time.Duration(s.stats.lastUsed.Load())
+			all[i] = appsleep.Activity{Open: open, Idle: idle, Mark: s.sleep.mark}
+		}
+	}
+	return all
+}

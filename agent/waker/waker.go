@@ -1,0 +1,71 @@
+package waker
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/agent/servicefeed"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/sleep"
+)
+
+const (
+	// requestTimeout is short, so that a request that hangs at a dead leader does not keep later ones from being sent.
+	requestTimeout = 2 * time.Second
+	// settleTime follows each request, because the new mark needs a moment to arrive.
+	settleTime = 50 * time.Millisecond
+)
+
+// API reaches the servers.
+type API interface {
+	Do(ctx context.Context, r client.Request, out any) error
+}
+
+// Waker sends the requests. Create it with New.
+type Waker struct {
+	ctx      context.Context
+	api      API
+	services *servicefeed.Feed
+	log      *slog.Logger
+
+	mu      sync.Mutex
+	pending map[types.NamespacedName]bool
+}
+
+// New returns a Waker whose requests end with ctx.
+func New(ctx context.Context, api API, services *servicefeed.Feed, log *slog.Logger) *Waker {
+	return &Waker{ctx: ctx, api: api, services: services, log: log, pending: map[types.NamespacedName]bool{}}
+}
+
+// Wake sends the request in the background.
+func (w *Waker) Wake(request appsleep.WakeRequest) {
+	name := types.NamespacedName{Namespace: request.Namespace, Name: request.Service}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.pending[name] || !appsleep.MarkOf(w.services.Get(name).Slices).IsAsleep() {
+		return
+	}
+	w.pending[name] = true
+	go func() {
+		w.send(request)
+		sleep.For(w.ctx, settleTime)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.pending, name)
+	}()
+}
+
+func (w *Waker) send(request appsleep.WakeRequest) {
+	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+	defer cancel()
+	err := w.api.Do(ctx, client.Request{Method: http.MethodPost, Path: appsleep.WakePath, Body: request, Idempotent: true}, nil)
+	if err != nil && w.ctx.Err() == nil {
+		w.log.Warn("cannot wake an app; will retry while clients are waiting", "service", request.Namespace+"/"+request.Service, "error", err)
+	}
+}
