@@ -85,6 +85,7 @@ func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, stor
 				AllKnow:   func(ctx context.Context) error { return raft.AllKnow(ctx, consensus.PodRanges) },
 			}.Step,
 			admission.PodEncryption,
+			admission.Sleep,
 			admission.SiteSizes,
 			admission.Sites(),
 			externalhosts.Admission,

@@ -4,7 +4,9 @@ import (
 	"context"
 	"net/netip"
 	"sync"
+	"time"
 
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth/tokens"
 	"github.com/holt-project/holt/server/backup/volumes"
@@ -14,7 +16,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/acme"
 	"github.com/holt-project/holt/server/controllers/externalhosts"
 	"github.com/holt-project/holt/server/controllers/nodehealth"
-	"github.com/holt-project/holt/server/controllers/nodelifecycle"
+	"github.com/holt-project/holt/server/controllers/sleepwake"
 	"github.com/holt-project/holt/server/controllers/storagemigration"
 	"github.com/holt-project/holt/server/controllers/writer"
 	"github.com/holt-project/holt/server/monitoring/metrics"
@@ -30,11 +32,9 @@ const autoscalers = "horizontalpodautoscalers.autoscaling"
 // leaderServices returns the function that runs the leader's services for one term. That function returns once its ctx is
 // canceled and all services have stopped.
 func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *clients, site sites.Sites, issuer *tokens.Authority,
-	chain admission.Chain, fields *managedfields.Tracker, meters *metrics.Set, volumeBackups *volumes.Service) func(context.Context) {
-	newWriter := func(steps admission.Chain) *writer.Writer {
-		admit := writer.AdmitBy(steps, m.store.View)
-		return writer.New(m.kinds, m.store.View, m.log(), fields, admit).WithDynamic(steps.Dynamic).WithLimits(steps.Limits)
-	}
+	chain admission.Chain, fields *managedfields.Tracker, meters *metrics.Set, volumeBackups *volumes.Service,
+	waker *sleepwake.Waker) func(context.Context) {
+	newWriter := func(steps admission.Chain) *writer.Writer { return m.newWriter(steps, fields) }
 	return func(ctx context.Context) {
 		m.backups.DropStaged(ctx)
 		var wg sync.WaitGroup
@@ -53,11 +53,15 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 			return
 		}
 		detector := nodehealth.NewDetector(c.agentPool)
-		fencing := nodelifecycle.NewAgreement()
+		fencing := controllers.NewAgreement()
+		sleepSupport := controllers.NewAgreement()
 		wg.Go(func() { detector.Run(ctx) })
-		wg.Go(func() { fencing.Run(ctx, fencingSupport(m.raft)) })
+		wg.Go(func() {
+			followSupport(ctx, m.raft, map[consensus.Feature]*controllers.Agreement{consensus.FencingWitnesses: fencing, consensus.Sleep: sleepSupport})
+		})
 		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, fencing, c.agentPool)...)
 		run(newWriter(chain), workloadControllers(m.kinds)...)
+		run(waker.Writer, sleepwake.New(ctx, waker, sleepSupport, c.usage.Activity))
 		run(newWriter(chain), otherControllers(ctx, cfg, m.kinds, issuer, chain.Dynamic, c, meters.Scheduler())...)
 		run(newWriter(chain.Builtin()), externalhosts.New(externalhosts.Config{SitesOff: site.Off,
 			Servers: func() []netip.Addr { return serverAddresses(m.raft.Members(), cfg.sharedIP()) }}))
@@ -79,6 +83,12 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 	}
 }
 
+// newWriter returns a writer for controllers whose changes must pass the steps.
+func (m *member) newWriter(steps admission.Chain, fields *managedfields.Tracker) *writer.Writer {
+	admit := writer.AdmitBy(steps, m.store.View)
+	return writer.New(m.kinds, m.store.View, m.log(), fields, admit).WithDynamic(steps.Dynamic).WithLimits(steps.Limits)
+}
+
 // serverAddresses returns the addresses at which servers listen. It skips a member whose host is not an IP address.
 func serverAddresses(members []consensus.Member, virtualIP netip.Addr) (addrs []netip.Addr) {
 	if virtualIP.IsValid() {
@@ -92,17 +102,29 @@ func serverAddresses(members []consensus.Member, virtualIP netip.Addr) (addrs []
 	return addrs
 }
 
-// fencingSupport returns a function that asks all servers whether they support the fencing rules of this build.
-func fencingSupport(raft *consensus.Server) func(context.Context) nodelifecycle.Support {
-	return func(ctx context.Context) nodelifecycle.Support {
-		support := nodelifecycle.AllKnow
-		for _, m := range raft.Group().Observe(ctx) {
-			if m.Health == nil {
-				support = nodelifecycle.Undecided
-			} else if !m.Health.Knows(consensus.FencingWitnesses) {
-				return nodelifecycle.OlderServer
-			}
+// supportInterval is how often the leader asks the servers for their features. A rollback restarts the leader last, so the
+// leader notices the first older server.
+const supportInterval = time.Second
+
+// followSupport keeps the agreements up to date until ctx is canceled.
+func followSupport(ctx context.Context, raft *consensus.Server, agreements map[consensus.Feature]*controllers.Agreement) {
+	for ctx.Err() == nil {
+		members := raft.Group().Observe(ctx)
+		for feature, agreement := range agreements {
+			agreement.Set(supportOf(members, feature))
 		}
-		return support
+		sleep.For(ctx, supportInterval)
 	}
+}
+
+func supportOf(members []consensus.Observed, feature consensus.Feature) controllers.Support {
+	support := controllers.AllKnow
+	for _, m := range members {
+		if m.Health == nil {
+			support = controllers.Undecided
+		} else if !m.Health.Knows(feature) {
+			return controllers.OlderServer
+		}
+	}
+	return support
 }

@@ -57,6 +57,8 @@ var serverRoutes = []routeRow{
 	{"/holt/v1/renew", node, "POST /holt/v1/renew"},
 	{"/holt/v1/nodekeys", node, ""},
 	{"/holt/v1/sites", node, ""},
+	{"/holt/v1/wake", node, "POST /holt/v1/wake"},
+	{"/holt/v1/wake", noRole, "DELETE /holt/v1/wake"},
 	{"/holt/v1/restic/", node, "GET /holt/v1/restic/x/config"},
 	{"/holt/v1/restic/", node, "POST /holt/v1/restic/x/data/x"}, // the handler admits only the node that is running the job
 
@@ -175,6 +177,7 @@ var agentRoutes = []routeRow{
 	{"/podlogs/", clusterAdmin, "POST /podlogs/read"},
 	{"POST /volume-data/{kind}/{name}/{operation}", clusterAdmin, ""},
 	{"POST /images/settings", clusterAdmin, ""},
+	{"POST /stats/activity", clusterAdmin, ""},
 	{"POST /volume-backups/backup", clusterAdmin, ""},
 	{"POST /volume-backups/restore", clusterAdmin, ""},
 	{transferRoute, clusterAdmin, "GET /volumes/folder/x/export"},

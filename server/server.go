@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/holtapi/alertsapi"
 	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/join"
@@ -26,6 +27,7 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers/gateway"
 	"github.com/holt-project/holt/server/controllers/horizontalpodautoscaler"
+	"github.com/holt-project/holt/server/controllers/sleepwake"
 	"github.com/holt-project/holt/server/diagnosis/status"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/monitoring/metrics"
@@ -158,6 +160,9 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	own.extra[rotateapi.Path] = newRotation(cfg, m, c.agents, users.tokens)
 	own.extra[join.PathProgress] = follower
 	own.extra[alertsapi.Path] = alerter.Handler()
+	// A webhook may itself depend on a sleeping app, so these writes do not pass webhooks.
+	waker := sleepwake.NewWaker(m.store.View, m.newWriter(chain.Builtin(), fields))
+	own.extra[appsleep.WakePath] = waker.Handler(newForwarder(m.raft, m.identity))
 	recordChanges, sampleMetrics := newHistory(cfg, m, users.authz, podLogs, own)
 	consolePort := newConsolePort(cfg, m, users, own)
 	keepImages := newRegistry(cfg, m, users.authz, own)
@@ -192,7 +197,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		Port:         int32(cfg.Port),
 		Log:          cfg.Log,
 	}, creds.initial)
-	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics, volumeBackups)
+	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics, volumeBackups, waker)
 	joiner := &membership.Joiner{
 		Name:              cfg.Name,
 		Address:           cfg.address(),

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
 	"github.com/holt-project/holt/internal/holtapi/backupapi"
@@ -45,6 +46,8 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		return true, "" // the handler checks the connection's certificate
 	case !a.ResourceRequest && a.Path == feed.Path && a.Verb == "get" && a.User.In(NodesGroup):
 		return true, "" // the feed is empty for a node that serves no sites
+	case !a.ResourceRequest && a.Path == appsleep.WakePath && a.Verb == "post" && a.User.In(NodesGroup):
+		return true, "" // any node can have a client of any Service
 	case !a.ResourceRequest && strings.HasPrefix(a.Path, volumebackup.SessionPrefix) && a.User.In(NodesGroup):
 		return true, "" // the handler admits only the node that is running the job
 	case !a.ResourceRequest && a.User.In(NodesGroup) && derivesRights(a.Verb, a.Path):

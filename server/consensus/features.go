@@ -24,8 +24,11 @@ const PodRanges Feature = "pod-ranges"
 // Alerts means that a server sends alerts, and hides the Secret with the URLs of their receivers.
 const Alerts Feature = "alerts"
 
+// Sleep means that a server stops the pods of idle apps, and wakes them when a node asks.
+const Sleep Feature = "sleep"
+
 // features are the features of this build.
-var features = []Feature{FencingWitnesses, ObjectStaging, KeyRotation, DiskImages, PodRanges, Alerts, Users}
+var features = []Feature{FencingWitnesses, ObjectStaging, KeyRotation, DiskImages, PodRanges, Alerts, Users, Sleep}
 
 // Knows reports whether the server has the feature.
 func (h *Health) Knows(feature Feature) bool {

@@ -28,6 +28,7 @@ import (
 	"github.com/holt-project/holt/server/diagnosis/protection"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
+	"github.com/holt-project/holt/server/scheduler"
 )
 
 // Config holds the settings that all examinations of a server share.
@@ -77,6 +78,7 @@ type Examiner struct {
 	ranking      volumedata.Ranking // set along with unused
 	sites        *ingress.Examiner
 	siteNodes    []*corev1.Node
+	placer       *scheduler.Placer
 	probes       int
 	failures     map[string][]observed.Failures // by namespace
 	explanations int                            // the calls of the scheduler

@@ -44,8 +44,8 @@ func (v visit) conclude(o *fsm.Object) {
 	v.d.Level = whyapi.Healthy
 	if apps.ID(o.Key) != "" && (len(v.d.Findings) > 0 || !v.Survey) {
 		status := apps.StatusOf(v.View, o, v.Now)
-		if status.Health == apps.Idle {
-			v.d.Level = whyapi.Idle
+		if status.Health == apps.Idle || status.Health == apps.Asleep {
+			v.d.Level = whyapi.Level(status.Health)
 		}
 		v.rateErrors(harmOfErrors(o.Value, status))
 		sortByHarm(v.d.Findings)
@@ -84,7 +84,7 @@ func harmOfErrors(workload fsm.Value, status apps.Status) whyapi.Level {
 			return whyapi.Failed
 		}
 	}
-	if status.Ready == 0 && status.Desired > 0 {
+	if status.Ready == 0 && status.Desired > 0 && status.Health != apps.Asleep {
 		return whyapi.Down
 	}
 	return whyapi.Degraded

@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
@@ -43,6 +44,9 @@ func (v visit) nextPod(app *fsm.Object) {
 	v.otherReferences(&template.Spec)
 	v.admissionOf(template)
 	v.matchingNode(&template.Spec)
+	if appsleep.IsAsleep(app.Value) {
+		v.roomToWake(app)
+	}
 }
 
 // startsPodsAgain reports whether an app is in use, and will need to start a pod or a container sooner or later.
@@ -53,10 +57,15 @@ func (v visit) startsPodsAgain(app *fsm.Object) bool {
 	case *batchv1.CronJob:
 		return !ptr.Deref(a.Spec.Suspend, false) && v.Now.Sub(a.CreationTimestamp.Time) > installTime
 	}
-	return apps.StatusOf(v.View, app, v.Now).Ready > 0
+	status := apps.StatusOf(v.View, app, v.Now)
+	return status.Ready > 0 || status.Health == apps.Asleep
 }
 
 func (v visit) risk(cause, next, command string) {
+	if root, exists := v.View.Get(v.root); exists && appsleep.IsAsleep(root.Value) {
+		v.warn(cause+", so the app could not wake", next, command)
+		return
+	}
 	v.warn(cause+nextPodFails, next+keepRunning, command)
 }
 

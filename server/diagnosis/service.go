@@ -181,7 +181,9 @@ func (v visit) endpoints(s *corev1.Service, port *corev1.ServicePort, forSite bo
 		}
 	}
 	if ready == 0 {
-		v.withoutEndpoints(s, port)
+		if !v.sleepingBackends(s) {
+			v.withoutEndpoints(s, port)
+		}
 		return
 	}
 	if v.mixedBackends(s) { // the ports of the wrong pods do not matter

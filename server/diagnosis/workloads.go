@@ -80,6 +80,9 @@ func (v visit) deployment(d *appsv1.Deployment) {
 	}
 	r := replicas{v.desired(d.Spec.Replicas), s.ReadyReplicas, s.Replicas - s.UpdatedReplicas, s.ObservedGeneration}
 	held := v.guardedRollout(d, sets)
+	if v.sleep(d, d.Spec.Replicas) {
+		return
+	}
 	if held != "" {
 		r.outdated = 0
 	}
@@ -121,6 +124,9 @@ func isReplicaFailure(c appsv1.DeploymentCondition) bool {
 }
 
 func (v visit) statefulSet(s *appsv1.StatefulSet) {
+	if v.sleep(s, s.Spec.Replicas) {
+		return
+	}
 	r := replicas{v.desired(s.Spec.Replicas), s.Status.ReadyReplicas, s.Status.Replicas - s.Status.UpdatedReplicas, s.Status.ObservedGeneration}
 	if u := s.Spec.UpdateStrategy.RollingUpdate; u != nil {
 		r.outdated -= ptr.Deref(u.Partition, 0)
@@ -162,6 +168,10 @@ func (v visit) daemonSet(d *appsv1.DaemonSet) {
 }
 
 func (v visit) replicaSet(s *appsv1.ReplicaSet) {
+	if v.ownerIsAsleep(s) {
+		v.state("asleep with its Deployment")
+		return
+	}
 	r := replicas{v.desired(s.Spec.Replicas), s.Status.ReadyReplicas, 0, s.Status.ObservedGeneration}
 	v.workload(s, r, controlled[*corev1.Pod](v, pods, s), func() { v.refusedChildren(s, replicaset.New) })
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -32,6 +33,7 @@ func deployment() *Kind {
 		New:        newBody,
 		NewList:    func() runtime.Object { return &appsv1.DeploymentList{} },
 		Default:    defaultDeployment,
+		Indexes:    sleepIndex(func(obj fsm.Value) *corev1.PodTemplateSpec { return &obj.(*appsv1.Deployment).Spec.Template }),
 		Prepare: preparer[*appsv1.Deployment]{
 			spec:       deploymentGenerationFields,
 			initStatus: func(d *appsv1.Deployment) { d.Status = appsv1.DeploymentStatus{} },

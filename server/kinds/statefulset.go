@@ -27,6 +27,7 @@ func statefulSet() *Kind {
 		NewList:    func() runtime.Object { return &appsv1.StatefulSetList{} },
 		Default:    defaultStatefulSet,
 		Restore:    setClaimTemplateTypes,
+		Indexes:    sleepIndex(func(obj fsm.Value) *corev1.PodTemplateSpec { return &obj.(*appsv1.StatefulSet).Spec.Template }),
 		Prepare: preparer[*appsv1.StatefulSet]{
 			spec:       func(s *appsv1.StatefulSet) any { return &s.Spec },
 			initStatus: func(s *appsv1.StatefulSet) { s.Status = appsv1.StatefulSetStatus{} },

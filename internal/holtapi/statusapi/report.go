@@ -39,6 +39,8 @@ type Report struct {
 	Certificates  Count    `json:"certificates"`
 	Volumes       Volumes  `json:"volumes,omitzero"`
 	Trash         Trash    `json:"trash,omitzero"`
+	// Asleep counts the workloads that have stopped their pods until the next client comes.
+	Asleep int `json:"asleep,omitempty"`
 	// Extensions counts webhooks, and APIServices of other servers.
 	Extensions Count `json:"extensions"`
 	// Requested is the percentage of the ready nodes' cpu, memory and pods that pods request.

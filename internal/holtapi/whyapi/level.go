@@ -22,11 +22,13 @@ const (
 	Progressing Level = "progressing"
 	// Healthy means that Holt sees no problem.
 	Healthy Level = "healthy"
+	// Asleep means that it has stopped its pods, and starts them for the next client.
+	Asleep Level = "asleep"
 	// Idle means that it needs no pods at the moment.
 	Idle Level = "idle"
 )
 
-var levels = []Level{Down, Failed, Degraded, AtRisk, Progressing, Healthy, Idle}
+var levels = []Level{Down, Failed, Degraded, AtRisk, Progressing, Healthy, Asleep, Idle}
 
 // Rank sorts levels by harm, with 0 for the most harmful. An unknown level, such as that of a newer release, comes last.
 func (l Level) Rank() int {

@@ -146,7 +146,7 @@ func (t *siteTable) compute(p *pass, key fsm.Key) (again time.Time) {
 	}
 	found := diagnoses{}
 	listed := map[appCause]bool{}
-	unserved := func(path summary.Path) bool { return path.Endpoints(p.View) == 0 }
+	unserved := func(path summary.Path) bool { return path.Endpoints(p.View) == 0 && !path.IsAsleep(p.View) }
 	for _, key := range n.objects {
 		o, exists := p.View.Get(key)
 		stillClean := exists && n.clean[key] && !slices.ContainsFunc(n.paths[key], unserved)
@@ -247,6 +247,7 @@ func (t *siteTable) site(v fsm.View, h *summary.Host, found diagnoses, may right
 		if path.Service.Name != "" && (path.Service.Namespace == h.Namespace || may("get", path.Service)) {
 			route.Service = path.Service.Name
 			route.Endpoints = path.Endpoints(v)
+			route.Asleep = path.IsAsleep(v)
 			route.App = summary.VisibleID(t.selector.App(path.Service), may)
 		}
 		out.Routes = append(out.Routes, route)

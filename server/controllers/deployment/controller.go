@@ -91,11 +91,14 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		state.all = append(state.all, o.Value.(*appsv1.ReplicaSet))
 	}
 	state.split()
+	status := &statusPlanner{d: d, state: state, plan: &p}
+	if status.pauseForSleep() {
+		return p
+	}
 	if d.DeletionTimestamp == nil {
 		r := &rollout{d: d, state: state, plan: &p}
 		r.step(ref)
 	}
-	status := &statusPlanner{d: d, state: state, plan: &p}
 	status.writeStatus()
 	p.Rest = controllers.RestAfter(int(d.Status.Replicas))
 	return p

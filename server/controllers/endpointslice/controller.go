@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/sleeping"
 )
 
 const (
@@ -28,6 +29,9 @@ func New() controllers.Controller {
 			"services": controllers.Self,
 			resource:   serviceOfSlice,
 			"pods":     selectingServices,
+
+			sleeping.Deployments:  servicesOfSleeper,
+			sleeping.StatefulSets: servicesOfSleeper,
 		},
 		Plan: new(planner).plan,
 	}
@@ -40,6 +44,18 @@ func serviceOfSlice(_ fsm.View, o *fsm.Object) []fsm.Key {
 		return nil
 	}
 	return []fsm.Key{{Resource: "services", Namespace: o.Namespace, Name: l[discoveryv1.LabelServiceName]}}
+}
+
+// servicesOfSleeper marks the Services of a workload that may sleep as dirty, because their slices carry its mark.
+func servicesOfSleeper(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
+	app, _ := sleeping.AppOf(o)
+	if app.Status.Phase == "" {
+		return nil
+	}
+	for _, s := range app.Services(v) {
+		keys = append(keys, fsm.Key{Resource: "services", Namespace: s.Namespace, Name: s.Name})
+	}
+	return keys
 }
 
 func selectingServices(v fsm.View, o *fsm.Object) []fsm.Key {

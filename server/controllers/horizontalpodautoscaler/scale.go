@@ -5,12 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/objects/podmove"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 // run decides on a size for the target, and plans the resize.
@@ -32,7 +34,12 @@ func (t *planner) run(to *target) {
 	if scaledToZero {
 		t.setScaledToZero(current == 0)
 	}
+	phase := appsleep.StatusOf(to.object).Phase
 	switch {
+	case current > 0 && (phase == appsleep.Asleep || phase == appsleep.Waking): // a resize would wake the target
+		t.next.DesiredReplicas = current
+		t.next.CurrentMetrics = nil
+		t.setCondition(autoscalingv2.ScalingActive, corev1.ConditionUnknown, "TargetAsleep", "scaling is paused while the target is asleep")
 	case current == 0 && !scaledToZero: // a user has paused the target
 		t.next.DesiredReplicas = 0
 		t.next.CurrentMetrics = nil

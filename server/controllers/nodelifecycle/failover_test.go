@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/server/admission"
+	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
 )
@@ -333,27 +334,23 @@ func TestAFinalizerHoldsAReplacedPodQuietly(t *testing.T) {
 func TestAgreement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := with(t, twoNodes)
-		answers := make(chan nodelifecycle.Support)
-		a := nodelifecycle.NewAgreement()
-		defer close(answers)
-		go a.Run(t.Context(), func(context.Context) nodelifecycle.Support { return <-answers })
-		agreed := func(a *nodelifecycle.Agreement, node string) bool {
-			synctest.Wait()
-			w.Settle(nil, w.Loop(a.Controller()))
+		a := controllers.NewAgreement()
+		agreed := func(a *controllers.Agreement, node string) bool {
+			w.Settle(nil, w.Loop(nodelifecycle.NewFencing(a)))
 			return fence.Agreed(ct.Get[*corev1.Node](w.Cluster, node))
 		}
 		for i, step := range []struct {
-			support nodelifecycle.Support
+			support controllers.Support
 			agreed  bool
-		}{{nodelifecycle.Undecided, false}, {nodelifecycle.OlderServer, false}, {nodelifecycle.AllKnow, true}, {nodelifecycle.Undecided, true},
-			{nodelifecycle.OlderServer, false}, {nodelifecycle.Undecided, false}, {nodelifecycle.AllKnow, true}} {
-			answers <- step.support
+		}{{controllers.Undecided, false}, {controllers.OlderServer, false}, {controllers.AllKnow, true}, {controllers.Undecided, true},
+			{controllers.OlderServer, false}, {controllers.Undecided, false}, {controllers.AllKnow, true}} {
+			a.Set(step.support)
 			if agreed(a, "n1") != step.agreed {
 				t.Fatalf("step %d: agreed is %t", i, !step.agreed)
 			}
 		}
 		ct.Edit(w.Cluster, "n2", func(n *corev1.Node) { delete(n.Annotations, fence.AgreedAnnotation) })
-		if !agreed(nodelifecycle.NewAgreement(), "n2") {
+		if !agreed(controllers.NewAgreement(), "n2") {
 			t.Error("a new leader that misses a server does not tell a new node what the others know")
 		}
 	})

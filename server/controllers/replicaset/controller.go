@@ -13,13 +13,18 @@ import (
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/podmove"
+	"github.com/holt-project/holt/server/objects/sleeping"
 )
 
 // burst bounds how many pods one plan creates, so that a mistake in a number does not flood the cluster at once.
 const burst = 500
 
 // New returns the controller of ReplicaSets.
-func New() controllers.Controller { return replicaSets.controller() }
+func New() controllers.Controller {
+	c := replicaSets.controller()
+	c.Watches[sleeping.Deployments] = setsOfSleeper
+	return c
+}
 
 // NewReplicationControllers returns the controller of ReplicationControllers.
 func NewReplicationControllers() controllers.Controller { return replicationControllers.controller() }
@@ -98,9 +103,13 @@ func (r *replicas) ignoreReplacement() {
 }
 
 func (r *replicas) scale() {
-	diff := len(r.active) - int(*r.rs.Spec.Replicas)
+	keep, create := r.ownerAllowsPods()
+	diff := len(r.active)
+	if keep {
+		diff -= int(*r.rs.Spec.Replicas)
+	}
 	switch {
-	case diff < 0:
+	case diff < 0 && create:
 		admissionRoom := max(0, burst-r.awaitingAdmission())
 		count := min(-diff, r.allowance(), admissionRoom)
 		for _, name := range r.freeNames(count) {

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/history"
 )
@@ -106,6 +107,10 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	}
 	for _, o := range claimed {
 		s.pods = append(s.pods, o.Value.(*corev1.Pod))
+	}
+	if appsleep.IsAsleep(sts) && *sts.Spec.Replicas > 0 {
+		s.sleep()
+		return p
 	}
 	s.split()
 	if sts.DeletionTimestamp == nil {

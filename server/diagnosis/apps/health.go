@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/jobutil"
@@ -20,12 +21,13 @@ import (
 type Health string
 
 // An app is Progressing during a normal start or rollout. With a fault it is Degraded, or Down if no pod is ready.
-// It is Idle if it wants no pod.
+// It is Asleep if it starts its pods only for the next client, and otherwise Idle if it wants no pod.
 const (
 	Healthy     Health = "healthy"
 	Progressing Health = "progressing"
 	Degraded    Health = "degraded"
 	Down        Health = "down"
+	Asleep      Health = "asleep"
 	Idle        Health = "idle"
 )
 
@@ -50,6 +52,9 @@ func StatusOf(v fsm.View, app *fsm.Object, now time.Time) Status {
 		return cronJobStatus(v, app, now)
 	}
 	g := goalOf(app.Value)
+	if g.desired > 0 && appsleep.IsAsleep(app.Value) && app.Value.GetDeletionTimestamp() == nil {
+		return Status{Health: Asleep, Desired: g.desired}
+	}
 	c := count(v, Pods(v, app), now)
 	s := Status{Health: Healthy, Ready: c.ready, Desired: g.desired, Recheck: c.recheck}
 	short := c.ready < g.desired

@@ -4,6 +4,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -30,6 +31,9 @@ func checkWorkloads(r *Result, in Input) {
 			isComplete := isJob && job.Status.CompletionTime != nil
 			if apps.Is(o) && !isComplete {
 				r.Workloads.Add(r.examine(in, o))
+			}
+			if appsleep.IsAsleep(o.Value) {
+				r.Asleep++
 			}
 		}
 	}

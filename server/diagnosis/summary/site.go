@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/sleeping"
 )
 
 // EndpointSlices is their resource in the store.
@@ -134,6 +135,12 @@ func (p Path) Endpoints(v fsm.View) (most int) {
 		most = max(most, counts[slice.AddressType])
 	}
 	return most
+}
+
+// IsAsleep reports whether a request to the path would wake an app.
+func (p Path) IsAsleep(v fsm.View) bool {
+	o, exists := v.Get(p.Service)
+	return exists && sleeping.MarkOf(v, o.Value.(*corev1.Service)).IsAsleep()
 }
 
 // Concerns reports whether a finding of the path's object affects the path. A finding about another Service does not.

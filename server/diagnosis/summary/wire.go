@@ -170,6 +170,8 @@ type Route struct {
 	App     string `json:"app,omitempty"`
 	// Endpoints counts the ready endpoints.
 	Endpoints int `json:"endpoints"`
+	// Asleep is set if the next request wakes the Service's app.
+	Asleep bool `json:"asleep,omitempty"`
 }
 
 // Volume is a claim.

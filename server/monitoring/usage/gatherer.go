@@ -126,11 +126,15 @@ func (g *Gatherer) fetch(ctx context.Context, node *corev1.Node, query string) (
 }
 
 func get[T any](ctx context.Context, agents Agents, node *corev1.Node, target string) (*T, error) {
+	return send[T](ctx, agents, node, http.MethodGet, target, nil)
+}
+
+func send[T any](ctx context.Context, agents Agents, node *corev1.Node, method, target string, content io.Reader) (*T, error) {
 	base, transport, err := agents.Agent(node)
 	if err != nil {
 		return nil, err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base.String()+target, nil)
+	r, err := http.NewRequestWithContext(ctx, method, base.String()+target, content)
 	if err != nil {
 		return nil, err
 	}

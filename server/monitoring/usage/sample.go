@@ -1,13 +1,18 @@
 package usage
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
@@ -52,4 +57,17 @@ func (g *Gatherer) EndpointCounters(ctx context.Context, node *corev1.Node, name
 		return nil, err
 	}
 	return *counters, nil
+}
+
+// Activity asks a node how much the Services are in use there.
+func (g *Gatherer) Activity(ctx context.Context, node *corev1.Node, services []types.NamespacedName) ([]appsleep.Activity, error) {
+	question, err := json.Marshal(services)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := send[[]appsleep.Activity](ctx, g.agents, node, http.MethodPost, appsleep.ActivityPath, bytes.NewReader(question))
+	if err != nil {
+		return nil, err
+	}
+	return *answer, nil
 }

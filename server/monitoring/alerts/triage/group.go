@@ -17,7 +17,7 @@ const (
 
 func harmOf(level whyapi.Level) harm {
 	switch level {
-	case whyapi.Progressing, whyapi.Healthy, whyapi.Idle:
+	case whyapi.Progressing, whyapi.Healthy, whyapi.Asleep, whyapi.Idle:
 		return harmless
 	case whyapi.AtRisk:
 		return risky

@@ -1,0 +1,44 @@
+package deployment
+
+import (
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+
+	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/guard"
+)
+
+const reasonAsleep = "Asleep"
+
+// pauseForSleep reports whether the rollout must not take a step, and plans the status if so. That status keeps its
+// observedGeneration, because a newer generation is what wakes a sleeping Deployment.
+//
+// A guard needs old pods to compare the new one with, so its rollout also waits for the wake to finish.
+func (r *statusPlanner) pauseForSleep() bool {
+	sleep := appsleep.StatusOf(r.d)
+	if *r.d.Spec.Replicas == 0 {
+		return false
+	}
+	isAsleep := sleep.Phase == appsleep.Asleep
+	guardWaitsUntil := sleep.Since.Add(appsleep.MaxWait)
+	hasChanged := r.d.Status.ObservedGeneration < r.d.Generation
+	guardWaits := sleep.Phase == appsleep.Waking && hasChanged && guard.Applies(r.d) && r.state.now.Before(guardWaitsUntil)
+	if !isAsleep && !guardWaits {
+		return false
+	}
+	next := r.d.DeepCopy()
+	s := &next.Status
+	setCounts(s, r.state.all, r.state.new)
+	if isAsleep {
+		s.UnavailableReplicas = 0
+		r.set(s, appsv1.DeploymentAvailable, corev1.ConditionTrue, reasonAsleep, "Deployment is asleep, and starts its pods for the next client.")
+	} else {
+		r.setAvailable(s)
+		r.plan.At(guardWaitsUntil)
+	}
+	if !equality.Semantic.DeepEqual(r.d.Status, *s) {
+		r.plan.UpdateStatus(resource, next)
+	}
+	return true
+}

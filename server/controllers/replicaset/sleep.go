@@ -1,0 +1,67 @@
+package replicaset
+
+import (
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/sleeping"
+)
+
+// ownerAllowsPods applies the sleep of the Deployment that controls the ReplicaSet. A sleeping Deployment keeps the sizes of its
+// ReplicaSets, so that a wake needs no write between the Deployment's status and the new pods.
+func (r *replicas) ownerAllowsPods() (keep, create bool) {
+	d := r.deployment()
+	if d == nil {
+		return true, true
+	}
+	switch appsleep.StatusOf(d).Phase {
+	case appsleep.Asleep:
+		return false, false
+	case appsleep.Waking:
+		recreates := d.Spec.Strategy.Type == appsv1.RecreateDeploymentStrategyType
+		// If a new template has woken the Deployment, the old version must not start just to be stopped again.
+		mayBeOutdated := recreates && d.Status.ObservedGeneration < d.Generation
+		// The pods from before the sleep may still be writing their data.
+		mustNotOverlap := recreates || slices.ContainsFunc(r.rs.Spec.Template.Spec.Volumes, outlivesPod)
+		mustWait := mayBeOutdated || mustNotOverlap && len(r.terminating) > 0
+		return true, !mustWait
+	}
+	return true, true
+}
+
+func outlivesPod(v corev1.Volume) bool {
+	return v.PersistentVolumeClaim != nil || v.HostPath != nil || v.NFS != nil
+}
+
+// deployment returns the Deployment that controls the ReplicaSet, or nil.
+func (r *replicas) deployment() *appsv1.Deployment {
+	ref := metav1.GetControllerOfNoCopy(r.rs)
+	if ref == nil {
+		return nil
+	}
+	o, exists := r.view.Get(fsm.Key{Resource: sleeping.Deployments, Namespace: r.rs.Namespace, Name: ref.Name})
+	if !exists || o.Value.GetUID() != ref.UID {
+		return nil
+	}
+	return o.Value.(*appsv1.Deployment)
+}
+
+// setsOfSleeper marks the ReplicaSets of a Deployment that is asleep or waking as dirty.
+func setsOfSleeper(v fsm.View, d *fsm.Object) (keys []fsm.Key) {
+	phase := appsleep.StatusOf(d.Value).Phase
+	if phase != appsleep.Asleep && phase != appsleep.Waking {
+		return nil
+	}
+	for o := range v.ByIndex("", kinds.ByOwner, string(d.Value.GetUID())) {
+		if o.Resource == replicaSets.resource {
+			keys = append(keys, o.Key)
+		}
+	}
+	return keys
+}

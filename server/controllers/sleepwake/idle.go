@@ -1,0 +1,177 @@
+package sleepwake
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/serviceproxy"
+	"github.com/holt-project/holt/internal/podrules/podutil"
+	"github.com/holt-project/holt/server/objects/sleeping"
+)
+
+const (
+	// answerPoll is how often a plan looks for the nodes' answers.
+	answerPoll = 50 * time.Millisecond
+	// confirmTimeout is how long the nodes have to apply the mark.
+	confirmTimeout = 10 * time.Second
+	// silentRetry is the longest pause before a node that did not answer is asked again.
+	silentRetry = 10 * time.Second
+)
+
+// idleCheck is a time that holds only for the idle time with which it was computed.
+type idleCheck struct {
+	at    time.Time
+	after time.Duration
+}
+
+// sleepIfIdle asks the nodes whenever the app may have been idle for long enough, and begins the sleep if it has.
+func (s *step) sleepIfIdle(after time.Duration) {
+	steadySince, isSteady := s.steadySince()
+	if !isSteady {
+		s.survey.forget(s.app.Key)
+		return // the workload's status will change
+	}
+	due := steadySince.Add(after)
+	if last := s.checkAt[s.app.Key]; last.after == after && last.at.After(due) {
+		due = last.at
+	}
+	if s.now.Before(due) {
+		s.survey.forget(s.app.Key) // a client may have ended the last attempt while its question was open
+		s.plan.At(due)
+		return
+	}
+	use, hasAnswer := s.use()
+	if !hasAnswer {
+		return
+	}
+	if use.isIdleFor(after) {
+		s.enter(appsleep.FallingAsleep, "")
+		return
+	}
+	s.stayAwake(use, after)
+}
+
+// confirm stops the pods once all nodes hold the app's new clients, and have no others.
+func (s *step) confirm(after time.Duration) {
+	if _, isSteady := s.steadySince(); !isSteady {
+		s.enter(appsleep.Awake, "")
+		return
+	}
+	use, hasAnswer := s.use()
+	switch {
+	case !hasAnswer:
+	case !use.isIdleFor(after):
+		s.stayAwake(use, after)
+	case use.isHeld:
+		s.enter(appsleep.Asleep, "")
+		s.plan.Report(s.app.Resource, s.app.Value, corev1.EventTypeNormal, "FellAsleep", "Stopping the pods after "+
+			s.app.Value.GetAnnotations()[appsleep.Annotation]+" without connections")
+	case s.now.Sub(s.app.Status.Since) > confirmTimeout:
+		s.postpone(silentRetry, after)
+		s.enter(appsleep.Awake, "a node has not confirmed that it would hold new clients")
+	default:
+		s.plan.At(s.now.Add(answerPoll))
+	}
+}
+
+func (s *step) stayAwake(use usage, after time.Duration) {
+	switch {
+	case use.silentNode != "":
+		s.postpone(min(after, silentRetry), after)
+		s.enter(appsleep.Awake, "node "+use.silentNode+" did not report its connections")
+	case use.busyService != "":
+		s.postpone(after, after)
+		s.enter(appsleep.Awake, "a connection to service/"+use.busyService+" was open")
+	default:
+		s.postpone(after-use.idle, after)
+		s.enter(appsleep.Awake, "")
+	}
+}
+
+func (s *step) postpone(delay, after time.Duration) {
+	at := s.now.Add(delay)
+	s.checkAt[s.app.Key] = idleCheck{at, after}
+	s.plan.At(at)
+}
+
+// steadySince reports whether the app has finished its rollout and all its pods are ready, and since when. An app in trouble stays
+// awake, so that the trouble stays visible.
+func (s *step) steadySince() (since time.Time, isSteady bool) {
+	if s.app.HasChanged || !hasRolledOut(s.app.Value) {
+		return since, false
+	}
+	if !s.app.Status.Phase.HoldsClients() {
+		since = s.app.Status.Since
+	}
+	for _, pod := range s.app.Pods(s.view) {
+		if !podutil.Active(pod) {
+			continue
+		}
+		readyAt, isReady := podutil.AvailableAt(pod, 0)
+		if !isReady {
+			return since, false
+		}
+		if readyAt.After(since) && !readyAt.After(s.now) { // the node's clock may be ahead
+			since = readyAt
+		}
+	}
+	return since, true
+}
+
+func hasRolledOut(workload fsm.Value) bool {
+	switch w := workload.(type) {
+	case *appsv1.Deployment:
+		isUpdated := w.Status.UpdatedReplicas == *w.Spec.Replicas || isRejected(w)
+		return isUpdated && w.Status.Replicas == *w.Spec.Replicas && w.Status.AvailableReplicas == *w.Spec.Replicas
+	case *appsv1.StatefulSet:
+		// With OnDelete, a wake would bring an update that the user is holding back.
+		partition := ptr.Deref(ptr.Deref(w.Spec.UpdateStrategy.RollingUpdate, appsv1.RollingUpdateStatefulSetStrategy{}).Partition, 0)
+		isUpdated := w.Status.UpdatedReplicas+partition >= *w.Spec.Replicas
+		return isUpdated && w.Status.Replicas == *w.Spec.Replicas && w.Status.AvailableReplicas == *w.Spec.Replicas
+	}
+	return false
+}
+
+// usage sums up the nodes' answers about all Services of an app.
+type usage struct {
+	idle                    time.Duration
+	busyService, silentNode string
+	// isHeld is set if all nodes have applied the marks that the Services have now.
+	isHeld bool
+}
+
+func (u usage) isIdleFor(after time.Duration) bool {
+	return u.silentNode == "" && u.busyService == "" && u.idle >= after
+}
+
+// use returns the nodes' answers about the app, once. Without an answer it asks, and schedules another plan.
+func (s *step) use() (usage, bool) {
+	services := slices.DeleteFunc(s.app.Services(s.view), func(s *corev1.Service) bool { return !serviceproxy.HasClusterIP(s) })
+	var names []types.NamespacedName
+	for _, service := range services {
+		names = append(names, types.NamespacedName{Namespace: service.Namespace, Name: service.Name})
+	}
+	answer := s.survey.take(s.view, s.app.Key, names)
+	if answer == nil {
+		s.plan.At(s.now.Add(answerPoll))
+		return usage{}, false
+	}
+	use := usage{idle: math.MaxInt64, silentNode: answer.silentNode, isHeld: len(services) > 0}
+	for i, service := range services {
+		activity := answer.activity[names[i]]
+		use.idle = min(use.idle, activity.Idle)
+		use.isHeld = use.isHeld && activity.Mark.IsAsleep() && activity.Mark == sleeping.MarkOf(s.view, service)
+		if activity.Open > 0 {
+			use.busyService = service.Name
+		}
+	}
+	return use, true
+}

@@ -1,0 +1,107 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/serviceproxy"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/objects/sleeping"
+	"github.com/holt-project/holt/server/scheduler"
+)
+
+// sleep describes the sleep of a Deployment or a StatefulSet, and reports whether it is asleep. The caller must then not miss its pods.
+func (v visit) sleep(workload fsm.Value, replicas *int32) (isAsleep bool) {
+	status := appsleep.StatusOf(workload)
+	if status.Phase == "" || ptr.Deref(replicas, 1) == 0 {
+		return false
+	}
+	after := workload.GetAnnotations()[appsleep.Annotation]
+	switch status.Phase {
+	case appsleep.Asleep:
+		v.state("asleep for %s", duration.HumanDuration(v.Now.Sub(status.Since)))
+		v.note("it starts its pods for the next connection to one of its Services, or request to one of its sites")
+	case appsleep.CannotSleep:
+		cause, next, _ := strings.Cut(status.Detail, "; ")
+		v.warn("cannot sleep: "+cause, next+", or remove the annotation "+appsleep.Annotation, "")
+	case appsleep.Awake, appsleep.FallingAsleep:
+		v.note("it falls asleep after %s without connections, if all its pods are ready", after)
+		if status.Detail != "" {
+			v.note("it stayed awake at the last check, because %s", status.Detail)
+		}
+	}
+	if status.LastWake != "" {
+		v.note("%s ago, it was %s", duration.HumanDuration(v.Now.Sub(status.WokenAt)), status.LastWake)
+	}
+	return status.Phase == appsleep.Asleep
+}
+
+// sleepingBackends examines the apps of a Service whose clients wait for a wake, and reports whether the Service is such a one.
+func (v visit) sleepingBackends(s *corev1.Service) (isAsleep bool) {
+	for _, app := range sleeping.Behind(v.View, s) {
+		if app.IsOff() || app.Status.Phase != appsleep.Asleep {
+			continue
+		}
+		isAsleep = true
+		if serviceproxy.HasClusterIP(s) {
+			v.note("its app is asleep, and wakes for the next client")
+		} else {
+			v.note("its app is asleep, and a headless Service cannot wake it")
+		}
+	}
+	return isAsleep
+}
+
+// ownerIsAsleep reports whether a ReplicaSet has no pods because its Deployment sleeps.
+func (v visit) ownerIsAsleep(s *appsv1.ReplicaSet) bool {
+	ref := metav1.GetControllerOfNoCopy(s)
+	if ref == nil {
+		return false
+	}
+	owner, exists := v.View.Get(v.keyOf(deployments, ref.Name))
+	return exists && owner.Value.GetUID() == ref.UID && appsleep.IsAsleep(owner.Value)
+}
+
+// roomToWake warns about a sleeping app whose first pod would find no node. Sleeping apps reserve no room, and a drain does not see them.
+func (v visit) roomToWake(app *fsm.Object) {
+	template := apps.Template(app.Value)
+	isStopping := len(apps.Pods(v.View, app)) > 0 // these pods still hold their room
+	mayPreempt := template.Spec.PriorityClassName != ""
+	if isStopping || mayPreempt || template.Spec.NodeName != "" || len(template.Spec.ResourceClaims) > 0 || v.hasProblem() {
+		return
+	}
+	if v.placer == nil {
+		v.placer = scheduler.NewPlacer(v.View)
+	}
+	if obstacle := v.placer.Obstacle(firstPod(app)); obstacle != "" {
+		v.warn("no node could run its pod, so it would not wake: "+obstacle,
+			"make room on a node, uncordon or start the node that has its volume, or add a node", "kubectl get nodes")
+	}
+}
+
+// firstPod returns the pod that a workload would create first, without its ephemeral volumes, which do not exist yet.
+func firstPod(app *fsm.Object) *corev1.Pod {
+	template := apps.Template(app.Value).DeepCopy()
+	pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
+	pod.Namespace = app.Namespace
+	pod.Spec.Volumes = slices.DeleteFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Ephemeral != nil })
+	set, isSet := app.Value.(*appsv1.StatefulSet)
+	if !isSet {
+		return pod
+	}
+	ordinal := ptr.Deref(set.Spec.Ordinals, appsv1.StatefulSetOrdinals{}).Start
+	for _, claim := range set.Spec.VolumeClaimTemplates {
+		source := &corev1.PersistentVolumeClaimVolumeSource{ClaimName: fmt.Sprintf("%s-%s-%d", claim.Name, set.Name, ordinal)}
+		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: claim.Name, VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: source}})
+	}
+	return pod
+}
