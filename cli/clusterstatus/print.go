@@ -97,7 +97,11 @@ func writeSummary(b *strings.Builder, r *statusapi.Report, all bool) {
 		row("Servers", strings.Join(servers, ", "))
 	}
 	count("Nodes", r.Nodes, fmt.Sprintf("ready; requested: cpu %d%%, memory %d%%, pods %d%%", r.Requested["cpu"], r.Requested["memory"], r.Requested["pods"]))
-	count("Workloads", r.Workloads, "healthy")
+	workloadState := "healthy"
+	if r.Asleep > 0 {
+		workloadState += fmt.Sprintf("; %d asleep", r.Asleep)
+	}
+	count("Workloads", r.Workloads, workloadState)
 	count("Pods", r.Pods, "ready")
 	if r.Volumes.Health != nil {
 		row("Volumes", volumesText(r.Volumes))

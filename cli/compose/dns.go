@@ -39,19 +39,20 @@ func (s *service) mentions(name string) (keys []key) {
 	return keys
 }
 
-func (s *service) hasFixedAddress() bool { return s.Deploy.EndpointMode == "vip" }
+func (s *service) hasFixedAddress() bool { return s.Deploy.EndpointMode == "vip" || s.sleeps() }
 
 // ownName makes the service's name resolve. It does so even after rejecting the endpoint mode, which makes Load fail in
 // the end.
 func (s *service) ownName() {
 	at := s.at("deploy", "endpoint_mode")
 	switch {
+	case s.Deploy.EndpointMode != "" && s.Deploy.EndpointMode != "dnsrr" && s.Deploy.EndpointMode != "vip":
+		at.reject("unknown mode: use \"vip\" or \"dnsrr\"")
+	case s.sleeps() && len(s.listens) == 0: // sleep has rejected that
 	case s.hasFixedAddress() && len(s.listens) == 0:
 		at.reject("a service with a fixed address must declare its ports: list them under \"expose\"")
 	case s.hasFixedAddress():
 		s.addService(at, "vip", corev1.ServiceSpec{Ports: s.listens})
-	case s.Deploy.EndpointMode != "" && s.Deploy.EndpointMode != "dnsrr":
-		at.reject("unknown mode: use \"vip\" or \"dnsrr\"")
 	}
 	s.addName(s.key, s.Name)
 }

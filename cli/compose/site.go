@@ -26,8 +26,9 @@ var plainPath = regexp.MustCompile(`^/[\w./~@-]*$`)
 func (s *service) site() {
 	at := s.at(extension)
 	given := s.settings
-	isOnlyAboutVolumes := len(given) == 1 && given["image_volumes"] != ""
-	if given == nil || isOnlyAboutVolumes {
+	isAboutSite := given["host"] != "" || given["path"] != "" || given["port"] != ""
+	isAboutOthers := given["image_volumes"] != "" || s.sleeps()
+	if given == nil || isAboutOthers && !isAboutSite {
 		return
 	}
 	// A rejected host or path makes Load fail in the end. Continue, to check the port too.

@@ -72,7 +72,8 @@ func translate(r *report, in *types.Project, model map[string]any, o Options) *P
 	for _, step := range []func(*service){
 		(*service).image, (*service).process, (*service).environment, (*service).annotations, (*service).security, (*service).resources,
 		(*service).resolver, (*service).placement, (*service).mounts, (*service).site, (*service).ports, (*service).networkMode,
-		(*service).mode, (*service).imageVolumes, (*service).strategy, (*service).guard, (*service).health, (*service).lifecycle, (*service).order,
+		(*service).mode, (*service).imageVolumes, (*service).strategy, (*service).guard, (*service).sleep,
+		(*service).health, (*service).lifecycle, (*service).order,
 		(*service).ownName, (*service).aliases, (*service).backends, (*service).dockerAddresses, (*service).policy, (*service).nodeAccess,
 	} {
 		for _, s := range t.services {
@@ -135,7 +136,7 @@ func (t *translation) addService(config types.ServiceConfig) {
 		s.at("build").note("Holt builds only from directories, so the service runs its image from the registry")
 		s.Build = nil
 	}
-	s.settings = settings(s.at(extension), s.Extensions, "host", "path", "port", "image_volumes")
+	s.settings = settings(s.at(extension), s.Extensions, "host", "path", "port", "image_volumes", sleepKey)
 	t.services = append(t.services, s)
 	t.byName[s.Name] = s
 }

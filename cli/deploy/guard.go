@@ -19,7 +19,7 @@ func (w workload) guardState() guard.State {
 // rejected fails a workload whose guard has rejected it. It waits for the Deployment's status, on which the diagnosis relies.
 func (r *run) rejected(ctx context.Context, w workload) (o observation) {
 	if r.onlyStarts {
-		o.ready = statusCount(w.live, "availableReplicas") >= field[int64](w.live, "spec.replicas")
+		o.ready = isAsleep(w.live) || statusCount(w.live, "availableReplicas") >= field[int64](w.live, "spec.replicas")
 		o.state = "is ready with its old version, because its guard has rejected the new one"
 		return o
 	}

@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/guard"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -124,6 +125,9 @@ func (r *run) observe(ctx context.Context, inFiles object, w workload) (o observ
 		o = r.rejected(ctx, w)
 	case rolledOut(w.live) && isScaledToZero(w.live):
 		o = observation{ready: true, state: "is scaled to 0"}
+	case w.guardState() == guard.Trying && isAsleep(w.live): // it is about to wake for the trial
+	case rolledOut(w.live) && isAsleep(w.live):
+		o = observation{ready: true, state: "is asleep", why: r.remainingProblems(ctx, w.live)}
 	case rolledOut(w.live), isPaused(inFiles) && observed(w.live):
 		o.ready = true
 		o.state = r.skippedState(inFiles)
@@ -241,6 +245,8 @@ func rolledOut(u object) bool {
 	switch {
 	case !observed(u):
 		return false
+	case isAsleep(u) && want > 0: // it fell asleep after its rollout, and any change of its spec wakes it
+		return true
 	case is(u, deploymentKind):
 		return statusCount(u, "updatedReplicas") == want && statusCount(u, "replicas") == want && statusCount(u, "availableReplicas") == want
 	case is(u, statefulSetKind):
@@ -255,6 +261,17 @@ func rolledOut(u object) bool {
 		return hasCondition(u, "Complete")
 	}
 	return hasCondition(u, "Ready") || field[string](u, "status.phase") == string(corev1.PodSucceeded)
+}
+
+// isAsleep reports whether a live workload has stopped its pods until the next client comes.
+func isAsleep(u object) bool {
+	switch {
+	case is(u, deploymentKind):
+		return appsleep.IsAsleep(typed[appsv1.Deployment](u.Object))
+	case is(u, statefulSetKind):
+		return appsleep.IsAsleep(typed[appsv1.StatefulSet](u.Object))
+	}
+	return false
 }
 
 // statusCount returns one of the pod counts in a workload's status.

@@ -11,6 +11,7 @@ const tones = {
   "at-risk": "warning",
   progressing: "accent",
   healthy: "healthy",
+  asleep: "healthy",
   idle: "muted",
 } as const satisfies Record<Level, string>;
 

@@ -129,11 +129,11 @@ function Routes({ site }: { site: Item<Site> }) {
       class: "wrap",
       cell: ({ routes }) =>
         routes.map(
-          ({ service, app, endpoints }) =>
+          ({ service, app, endpoints, asleep }) =>
             service && (
               <div key={service}>
                 <a href={app ? toApp(app) : link(`service/${service}`)}>{service}</a>{" "}
-                <small class={endpoints ? undefined : "error"}>{endpoints} ready</small>
+                <small class={endpoints || asleep ? undefined : "error"}>{asleep ? "asleep" : `${endpoints} ready`}</small>
               </div>
             ),
         ),
