@@ -38,9 +38,9 @@ type stats struct {
 	failures            [len(failureNames)]atomic.Uint64
 	connects            [len(connectBuckets) + 1]atomic.Uint64
 	connectTime         atomic.Int64
-	// parked counts the active connections that are waiting for an app to start. lastUsed is the uptime at which the last
+	// waiters counts the active connections that are waiting for an app to start. lastUsed is the uptime at which the last
 	// connection ended.
-	parked, lastUsed atomic.Int64
+	waiters, lastUsed atomic.Int64
 	// missed counts the connections that never reached the proxy. Proxy.updating guards it.
 	missed uint64
 }

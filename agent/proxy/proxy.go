@@ -101,6 +101,8 @@ type Config struct {
 	Loops int
 	// Enter runs f on a thread of the network namespace to serve. Nil means the process's own.
 	Enter func(f func() error) error
+
+	maxWait time.Duration // tests shorten it
 }
 
 // DefaultLoops leaves half of the cores to the pods whose traffic the loops relay.
@@ -122,6 +124,7 @@ func (c *Config) setDefaults() {
 	if c.Wake == nil {
 		c.Wake = func(appsleep.WakeRequest) {}
 	}
+	c.maxWait = cmp.Or(c.maxWait, appsleep.MaxWait)
 	if c.Loops <= 0 {
 		c.Loops = DefaultLoops()
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/appsleep"
@@ -68,13 +69,7 @@ func (l *loop) park(c *conn) bool {
 		return false
 	}
 	delay, isWorthWaiting := l.delayOfRetry(a, r)
-	a.giveUpAt = cmp.Or(a.giveUpAt, l.now+appsleep.MaxWait)
-	if !isWorthWaiting || l.now >= a.giveUpAt {
-		return false
-	}
-	if c.stats.parked.Add(1) > appsleep.MaxWaiters {
-		c.stats.parked.Add(-1)
-		l.warnings.warn("too many clients are waiting for a Service's app to start, so new ones are being rejected", "service", &c.stats.name)
+	if !isWorthWaiting || !l.keepWaiting(c) {
 		return false
 	}
 	if r.sleep.mark.IsAsleep() {
@@ -85,6 +80,30 @@ func (l *loop) park(c *conn) bool {
 	l.parked[c] = struct{}{}
 	l.nextRetry = min(l.nextRetry, c.deadline)
 	return true
+}
+
+// keepWaiting reports whether a client may wait any longer. At its first call, the client takes one of the Service's places. It keeps
+// that place while it dials, because otherwise a flood of new clients would push out those that have waited longest.
+func (l *loop) keepWaiting(c *conn) bool {
+	a := c.attempt
+	if a.giveUpAt != 0 {
+		return l.now < a.giveUpAt
+	}
+	if c.stats.waiters.Add(1) > appsleep.MaxWaiters {
+		c.stats.waiters.Add(-1)
+		l.warnings.warn("too many clients are waiting for a Service's app to start, so new ones are being rejected", "service", &c.stats.name)
+		return false
+	}
+	a.giveUpAt = l.now + l.cfg.maxWait
+	return true
+}
+
+// endAttempt ends the search for a backend, and frees the client's place among the waiters if it has one.
+func (c *conn) endAttempt() {
+	if c.attempt != nil && c.attempt.giveUpAt != 0 {
+		c.stats.waiters.Add(-1)
+	}
+	c.attempt = nil
 }
 
 // delayOfRetry says when a client should try the current route. A pod without a readiness probe is ready before it listens, so
@@ -115,14 +134,19 @@ func (l *loop) retryParked() {
 			continue
 		}
 		delete(l.parked, c)
-		c.stats.parked.Add(-1)
-		if r == nil || r.stats != c.stats {
+		if r == nil || r.stats != c.stats || wasReset(c.client.fd) {
 			l.finish(c, true)
 			continue
 		}
 		c.attempt = &attempt{flow: a.flow, picker: newPicker(&l.cfg, r, a.picker.client), began: l.now, giveUpAt: a.giveUpAt}
 		l.dialNext(c)
 	}
+}
+
+// wasReset reports whether a client has aborted its connection. One that has only closed it may still be waiting for the answer.
+func wasReset(fd int) bool {
+	code, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ERROR)
+	return err == nil && code != 0
 }
 
 // announceRoutes makes the loops look at their parked clients, if the replaced routes may have any. The caller holds p.updating.

@@ -39,7 +39,7 @@ const (
 type conn struct {
 	client, backend socket
 	stats           *stats
-	attempt         *attempt // nil once the connection is relayed
+	attempt         *attempt // nil once the connection is relayed or closed
 	deadline        time.Duration
 	state           connState
 	queued          bool // in loop.unfinished
@@ -297,7 +297,7 @@ func (l *loop) establish(c *conn) {
 
 func (l *loop) beginRelay(c *conn) {
 	c.state = relaying
-	c.attempt = nil
+	c.endAttempt()
 	c.deadline = l.now + keepAliveAfter
 	l.relay(c)
 	if c.state == closed {
@@ -345,6 +345,7 @@ func (l *loop) relay(c *conn) {
 
 func (l *loop) finish(c *conn, reset bool) {
 	c.state = closed
+	c.endAttempt()
 	delete(l.timed, c)
 	l.limiter.release(c.stats)
 	l.closeSocket(&c.client, reset)

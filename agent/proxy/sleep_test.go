@@ -1,0 +1,174 @@
+package proxy_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/agent/proxy"
+	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/testkit"
+)
+
+var asleep = appsleep.MarkAsleep(1)
+
+// mark gives the Service a mark and endpoints.
+func (h *host) mark(mark appsleep.Mark, endpoints ...discoveryv1.Endpoint) {
+	s := slice(endpoints...)
+	s.Labels[appsleep.Label] = string(mark)
+	h.set(service(nil), s)
+}
+
+func (h *host) activity() appsleep.Activity {
+	return h.proxy.Activity([]types.NamespacedName{entry(service(nil)).Name})[0]
+}
+
+func (h *host) awaitWaiters(t *testing.T, want int64) {
+	t.Helper()
+	testkit.Await(t, fmt.Sprint(want, " clients are waiting"), func() bool { return h.proxy.Waiters() == want })
+}
+
+func wantReadReset(t *testing.T, c net.Conn) {
+	t.Helper()
+	if got, err := io.ReadAll(c); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("got %q, %v; want a reset", got, err)
+	}
+}
+
+func TestAClientWakesTheAppAndIsServed(t *testing.T) {
+	var wake atomic.Pointer[appsleep.WakeRequest]
+	h, _ := oneHost(t, func(c *proxy.Config) { c.Wake = func(r appsleep.WakeRequest) { wake.Store(&r) } })
+	client := h.pod(t, "client")
+	old := h.pod(t, "old")
+	fresh := h.pod(t, "fresh")
+	old.serveNames(t)
+
+	h.mark(asleep, ready(old))
+	c := mustDial(t, client.NS, webAddr)
+	_, _ = io.WriteString(c, "early")
+	_ = c.CloseWrite()
+	for range 2 { // the request is repeated, because it may be lost
+		wake.Store(nil)
+		testkit.Await(t, "the proxy asks for a wake", func() bool { return wake.Load() != nil })
+	}
+	want := appsleep.WakeRequest{Namespace: "shop", Service: "web", Client: client.addr}
+	if got := *wake.Load(); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	if a := h.activity(); a.Open != 1 || a.Mark != asleep {
+		t.Errorf("the activity with a waiting client is %+v", a)
+	}
+
+	h.mark(appsleep.MarkAwake, terminating(old))
+	second := mustDial(t, client.NS, webAddr)
+	h.awaitWaiters(t, 2)
+
+	h.mark(appsleep.MarkAwake, terminating(old), ready(fresh))
+	testkit.Await(t, "the new pod has refused several dials", func() bool { return h.proxy.FailedDials() > 6 })
+	if got := h.proxy.Waiters(); got != 2 {
+		t.Errorf("%d clients have kept their places, want 2", got)
+	}
+	fresh.serveEcho(t)
+	if got, err := io.ReadAll(c); err != nil || string(got) != "early" {
+		t.Errorf("got %q, %v; want the early bytes", got, err)
+	}
+	h.awaitWaiters(t, 0)
+	_ = second.Close()
+}
+
+func TestActivityCountsOpenConnections(t *testing.T) {
+	h, outside := oneHost(t, nil)
+	server := h.pod(t, "server")
+	server.serveEcho(t)
+	h.update(service(nil), server)
+	c := mustDial(t, outside, nodePortAddr)
+	_, _ = io.WriteString(c, "a")
+	wantRead(t, c, "a")
+	h.mark(asleep, ready(server))
+	_, _ = io.WriteString(c, "b")
+	wantRead(t, c, "b")
+	if a := h.activity(); a.Open != 1 {
+		t.Errorf("the activity with a connection that is older than the mark is %+v", a)
+	}
+	beforeClose := time.Now()
+	_ = c.Close()
+	testkit.Await(t, "nothing is open", func() bool { return h.activity().Open == 0 })
+	if a := h.activity(); a.Idle <= 0 || a.Idle > time.Since(beforeClose) {
+		t.Errorf("the Service has been idle for %v, want at most %v", a.Idle, time.Since(beforeClose))
+	}
+}
+
+func TestWaitersAreRejectedWhenNoAppWillStart(t *testing.T) {
+	h, outside := oneHost(t, nil)
+	for name, change := range map[string]func(){
+		"scaled to zero": func() { h.mark("") },
+		"deleted":        func() { h.remove(service(nil)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			h.mark(asleep)
+			c := mustDial(t, outside, nodePortAddr)
+			h.awaitWaiters(t, 1)
+			change()
+			wantReadReset(t, c)
+			h.awaitWaiters(t, 0)
+		})
+	}
+}
+
+func TestTheWaitIsBounded(t *testing.T) {
+	const limit = 100 * time.Millisecond
+	h, outside := oneHost(t, func(c *proxy.Config) { c.SetMaxWait(limit) })
+	h.mark(asleep)
+	began := time.Now()
+	wantReset(t, outside, nodePortAddr)
+	if waited := time.Since(began); waited < limit {
+		t.Errorf("the client was rejected after %v", waited)
+	}
+	h.awaitMetric(t, "failures_total shop no_backend web", 1)
+}
+
+func TestTheWaitersAreBounded(t *testing.T) {
+	h, outside := oneHost(t, func(c *proxy.Config) { c.MaxConns = 2 * appsleep.MaxWaiters })
+	h.mark(asleep)
+	var last *net.TCPConn
+	for range appsleep.MaxWaiters {
+		last = mustDial(t, outside, nodePortAddr)
+	}
+	h.awaitWaiters(t, appsleep.MaxWaiters)
+	wantReset(t, outside, nodePortAddr)
+
+	_ = last.SetLinger(0)
+	_ = last.Close()
+	h.mark(appsleep.MarkAwake)
+	h.awaitWaiters(t, appsleep.MaxWaiters-1) // a client that aborts frees its place
+}
+
+func TestWaitersSurviveAHandover(t *testing.T) {
+	h, outside := oneHost(t, nil)
+	server := h.pod(t, "server")
+	server.serveEcho(t)
+	h.mark(asleep)
+	c := mustDial(t, outside, nodePortAddr)
+	_, _ = io.WriteString(c, "early")
+	h.awaitWaiters(t, 1)
+	h.succeed(t, h.proxy.HandOver(), 1)
+	h.mark(asleep)
+	h.proxy.Resume()
+	h.awaitWaiters(t, 1)
+	h.mark(appsleep.MarkAwake, ready(server))
+	wantRead(t, c, "early")
+
+	h.mark(asleep)
+	c = mustDial(t, outside, nodePortAddr)
+	h.awaitWaiters(t, 1)
+	h.proxy.Close()
+	wantReadReset(t, c)
+}
