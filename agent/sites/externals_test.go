@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/servicefeed"
+	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
@@ -211,7 +212,9 @@ func TestTheFirstTableWaitsForItsExternalNames(t *testing.T) {
 			x := newExternals(cfg, newReporter(cfg))
 			go x.run(t.Context())
 			var got []netip.AddrPort
-			e := newEndpoints(cfg.Services, x, func(_ routing.EndpointsKey, addrs []netip.AddrPort) { got = addrs })
+			e := newEndpoints(cfg.Services, x, nil)
+			e.set = func(_ routing.EndpointsKey, addrs []netip.AddrPort) { got = addrs }
+			e.setMark = func(types.NamespacedName, appsleep.Mark) {}
 			e.add(map[routing.EndpointsKey]bool{{Namespace: "default", Service: "x", Port: "80"}: true})
 			if fmt.Sprint(got) != want {
 				t.Errorf("after a lookup of %v the table has %v", delay, got)

@@ -61,7 +61,7 @@ type Config struct {
 	PermitsChanged <-chan struct{}
 	// TuneMemory runs from the first site until its context is done.
 	TuneMemory func(context.Context)
-	// Wake is called while requests wait for a sleeping app. It must not block.
+	// Wake is called while requests wait for a sleeping app. It must not block, and may be nil.
 	Wake func(appsleep.WakeRequest)
 	// Warn records an Event about the node.
 	Warn      func(reason, message string)

@@ -90,7 +90,8 @@ func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, 
 			b = &backend{spec: b.spec, source: b.source, activity: b.activity, external: externalKey{r.route.rule.spec.Source.Namespace, address}}
 		}
 		if u.Scheme == "https" && b.tls == nil {
-			b = &backend{spec: b.spec, source: b.source, activity: b.activity, external: b.external, tls: &tls.Config{ServerName: u.Hostname()}, tlsID: "https://" + u.Hostname()}
+			b = &backend{spec: b.spec, source: b.source, activity: b.activity, external: b.external,
+				tls: &tls.Config{ServerName: u.Hostname()}, tlsID: "https://" + u.Hostname()}
 		}
 	}
 	for _, f := range r.out.header {

@@ -114,7 +114,12 @@ func (c *ruleCompiler) values(values ...string) {
 }
 
 func (c *ruleCompiler) backend(spec *routing.Backend) *backend {
-	b := &backend{spec: spec, source: c.source, activity: c.activities.of(serviceOf(spec.Endpoints)), filters: c.filters(&spec.Filters)}
+	b := &backend{spec: spec, source: c.source, filters: c.filters(&spec.Filters)}
+	if spec.Invalid {
+		b.activity = new(activity) // the route may not use the Service, so it must neither wake its app nor keep it awake
+	} else {
+		b.activity = c.activities.of(serviceOf(spec.Endpoints))
+	}
 	c.services = append(c.services, spec.Endpoints)
 	if spec.TLS != nil {
 		b.tls, b.tlsID = backendTLS(spec.TLS, c.certificates)

@@ -109,25 +109,36 @@ func (s *activities) announceEndpoints(key routing.EndpointsKey, becameReady boo
 	}
 }
 
-// Activity returns how much the sites use a Service, or nil if it has no mark and no request.
-func (p *Proxy) Activity(service types.NamespacedName) *appsleep.Activity {
-	a := p.endpoints.activities.of(service)
-	// A request counts itself before it reads the mark. So in this order, either it is counted here, or it sees this mark.
-	state := a.sleep.Load()
-	open := a.open.Load()
-	switch {
-	case state != nil:
-		return &appsleep.Activity{Open: open, Idle: time.Since(processStart) - time.Duration(a.lastUsed.Load()), Mark: state.mark}
-	case open > 0:
-		return &appsleep.Activity{Open: open}
+// Activity returns how much the sites use each Service. An entry is nil if no request can reach the Service's pods.
+func (p *Proxy) Activity(services []types.NamespacedName) []*appsleep.Activity {
+	p.tableMu.Lock()
+	defer p.tableMu.Unlock()
+	hasEndpoints := map[types.NamespacedName]bool{}
+	for key := range p.endpoints.services.all() {
+		hasEndpoints[serviceOf(key)] = true
 	}
-	return nil
+	all := make([]*appsleep.Activity, len(services))
+	for i, service := range services {
+		a := p.endpoints.activities.of(service)
+		// A request counts itself before it reads the mark. So in this order, either it is counted here, or it sees this mark.
+		state := a.sleep.Load()
+		open := a.open.Load()
+		switch {
+		case state != nil:
+			idle := time.Since(processStart) - time.Duration(a.lastUsed.Load())
+			all[i] = &appsleep.Activity{Open: open, Idle: idle, Mark: state.mark}
+		case open > 0 || hasEndpoints[service]: // the mark has not arrived yet, so the pods must keep running
+			all[i] = &appsleep.Activity{Open: open}
+		}
+	}
+	return all
 }
 
 // whenAwake calls try, and returns its error. If the backend's app may sleep, it wakes the app, and calls try again until an
 // endpoint has accepted a connection. try reports whether it may be called again. The caller has counted the request.
 func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr, try func() (repeatable bool, err error)) error {
-	var giveUpAt time.Time
+	w := waiter{activity: b.activity}
+	defer w.leave()
 	for {
 		state := b.activity.sleep.Load()
 		delay := appsleep.WakeInterval
@@ -135,38 +146,59 @@ func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr
 			s.wake(b, client)
 		} else {
 			repeatable, err := try()
-			if state == nil || !repeatable {
+			switch {
+			case !repeatable:
 				return err
-			}
-			// A pod without a readiness probe is ready before it listens.
-			readyFor := time.Since(state.readySince)
-			if errors.Is(err, syscall.ECONNREFUSED) && readyFor < appsleep.MaxWait {
-				delay = appsleep.RedialDelay(readyFor)
-			} else if !errors.Is(err, errNoEndpoints) {
+			case state == nil && b.activity.maySleep() && errors.Is(err, errNoEndpoints):
+				continue // the Service has got its mark and lost its endpoints since the state was read
+			case state == nil:
+				return err
+			case state.isStarting(err):
+				delay = appsleep.RedialDelay(time.Since(state.readySince))
+			case !errors.Is(err, errNoEndpoints):
 				return err
 			}
 		}
-		if giveUpAt.IsZero() {
-			giveUpAt = time.Now().Add(appsleep.MaxWait)
-		}
-		if err := b.activity.wait(ctx, state, delay, giveUpAt); err != nil {
+		if err := w.wait(ctx, state, delay); err != nil {
 			return err
 		}
 	}
 }
 
+// isStarting reports whether an error only means that a new pod does not listen yet. That is normal after a wake, because a pod
+// without a readiness probe is ready before it listens. s may be nil.
+func (s *sleepState) isStarting(err error) bool {
+	return s != nil && errors.Is(err, syscall.ECONNREFUSED) && time.Since(s.readySince) < appsleep.MaxWait
+}
+
+// waiter is a request's place among those that wait for a Service. The request keeps its place while it dials, because otherwise
+// a flood of new requests would push out those that have waited longest.
+type waiter struct {
+	activity *activity
+	giveUpAt time.Time // zero while the request has no place
+}
+
 // wait returns when the state is replaced or the delay has passed.
-func (a *activity) wait(ctx context.Context, state *sleepState, delay time.Duration, giveUpAt time.Time) error {
-	left := time.Until(giveUpAt)
+func (w *waiter) wait(ctx context.Context, state *sleepState, delay time.Duration) error {
+	if w.giveUpAt.IsZero() {
+		if w.activity.waiting.Add(1) > appsleep.MaxWaiters {
+			w.activity.waiting.Add(-1)
+			return errTooManyWaiters
+		}
+		w.giveUpAt = time.Now().Add(appsleep.MaxWait)
+	}
+	left := time.Until(w.giveUpAt)
 	if left <= 0 {
 		return errWakeTimeout
 	}
-	defer a.waiting.Add(-1)
-	if a.waiting.Add(1) > appsleep.MaxWaiters {
-		return errTooManyWaiters
-	}
 	sleep.OrWake(ctx, min(delay, left), state.replaced)
 	return ctx.Err()
+}
+
+func (w *waiter) leave() {
+	if !w.giveUpAt.IsZero() {
+		w.activity.waiting.Add(-1)
+	}
 }
 
 // wake asks for a wake, unless another request has just done so.

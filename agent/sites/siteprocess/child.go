@@ -116,16 +116,13 @@ func (c *child) handleOrders(drain func()) error {
 }
 
 // apply loads what the new table needs before it switches tables, and drops what the old table needed afterwards, so that
-// no request finds a route without its certificates or endpoints. If the settings cannot be applied, it logs the error and
-// still switches tables.
+// no request finds a route without its certificates, endpoints or marks. If the settings cannot be applied, it logs the error
+// and still switches tables.
 func (c *child) apply(u *update) {
 	for _, port := range u.ClosedPorts {
 		c.closeListener(port)
 	}
 	c.load(u, true)
-	for service, mark := range u.Marks {
-		c.proxy.SetMark(service, mark)
-	}
 	if u.Table != nil {
 		if u.Settings.AccessLogFormat != "" {
 			u.Settings.AccessLog = c.accessLog
@@ -160,6 +157,11 @@ func (c *child) load(u *update, withData bool) {
 	for key, addrs := range u.Endpoints {
 		if withData == (len(addrs) > 0) {
 			c.proxy.SetEndpoints(key, addrs)
+		}
+	}
+	for service, mark := range u.Marks {
+		if withData == (mark != "") {
+			c.proxy.SetMark(service, mark)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"math"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -34,29 +35,37 @@ func (s *Supervisor) SetMark(service types.NamespacedName, mark appsleep.Mark) {
 	})
 }
 
-// Activity returns the result of httpproxy.Proxy.Activity for each Service.
+// Activity returns the result of httpproxy.Proxy.Activity.
 func (s *Supervisor) Activity(services []types.NamespacedName) ([]*appsleep.Activity, error) {
-	all := make([]*appsleep.Activity, len(services))
 	if len(services) == 0 {
-		return all, nil
+		return nil, nil
 	}
 	conn, err := s.ask(order{ActivityOf: services}, activityTimeout)
 	if err != nil {
 		return nil, fmt.Errorf("ask the site process: %w", err)
 	}
 	defer conn.Close()
-	decoder := childDecoding.NewDecoder(bufio.NewReader(io.LimitReader(conn, int64(len(services))*maxActivitySize)))
+	return readActivity(conn, len(services))
+}
+
+func readActivity(child io.Reader, count int) ([]*appsleep.Activity, error) {
+	decoder := childDecoding.NewDecoder(bufio.NewReader(io.LimitReader(child, int64(count)*maxActivitySize)))
+	all := make([]*appsleep.Activity, count)
 	for i := range all {
 		if err := decoder.Decode(&all[i]); err != nil {
 			return nil, fmt.Errorf("read the site process's activity: %.200s", err)
+		}
+		// The count is added to that of the Service proxy, and must not be able to cancel it.
+		if a := all[i]; a != nil && (a.Open < 0 || a.Open > math.MaxInt32) {
+			return nil, fmt.Errorf("the site process reported %d open requests", a.Open)
 		}
 	}
 	return all, nil
 }
 
 func (c *child) writeActivity(encoder *cbor.Encoder, services []types.NamespacedName) {
-	for _, service := range services {
-		if encoder.Encode(c.proxy.Activity(service)) != nil {
+	for _, activity := range c.proxy.Activity(services) {
+		if encoder.Encode(activity) != nil {
 			return // the agent notices the missing entries
 		}
 	}

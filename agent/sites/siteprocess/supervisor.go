@@ -40,7 +40,7 @@ type Config struct {
 	Permits func(backend netip.AddrPort) bool
 	// Changed is called when a child has started serving or has exited. It must not block.
 	Changed func()
-	// Wake gets the child's requests, which it must not trust. It must not block.
+	// Wake gets the child's requests, which it must not trust. It must not block, and may be nil.
 	Wake func(appsleep.WakeRequest)
 	// Warn records an Event about the node.
 	Warn      func(reason, message string)
@@ -89,6 +89,9 @@ type Supervisor struct {
 
 // New returns a Supervisor. No child starts until Run is called.
 func New(cfg Config) *Supervisor {
+	if cfg.Wake == nil {
+		cfg.Wake = func(appsleep.WakeRequest) {}
+	}
 	return &Supervisor{
 		cfg:        cfg,
 		wake:       make(chan struct{}, 1),

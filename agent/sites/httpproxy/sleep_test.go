@@ -1,0 +1,199 @@
+package httpproxy
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/sites/routing"
+)
+
+var (
+	asleep     = appsleep.MarkAsleep(1)
+	webService = types.NamespacedName{Name: "web"}
+)
+
+func (s *site) activity() *appsleep.Activity {
+	return s.proxy.Activity([]types.NamespacedName{webService})[0]
+}
+
+func (s *site) waiters() int64 { return s.proxy.endpoints.activities.of(webService).waiting.Load() }
+
+// inBackground starts a request, and returns a function that waits for its reply.
+func inBackground(send func() reply) func() reply {
+	done := make(chan reply, 1)
+	go func() { done <- send() }()
+	return func() reply { return <-done }
+}
+
+func TestARequestWakesTheAppAndIsServed(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, s *site, web []routing.Backend) {
+		var wake atomic.Pointer[appsleep.WakeRequest]
+		s.proxy.config.Wake = func(r appsleep.WakeRequest) { wake.Store(&r) }
+		s.route(&routing.Rule{Source: routing.Source{Kind: "Ingress", Name: "wiki"}, Backends: web})
+		s.pods("web", echo("old"))
+		s.proxy.SetMark(webService, asleep)
+		long := strings.Repeat("x", 3*maxReplay)
+		shortReply := inBackground(func() reply { return s.send("POST /", strings.NewReader("early")) })
+		longReply := inBackground(func() reply { return s.send("POST /", unsized(long)) })
+		eventually(t, "both requests wait", func() bool { return s.waiters() == 2 && wake.Load() != nil })
+		equal(t, "the wake", *wake.Load(), appsleep.WakeRequest{Service: "web", Client: netip.MustParseAddr("127.0.0.1"), Site: "ingress/wiki"})
+		equal(t, "the mark", s.activity().Mark, asleep)
+
+		s.endpoints("web", refusingAddr(t))
+		s.proxy.SetMark(webService, appsleep.MarkAwake)
+		silent := s.proxy.endpoints.services.get(web[0].Endpoints).endpoints[0]
+		eventually(t, "the pod has refused several dials", func() bool { return silent.attempts.Load() > 6 })
+		equal(t, "the requests that have kept their places", s.waiters(), 2)
+		s.pods("web", echo("new"))
+		equal(t, "the short body", shortReply().want(200, "Pod: new").body, "early")
+		equal(t, "the long body comes back", longReply().want(200, "Pod: new").body == long, true)
+		equal(t, "waiters", s.waiters(), 0)
+	})
+}
+
+func TestATLSStreamWaitsForTheApp(t *testing.T) {
+	s := newSite(t, Config{})
+	s.listen(routing.Listener{Port: 443, Protocol: routing.TLSPassthrough, Hosts: []routing.Host{{Rules: []*routing.Rule{{Backends: to("web")}}}}})
+	s.proxy.SetMark(webService, asleep)
+	answer := inBackground(func() reply { return s.get("/") })
+	eventually(t, "the stream waits", func() bool { return s.waiters() == 1 })
+	certificate, _ := newCertificate("pod")
+	s.endpoints("web", s.start(&http.Server{Handler: echo("tls"), TLSConfig: &tls.Config{Certificates: []tls.Certificate{certificate}}}))
+	s.proxy.SetMark(webService, appsleep.MarkAwake)
+	answer().want(200, "Pod: tls")
+	equal(t, "open streams", s.activity().Open, 1)
+}
+
+// newPipeSite returns a site without sockets, for synctest. Its Service is asleep, and its pods refuse all connections.
+func newPipeSite(t *testing.T, wakes *atomic.Int32) *site {
+	s := &site{t: t, proxy: must(New(Config{
+		Log:  slog.New(slog.DiscardHandler),
+		Wake: func(appsleep.WakeRequest) { wakes.Add(1) },
+		Dial: func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED },
+	}))}
+	t.Cleanup(func() { s.proxy.Drain(t.Context()) })
+	s.route(&routing.Rule{Backends: to("web")})
+	s.proxy.SetMark(webService, asleep)
+	return s
+}
+
+// getThroughPipe sends a request, and returns its connection and a function that waits for the reply.
+func (s *site) getThroughPipe() (net.Conn, func() reply) {
+	client, server := net.Pipe()
+	s.proxy.ServeConn(server, netip.MustParseAddrPort("127.0.0.1:80"))
+	defer synctest.Wait()
+	return client, inBackground(func() reply {
+		defer client.Close()
+		io.WriteString(client, "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n")
+		answer, err := http.ReadResponse(bufio.NewReader(client), nil)
+		return s.read("GET /", answer, err)
+	})
+}
+
+func TestHowAWaitEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		change     func(*site)
+		status     int
+		after      time.Duration
+		retryAfter string
+		text       string
+	}{
+		"the app stays asleep": {func(*site) {}, 503, appsleep.MaxWait, "5", "did not start in time"},
+		"scaled to zero":       {func(s *site) { s.proxy.SetMark(webService, "") }, 503, 0, "", "no ready endpoint"},
+		"the pod never listens": {func(s *site) {
+			s.endpoints("web", netip.MustParseAddrPort("127.0.0.1:1")) // newPipeSite's Dial opens no socket
+			s.proxy.SetMark(webService, appsleep.MarkAwake)
+		}, 502, appsleep.MaxWait, "", "valid response"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var wakes atomic.Int32
+				s := newPipeSite(t, &wakes)
+				began := time.Now()
+				_, answer := s.getThroughPipe()
+				c.change(s)
+				got := answer().want(c.status, "Retry-After: "+c.retryAfter)
+				equal(t, got.body, strings.Contains(got.body, c.text), true)
+				equal(t, "the wait", time.Since(began), c.after)
+				equal(t, "the wake was repeated", wakes.Load() > 50, s.activity() != nil && s.activity().Mark == asleep)
+				equal(t, "waiters", s.waiters(), 0)
+			})
+		})
+	}
+}
+
+func TestTheWaitersAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var wakes atomic.Int32
+		s := newPipeSite(t, &wakes)
+		s.proxy.endpoints.activities.of(webService).waiting.Add(appsleep.MaxWaiters - 1)
+		last, _ := s.getThroughPipe()
+		_, tooMany := s.getThroughPipe()
+		got := tooMany().want(503, "Retry-After: 5")
+		equal(t, got.body, strings.Contains(got.body, "too many requests"), true)
+		equal(t, "wakes", wakes.Load(), 1)
+		equal(t, "waiters", s.waiters(), appsleep.MaxWaiters)
+
+		last.Close()
+		time.Sleep(2 * time.Second)
+		equal(t, "waiters after a client has left", s.waiters(), appsleep.MaxWaiters-1)
+	})
+}
+
+func TestAnInvalidBackendWakesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var wakes atomic.Int32
+		s := newPipeSite(t, &wakes)
+		invalid := to("web")
+		invalid[0].Invalid = true
+		s.route(&routing.Rule{Backends: invalid})
+		_, answer := s.getThroughPipe()
+		answer().want(500)
+		equal(t, "wakes", wakes.Load(), 0)
+	})
+}
+
+func TestActivityCountsStreamsAndWebSockets(t *testing.T) {
+	s := newSite(t, Config{})
+	s.route(&routing.Rule{Backends: to("web")})
+	equal(t, "the activity without endpoints", s.activity(), nil)
+	s.pods("web", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/stream" {
+			echoTunnel(w, r)
+			return
+		}
+		http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	})
+	if a := s.activity(); a == nil || a.Mark != "" {
+		t.Fatalf("the activity before the mark has arrived is %v, want one without a mark", a)
+	}
+
+	socket := s.dial("80")
+	io.WriteString(socket, upgradeRequest+"websocket\r\n\r\n")
+	s.read("upgrade", must(http.ReadResponse(bufio.NewReader(socket), nil)), nil).want(101)
+	s.proxy.SetMark(webService, appsleep.MarkAwake)
+	stream := must(s.open("GET /stream", nil))
+	equal(t, "open", s.activity().Open, 2)
+	stream.Body.Close()
+	eventually(t, "only the WebSocket is open", func() bool { return s.activity().Open == 1 })
+	beforeClose := time.Now()
+	socket.Close()
+	eventually(t, "nothing is open", func() bool { return s.activity().Open == 0 })
+	equal(t, "the idle time began with the last close", s.activity().Idle <= time.Since(beforeClose), true)
+}
