@@ -20,6 +20,8 @@ const (
 	requestTimeout = 2 * time.Second
 	// settleTime follows each request, because the new mark needs a moment to arrive.
 	settleTime = 50 * time.Millisecond
+	// failurePause follows a failed request instead, so that many waiting clients flood neither the servers nor the log.
+	failurePause = appsleep.WakeInterval / 2
 )
 
 // API reaches the servers.
@@ -53,19 +55,20 @@ func (w *Waker) Wake(request appsleep.WakeRequest) {
 	}
 	w.pending[name] = true
 	go func() {
-		w.send(request)
-		sleep.For(w.ctx, settleTime)
+		pause := settleTime
+		if err := w.send(request); err != nil && w.ctx.Err() == nil {
+			w.log.Warn("cannot wake an app; will retry while clients are waiting", "service", name.String(), "error", err)
+			pause = failurePause
+		}
+		sleep.For(w.ctx, pause)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		delete(w.pending, name)
 	}()
 }
 
-func (w *Waker) send(request appsleep.WakeRequest) {
+func (w *Waker) send(request appsleep.WakeRequest) error {
 	ctx, cancel := context.WithTimeout(w.ctx, requestTimeout)
 	defer cancel()
-	err := w.api.Do(ctx, client.Request{Method: http.MethodPost, Path: appsleep.WakePath, Body: request, Idempotent: true}, nil)
-	if err != nil && w.ctx.Err() == nil {
-		w.log.Warn("cannot wake an app; will retry while clients are waiting", "service", request.Namespace+"/"+request.Service, "error", err)
-	}
+	return w.api.Do(ctx, client.Request{Method: http.MethodPost, Path: appsleep.WakePath, Body: request, Idempotent: true}, nil)
 }
