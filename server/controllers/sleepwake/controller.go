@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
@@ -37,10 +38,11 @@ func New(ctx context.Context, waker *Waker, servers *controllers.Agreement, ask 
 	watches := map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 		sleeping.Deployments:  selfIfSleeper,
 		sleeping.StatefulSets: selfIfSleeper,
-		replicaSets:           ownerIfGuarded,
+		replicaSets:           ownerIfAsleep,
 		"services":            appsOfService,
 		"nodes":               allIfOlderNode,
-		ingress.Resource:      appsOfForeignIngress,
+		ingress.Resource:      appsInNamespace,
+		ingress.ClassResource: allApps,
 	}
 	for _, resource := range callerResources {
 		watches[resource] = appsCalledByServers
@@ -55,6 +57,8 @@ type step struct {
 	view fsm.View
 	now  time.Time
 	app  sleeping.App
+	// awaitsAnswer is set if the plan has left a question to the nodes open.
+	awaitsAnswer bool
 }
 
 func (c *controller) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
@@ -75,6 +79,9 @@ func (c *controller) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pl
 	default:
 		s.whileAwake()
 	}
+	if !s.awaitsAnswer {
+		c.survey.forget(key) // otherwise a later plan would take an outdated answer
+	}
 	return s.plan
 }
 
@@ -84,12 +91,17 @@ func (c *controller) forget(key fsm.Key) {
 	c.waker.forget(key)
 }
 
-// whileOff removes the status of an app that is scaled to zero. It waits until the workload's controller has seen that, because a
-// ReplicaSet would otherwise start the pods of its old size.
+// whileOff removes the status of an app that is scaled to zero. The status is all that keeps the ReplicaSets of a sleeping Deployment
+// from starting pods, so it stays until they are scaled to zero too, and while the Deployment is being deleted.
 func (s *step) whileOff() {
-	if !s.app.HasChanged {
-		s.clear()
+	if s.app.Replicas > 0 || s.app.HasChanged {
+		return
 	}
+	wantsPods := func(rs *appsv1.ReplicaSet) bool { return *rs.Spec.Replicas > 0 }
+	if s.app.Status.Phase == appsleep.Asleep && slices.ContainsFunc(replicaSetsOf(s.view, s.app), wantsPods) {
+		return
+	}
+	s.clear()
 }
 
 func (s *step) whileAwake() {
@@ -157,7 +169,7 @@ func (s *step) checkSleep() (time.Duration, error) {
 	if err != nil {
 		return 0, fmt.Errorf("the annotation %s is invalid: %w", appsleep.Annotation, err)
 	}
-	if err := s.support.check(&s.plan, s.view, s.now); err != nil {
+	if err := s.support.check(&s.plan, s.view, s.app.Status.Phase, s.now); err != nil {
 		return 0, err
 	}
 	return after, checkTraffic(s.view, s.app)

@@ -4,11 +4,10 @@ import (
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/guard"
-	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/sleeping"
 )
@@ -31,19 +30,19 @@ func isRejectionLifted(v fsm.View, app sleeping.App) bool {
 	if !isDeployment || !isRejected(d) {
 		return false
 	}
-	for o := range v.ByIndex("", kinds.ByOwner, string(d.UID)) {
-		annotations := o.Value.GetAnnotations()
-		if o.Resource == replicaSets && annotations[revisionAnnotation] == d.Annotations[revisionAnnotation] {
-			return guard.StateOf(annotations) != guard.Rejected
+	for _, rs := range replicaSetsOf(v, app) {
+		if rs.Annotations[revisionAnnotation] == d.Annotations[revisionAnnotation] {
+			return guard.StateOf(rs.Annotations) != guard.Rejected
 		}
 	}
 	return false
 }
 
-func ownerIfGuarded(v fsm.View, o *fsm.Object) []fsm.Key {
-	annotations := o.Value.GetAnnotations()
-	if guard.StateOf(annotations) == "" || !appsleep.IsRequested(annotations) {
-		return nil
+func replicaSetsOf(v fsm.View, app sleeping.App) (all []*appsv1.ReplicaSet) {
+	for o := range v.ByIndex("", kinds.ByOwner, string(app.Value.GetUID())) {
+		if o.Resource == replicaSets && o.Namespace == app.Namespace && metav1.IsControlledBy(o.Value, app.Value) {
+			all = append(all, o.Value.(*appsv1.ReplicaSet))
+		}
 	}
-	return controllers.ControllerOf("Deployment", sleeping.Deployments)(v, o)
+	return all
 }

@@ -36,15 +36,17 @@ type idleCheck struct {
 func (s *step) sleepIfIdle(after time.Duration) {
 	steadySince, isSteady := s.steadySince()
 	if !isSteady {
-		s.survey.forget(s.app.Key)
-		return // the workload's status will change
+		// The workload's status will change, unless it does not count the pod that is not ready, such as the extra pod of a move.
+		if hasRolledOut(s.app.Value) {
+			s.plan.At(s.now.Add(after))
+		}
+		return
 	}
 	due := steadySince.Add(after)
 	if last := s.checkAt[s.app.Key]; last.after == after && last.at.After(due) {
 		due = last.at
 	}
 	if s.now.Before(due) {
-		s.survey.forget(s.app.Key) // a client may have ended the last attempt while its question was open
 		s.plan.At(due)
 		return
 	}
@@ -154,24 +156,28 @@ func (u usage) isIdleFor(after time.Duration) bool {
 
 // use returns the nodes' answers about the app, once. Without an answer it asks, and schedules another plan.
 func (s *step) use() (usage, bool) {
-	services := slices.DeleteFunc(s.app.Services(s.view), func(s *corev1.Service) bool { return !serviceproxy.HasClusterIP(s) })
+	services := s.app.Services(s.view)
 	var names []types.NamespacedName
 	for _, service := range services {
 		names = append(names, types.NamespacedName{Namespace: service.Namespace, Name: service.Name})
 	}
 	answer := s.survey.take(s.view, s.app.Key, names)
 	if answer == nil {
+		s.awaitsAnswer = true
 		s.plan.At(s.now.Add(answerPoll))
 		return usage{}, false
 	}
-	use := usage{idle: math.MaxInt64, silentNode: answer.silentNode, isHeld: len(services) > 0}
+	use := usage{idle: math.MaxInt64, silentNode: answer.silentNode, isHeld: slices.ContainsFunc(services, serviceproxy.HasClusterIP)}
 	for i, service := range services {
 		activity := answer.activity[names[i]]
-		use.idle = min(use.idle, activity.Idle)
-		use.isHeld = use.isHeld && activity.Mark.IsAsleep() && activity.Mark == sleeping.MarkOf(s.view, service)
 		if activity.Open > 0 {
 			use.busyService = service.Name
 		}
+		if !serviceproxy.HasClusterIP(service) {
+			continue // a Gateway's route may lead to a headless Service, but the nodes report only its open requests
+		}
+		use.idle = min(use.idle, activity.Idle)
+		use.isHeld = use.isHeld && activity.Mark.IsAsleep() && activity.Mark == sleeping.MarkOf(s.view, service)
 	}
 	return use, true
 }

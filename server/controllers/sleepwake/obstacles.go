@@ -92,7 +92,7 @@ func checkService(s *corev1.Service) error {
 	return nil
 }
 
-// checkDirectClients finds the clients that look up the endpoints of a Service, and dial them without a proxy of Holt's.
+// checkDirectClients finds the clients that look up the endpoints of a Service, and whose use of it the nodes do not report.
 func checkDirectClients(v fsm.View, s *corev1.Service) error {
 	if isCalledByServers(v, s) {
 		return fmt.Errorf("its Service %s is a webhook or an APIService, which the servers call without a proxy; keep it awake", s.Name)
@@ -100,9 +100,14 @@ func checkDirectClients(v fsm.View, s *corev1.Service) error {
 	classes := sitefeed.IngressClasses(v)
 	for o := range v.List(ingress.Resource, s.Namespace) {
 		in := o.Value.(*networkingv1.Ingress)
-		if leadsTo(in, s.Name) && !classes.Serves(in) {
+		switch {
+		case !leadsTo(in, s.Name):
+		case !classes.Serves(in):
 			return fmt.Errorf("another controller serves the Ingress %s, and dials the pods without a proxy; use the IngressClass %s",
 				in.Name, ingress.Class)
+		case !serviceproxy.HasClusterIP(s):
+			return fmt.Errorf("the Ingress %s leads to its headless Service %s, whose idle time Holt does not measure; "+
+				"make it lead to a Service with a cluster IP", in.Name, s.Name)
 		}
 	}
 	return nil

@@ -38,7 +38,7 @@ func isOlder(n *corev1.Node) bool {
 }
 
 // check fails if some machine could not wake an app. It may schedule another plan.
-func (s *support) check(p *controllers.Plan, v fsm.View, now time.Time) error {
+func (s *support) check(p *controllers.Plan, v fsm.View, phase appsleep.Phase, now time.Time) error {
 	if s.servers.Support() == controllers.OlderServer {
 		return errOlderServer
 	}
@@ -46,7 +46,8 @@ func (s *support) check(p *controllers.Plan, v fsm.View, now time.Time) error {
 	if s.olderNode == "" {
 		return nil
 	}
-	if due := s.olderSince.Add(upgradeGrace); now.Before(due) {
+	due := s.olderSince.Add(upgradeGrace)
+	if phase != appsleep.CannotSleep && now.Before(due) { // a new leader must not lift its predecessor's verdict for a moment
 		p.At(due)
 		return nil
 	}

@@ -50,6 +50,13 @@ type answer struct {
 	// activity is merged over the nodes. It is empty if there is no ready node, which then counts as busy.
 	activity   map[types.NamespacedName]appsleep.Activity
 	silentNode string
+	// nodes are those that were asked.
+	nodes sets.Set[types.UID]
+}
+
+// covers reports whether all nodes that are ready now were asked. One that has joined or come back since may have clients.
+func (a *answer) covers(v fsm.View) bool {
+	return !slices.ContainsFunc(readyNodes(v), func(node *corev1.Node) bool { return !a.nodes.Has(node.UID) })
 }
 
 func newSurvey(ctx context.Context, ask AskNode) *survey {
@@ -62,7 +69,8 @@ func (s *survey) take(v fsm.View, app fsm.Key, services []types.NamespacedName) 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q := s.questions[app]
-	if q == nil || !slices.Equal(q.services, services) {
+	lacksNode := q != nil && q.answer != nil && !q.answer.covers(v)
+	if q == nil || lacksNode || !slices.Equal(q.services, services) {
 		q = &question{services: services}
 		s.questions[app] = q
 	}
@@ -120,11 +128,12 @@ func (s *survey) openQuestions() (questions []*question, services []types.Namesp
 }
 
 func (s *survey) askAll(nodes []*corev1.Node, services []types.NamespacedName) *answer {
-	result := &answer{activity: map[types.NamespacedName]appsleep.Activity{}}
+	result := &answer{activity: map[types.NamespacedName]appsleep.Activity{}, nodes: sets.New[types.UID]()}
 	var mu sync.Mutex // guards result
 	var group errgroup.Group
 	group.SetLimit(maxConcurrent)
 	for _, node := range nodes {
+		result.nodes.Insert(node.UID)
 		for some := range slices.Chunk(services, appsleep.MaxServices) {
 			group.Go(func() error {
 				ctx, cancel := context.WithTimeout(s.ctx, nodeTimeout)

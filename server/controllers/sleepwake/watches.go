@@ -2,12 +2,11 @@ package sleepwake
 
 import (
 	corev1 "k8s.io/api/core/v1"
-	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/sleeping"
-	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 func selfIfSleeper(_ fsm.View, o *fsm.Object) []fsm.Key {
@@ -28,10 +27,17 @@ func appsOfService(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keys
 }
 
-func appsOfForeignIngress(v fsm.View, o *fsm.Object) []fsm.Key {
-	if sitefeed.IngressClasses(v).Serves(o.Value.(*networkingv1.Ingress)) {
-		return nil
+// ownerIfAsleep follows the ReplicaSets of a sleeping Deployment, because they have its guard's verdict and its number of pods.
+func ownerIfAsleep(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
+	for _, key := range controllers.ControllerOf("Deployment", sleeping.Deployments)(v, o) {
+		if owner, exists := v.Get(key); exists && appsleep.IsAsleep(owner.Value) {
+			keys = append(keys, key)
+		}
 	}
+	return keys
+}
+
+func appsInNamespace(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keysOf(sleeping.InNamespace(v, o.Namespace))
 }
 
@@ -42,10 +48,14 @@ func appsCalledByServers(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
 	return keys
 }
 
-func allIfOlderNode(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
+func allIfOlderNode(v fsm.View, o *fsm.Object) []fsm.Key {
 	if !isOlder(o.Value.(*corev1.Node)) {
 		return nil
 	}
+	return allApps(v, o)
+}
+
+func allApps(v fsm.View, _ *fsm.Object) (keys []fsm.Key) {
 	for namespace := range v.List("namespaces", "") {
 		keys = append(keys, keysOf(sleeping.InNamespace(v, namespace.Name))...)
 	}

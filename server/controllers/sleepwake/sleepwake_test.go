@@ -1,0 +1,464 @@
+package sleepwake_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/guard"
+	"github.com/holt-project/holt/internal/contract/serviceproxy"
+	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
+	"github.com/holt-project/holt/server/controllers"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/controllers/ingress"
+	"github.com/holt-project/holt/server/objects/podmove"
+	"github.com/holt-project/holt/server/transport/admin"
+)
+
+func TestSleepAndWake(t *testing.T) {
+	forBothKinds(t, func(w *world) {
+		generation := w.app().Value.GetGeneration()
+		claims := ct.List[*corev1.PersistentVolumeClaim](w.Cluster)
+		for range 2 {
+			w.runUntil(appsleep.FallingAsleep, idleTime-2*time.Second)
+			w.wantPhase(appsleep.Awake, "")
+			w.reach(appsleep.Asleep)
+			w.wantPods("")
+
+			w.questions = 0
+			w.runUntil(appsleep.Awake, 24*time.Hour)
+			w.Idle(w.loops...)
+			for _, l := range w.loops {
+				if !l.Next().IsZero() || w.questions > 0 {
+					w.t.Fatalf("a sleeping app causes work: %d questions, and %s plans again at %v", w.questions, l.Name, l.Next())
+				}
+			}
+			if !w.proxies["n1"].mark.IsAsleep() {
+				w.t.Fatalf("the mark is %q", w.proxies["n1"].mark)
+			}
+
+			w.requestWake()
+			time.Sleep(250 * time.Millisecond)
+			w.settle()
+			w.wantPhase(appsleep.Awake, "")
+			w.wantPods("v1 v1")
+			lastWake := w.app().Status.LastWake
+			if lastWake != "woken by a connection to service/web, and was ready after 250ms" || w.proxies["n1"].mark != appsleep.MarkAwake {
+				w.t.Fatalf("it was %s, and the mark is %q", lastWake, w.proxies["n1"].mark)
+			}
+		}
+		if w.app().Value.GetGeneration() != generation {
+			w.t.Error("the spec has changed")
+		}
+		for _, claim := range claims {
+			if now := ct.Get[*corev1.PersistentVolumeClaim](w.Cluster, claim.Name); now.ResourceVersion != claim.ResourceVersion {
+				w.t.Errorf("the claim %s has changed, and has the owners %v", claim.Name, now.OwnerReferences)
+			}
+		}
+	})
+}
+
+func TestWhatKeepsAnAppAwake(t *testing.T) {
+	for detail, change := range map[string]func(*proxy){
+		"a connection to service/web was open":      func(p *proxy) { p.open = 1 },
+		"a connection to service/headless was open": func(p *proxy) { p.openToHeadless = 1 },
+		"node n2 did not report its connections":    func(p *proxy) { p.isSilent = true },
+		"a node has not confirmed":                  func(p *proxy) { p.isStuck = true },
+	} {
+		inWorld(t, newDeployment(), func(w *world) {
+			w.Create(newService("headless", corev1.ClusterIPNone))
+			change(w.proxies["n2"])
+			w.runUntil(appsleep.Asleep, idleTime+15*time.Second)
+			w.wantPhase(appsleep.Awake, detail)
+			w.wantPods("v1 v1")
+			*w.proxies["n2"] = proxy{}
+			w.reach(appsleep.Asleep)
+		})
+	}
+}
+
+func TestTheLastClientOfAnyNodeCounts(t *testing.T) {
+	inWorld(t, newDeployment(), func(w *world) {
+		w.runUntil(appsleep.FallingAsleep, 40*time.Second)
+		w.proxies["n2"].lastUsed = time.Now()
+		w.runUntil(appsleep.FallingAsleep, idleTime-time.Second)
+		w.wantPhase(appsleep.Awake, "")
+		w.runUntil(appsleep.Asleep, 2*time.Second)
+		w.wantPods("")
+	})
+}
+
+func TestAClientWhileAnAppFallsAsleep(t *testing.T) {
+	for name, arrive := range map[string]func(*world){
+		"is held, and asks for a wake": (*world).requestWake,
+		"has got through":              func(w *world) { w.proxies["n2"].open = 1 },
+		"is on a node that has joined since the others answered": func(w *world) {
+			time.Sleep(20 * time.Millisecond)
+			w.loops[0].MarkAll()
+			w.settle() // asks again, now that the nodes have the mark
+			w.addNode("n3").open = 1
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, newDeployment(), func(w *world) {
+				w.reach(appsleep.FallingAsleep)
+				w.forbidPods("v1")
+				arrive(w)
+				w.runUntil(appsleep.Asleep, 30*time.Second)
+				w.wantPhase(appsleep.Awake, "")
+				w.wantPods("v1 v1")
+			})
+		})
+	}
+}
+
+func TestTheMarkOfAnEarlierSleepConfirmsNothing(t *testing.T) {
+	inWorld(t, newDeployment(), func(w *world) {
+		w.reach(appsleep.FallingAsleep)
+		for _, p := range w.proxies {
+			p.isStuck = true
+		}
+		w.requestWake()
+		w.staysUp()
+	})
+}
+
+func TestAnAppInTroubleStaysAwake(t *testing.T) {
+	forBothKinds(t, func(w *world) {
+		ct.EditStatus(w.Cluster, w.activePods()[0].Name, func(pod *corev1.Pod) { ct.SetReady(pod, false, time.Now()) })
+		w.staysUp()
+	})
+}
+
+func TestAnAppFallsAsleepAfterAFailedMove(t *testing.T) {
+	inWorld(t, newDeployment(), func(w *world) {
+		old := w.activePods()[0]
+		extra := &corev1.Pod{Spec: ct.Template(nil, "sick").Spec, ObjectMeta: metav1.ObjectMeta{Name: "extra", Labels: old.Labels,
+			OwnerReferences: old.OwnerReferences, Annotations: map[string]string{podmove.ReplacesAnnotation: string(old.UID)}}}
+		w.kubelet.Sick["sick"] = true
+		w.Create(extra)
+		w.runUntil(appsleep.Asleep, 2*idleTime)
+		w.wantPods("sick v1 v1")
+		w.Remove(ct.Get[*corev1.Pod](w.Cluster, "extra"))
+		w.reach(appsleep.Asleep)
+	})
+}
+
+func TestAWakeDoesNotOvertakeTheDeletionOfThePods(t *testing.T) {
+	forBothKinds(t, func(w *world) {
+		w.reach(appsleep.FallingAsleep)
+		all := w.loops
+		w.loops = all[:1]
+		w.reach(appsleep.Asleep)
+		w.wantPods("v1 v1")
+		w.requestWake()
+		w.wantPhase(appsleep.Waking, "")
+		w.wantPods("")
+		w.loops = all
+		w.settle()
+		w.wantPods("v1 v1")
+	})
+}
+
+func TestNewPodsWaitForTheOldOnesOnlyIfTheyShareData(t *testing.T) {
+	withClaim := newDeployment()
+	source := corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}
+	withClaim.Spec.Template.Spec.Volumes = []corev1.Volume{{Name: "data", VolumeSource: source}}
+	for d, want := range map[*appsv1.Deployment]string{newDeployment(): "v1 v1", withClaim: ""} {
+		inWorld(t, d, func(w *world) {
+			w.kubelet.Slow = true
+			w.reach(appsleep.Asleep)
+			w.requestWake()
+			w.settle()
+			w.wantPods(want)
+			w.kubelet.Slow = false
+			w.settle()
+			w.wantPods("v1 v1")
+		})
+	}
+}
+
+func TestANewLeaderContinuesInEachPhase(t *testing.T) {
+	forBothKinds(t, func(w *world) {
+		for _, phase := range []appsleep.Phase{appsleep.FallingAsleep, appsleep.Asleep} {
+			w.elect(controllers.Undecided)
+			w.reach(phase)
+		}
+		w.elect(controllers.Undecided)
+		w.Idle(w.loops...)
+		w.requestWake()
+		w.elect(controllers.Undecided)
+		w.reach(appsleep.Awake)
+		w.wantPods("v1 v1")
+	})
+}
+
+func TestAnAppThatIsScaledToZeroNeverWakes(t *testing.T) {
+	forBothKinds(t, func(w *world) {
+		w.reach(appsleep.Asleep)
+		w.forbidPods("v1")
+		w.scale(0)
+		w.setImage("v2") // the old ReplicaSet is then scaled down only after the Deployment's status has been written
+		w.requestWake()
+		w.loops[1].Step()
+		w.loops[0].Step()
+		w.loops[2].Step()
+		w.settle()
+		w.wantPhase("", "")
+		w.requestWake()
+		w.settle()
+		w.wantPods("")
+		if mark := w.proxies["n1"].mark; mark != "" {
+			w.t.Errorf("clients wait because of the mark %q", mark)
+		}
+		w.scale(1)
+		w.reach(appsleep.Awake)
+		w.wantPods("v2")
+	})
+}
+
+func TestAnAppThatIsBeingDeletedNeverWakes(t *testing.T) {
+	d := newDeployment()
+	d.Finalizers = []string{"example.com/wait"}
+	inWorld(t, d, func(w *world) {
+		w.reach(appsleep.Asleep)
+		w.forbidPods("v1")
+		w.Delete(ct.Get[*appsv1.Deployment](w.Cluster, "web"))
+		w.requestWake()
+		w.settle()
+	})
+}
+
+func TestChangesWakeAnApp(t *testing.T) {
+	forBothKinds(t, func(w *world) {
+		w.reach(appsleep.Asleep)
+		w.setImage("v2")
+		w.settle()
+		w.wantPods("v2 v2")
+		w.reach(appsleep.Asleep)
+		w.scale(1)
+		w.settle()
+		w.wantPods("v2")
+		w.reach(appsleep.Asleep)
+		w.edit(func(meta *metav1.ObjectMeta, _ *int32, _ *corev1.PodTemplateSpec) {
+			delete(meta.Annotations, appsleep.Annotation)
+		})
+		w.settle()
+		w.wantPods("v2")
+		w.wantPhase("", "")
+	})
+}
+
+func TestRecreateDoesNotStartTheOldVersion(t *testing.T) {
+	d := newDeployment()
+	d.Spec.Strategy.Type = appsv1.RecreateDeploymentStrategyType
+	inWorld(t, d, func(w *world) {
+		w.reach(appsleep.Asleep)
+		w.forbidPods("v1")
+		w.setImage("v2")
+		w.loops[0].Step()
+		w.loops[2].Step()
+		w.settle()
+		w.wantPods("v2 v2")
+	})
+}
+
+func TestALongSleepExceedsNoDeadline(t *testing.T) {
+	inWorld(t, newDeployment(), func(w *world) {
+		wantTrue := func(conditionType appsv1.DeploymentConditionType) {
+			for _, c := range ct.Get[*appsv1.Deployment](w.Cluster, "web").Status.Conditions {
+				if c.Type == conditionType && c.Status != corev1.ConditionTrue {
+					t.Errorf("in the phase %s: %+v", w.app().Status.Phase, c)
+				}
+			}
+		}
+		w.reach(appsleep.Asleep)
+		w.runUntil(appsleep.Awake, 24*time.Hour)
+		wantTrue(appsv1.DeploymentAvailable)
+		w.kubelet.Sick["v2"] = true
+		w.setImage("v2")
+		w.runUntil(appsleep.Asleep, 5*time.Minute)
+		w.wantPods("v1 v1 v2")
+		wantTrue(appsv1.DeploymentProgressing)
+	})
+}
+
+func TestAGuardTriesAVersionThatIsDeployedDuringTheSleep(t *testing.T) {
+	d := newDeployment()
+	d.Annotations[guard.Annotation] = "1m"
+	inWorld(t, d, func(w *world) {
+		judge := func(state guard.State) {
+			for _, rs := range ct.List[*appsv1.ReplicaSet](w.Cluster) {
+				if rs.Spec.Template.Spec.Containers[0].Image == "v2" {
+					ct.Edit(w.Cluster, rs.Name, func(rs *appsv1.ReplicaSet) { rs.Annotations[guard.StateAnnotation] = string(state) })
+				}
+			}
+		}
+		w.reach(appsleep.Asleep)
+		w.setImage("v2")
+		w.runUntil(appsleep.FallingAsleep, 2*idleTime)
+		w.wantPods("v1 v1 v2")
+
+		judge(guard.Rejected)
+		w.reach(appsleep.Asleep)
+		w.requestWake()
+		w.settle()
+		w.wantPods("v1 v1")
+
+		w.reach(appsleep.Asleep)
+		judge(guard.Trying)
+		w.settle()
+		w.wantPods("v1 v1 v2")
+	})
+}
+
+func editService(change func(*corev1.Service)) func(*world) {
+	return func(w *world) { ct.Edit(w.Cluster, "web", change) }
+}
+
+func TestAnObstacleWakesAnApp(t *testing.T) {
+	for reason, change := range map[string]func(*world){
+		"has the UDP port 80":                   editService(func(s *corev1.Service) { s.Spec.Ports[0].Protocol = corev1.ProtocolUDP }),
+		"the traffic policy Local":              editService(func(s *corev1.Service) { *s.Spec.InternalTrafficPolicy = "Local" }),
+		"another proxy serves":                  editService(func(s *corev1.Service) { s.Labels = map[string]string{serviceproxy.NameLabel: "other"} }),
+		"another controller serves the Ingress": func(w *world) { w.Create(ingresstest.New("site", "class other", "Prefix a.test/ web")) },
+		"leads to its headless Service": func(w *world) {
+			w.Create(ingress.NewClass(true), newService("pods", corev1.ClusterIPNone))
+			w.settle()
+			w.Create(ingresstest.New("site", "default pods"))
+		},
+		"is a webhook": func(w *world) {
+			service := &admissionregistrationv1.ServiceReference{Namespace: "default", Name: "web"}
+			w.Put(&admissionregistrationv1.ValidatingWebhookConfiguration{ObjectMeta: metav1.ObjectMeta{Name: "hook"},
+				Webhooks: []admissionregistrationv1.ValidatingWebhook{{ClientConfig: admissionregistrationv1.WebhookClientConfig{Service: service}}}})
+		},
+		"use hostNetwork": func(w *world) {
+			w.edit(func(_ *metav1.ObjectMeta, _ *int32, t *corev1.PodTemplateSpec) { t.Spec.HostNetwork = true })
+		},
+		"is invalid": func(w *world) {
+			w.edit(func(meta *metav1.ObjectMeta, _ *int32, _ *corev1.PodTemplateSpec) {
+				meta.Annotations[appsleep.Annotation] = "soon"
+			})
+		},
+		"a server runs a release that cannot wake it": func(w *world) { w.elect(controllers.OlderServer) },
+	} {
+		t.Run(reason, func(t *testing.T) {
+			inWorld(t, newDeployment(), func(w *world) {
+				w.reach(appsleep.Asleep)
+				change(w)
+				w.settle()
+				w.wantPhase(appsleep.CannotSleep, reason)
+				w.staysUp()
+				if mark := w.proxies["n1"].mark; mark != "" {
+					t.Errorf("the mark is %q", mark)
+				}
+			})
+		})
+	}
+}
+
+func TestAnAppNeedsAServiceThatCanWakeIt(t *testing.T) {
+	inWorld(t, newStatefulSet(), func(w *world) {
+		w.Remove(ct.Get[*corev1.Service](w.Cluster, "web"))
+		w.staysUp()
+		w.wantPhase(appsleep.CannotSleep, "no Service selects its pods")
+		w.Create(newService("pods", corev1.ClusterIPNone))
+		w.staysUp()
+		w.wantPhase(appsleep.CannotSleep, "its Service pods is headless")
+		primary := newService("primary", "10.0.0.2")
+		primary.Spec.Selector = map[string]string{appsv1.StatefulSetPodNameLabel: "web-0"}
+		w.Create(newService("web", "10.0.0.1"), primary)
+		w.staysUp()
+		w.wantPhase(appsleep.CannotSleep, "the Service primary selects its pods by a label that is not in the pod template")
+		w.Remove(ct.Get[*corev1.Service](w.Cluster, "primary"))
+		w.reach(appsleep.Asleep)
+	})
+}
+
+func TestAnAppSleepsOnceHoltServesItsIngress(t *testing.T) {
+	inWorld(t, newDeployment(), func(w *world) {
+		w.Create(ingresstest.New("site", "default web"))
+		w.reach(appsleep.CannotSleep)
+		w.Create(ingress.NewClass(true))
+		w.reach(appsleep.Asleep)
+	})
+}
+
+func TestANewAppWaitsUntilAllServersHaveAnswered(t *testing.T) {
+	inWorld(t, newDeployment(), func(w *world) {
+		w.scale(0)
+		w.settle()
+		w.elect(controllers.Undecided)
+		w.scale(2)
+		w.staysUp()
+		w.wantPhase(appsleep.CannotSleep, "a server does not answer")
+		w.servers.Set(controllers.AllKnow)
+		w.loops[0].MarkAll()
+		w.reach(appsleep.Asleep)
+	})
+}
+
+func TestAnOlderNodeWakesAnAppButAnUpgradeDoesNot(t *testing.T) {
+	inWorld(t, newDeployment(), func(w *world) {
+		report := func(version string) {
+			ct.EditStatus(w.Cluster, "n2", func(n *corev1.Node) { n.Status.NodeInfo.ContainerRuntimeVersion = "holt://" + version })
+		}
+		w.reach(appsleep.Asleep)
+		report("v1")
+		w.runUntil(appsleep.CannotSleep, time.Second)
+		report("v2")
+		w.runUntil(appsleep.CannotSleep, time.Hour)
+		if status := w.app().Status; status.LastWake != "" {
+			t.Fatalf("it was %s", status.LastWake)
+		}
+		report("v1")
+		w.reach(appsleep.CannotSleep)
+		w.wantPhase(appsleep.CannotSleep, "node n2 runs a release that cannot wake it")
+		w.elect(controllers.AllKnow)
+		w.Idle(w.loops...)
+		report("v2")
+		w.reach(appsleep.Asleep)
+	})
+}
+
+func TestTheWakeRoute(t *testing.T) {
+	const web = `{"namespace": "default", "service": "web"`
+	inWorld(t, newDeployment(), func(w *world) {
+		client := ct.Pod("client", nil)
+		client.Namespace = "default"
+		client.Spec.NodeName = "n1"
+		client.Status = corev1.PodStatus{PodIP: "10.9.0.1", PodIPs: []corev1.PodIP{{IP: "10.9.0.1"}}}
+		w.Put(client)
+		handler := w.waker.Handler(admin.Forwarder{Leader: func() (string, string, bool) { return "s1", "", true }})
+		for _, c := range []struct {
+			method, body string
+			code         int
+			cause        string
+		}{
+			{"GET", web + "}", http.StatusMethodNotAllowed, ""},
+			{"POST", "", http.StatusBadRequest, ""},
+			{"POST", web + `, "client": "nobody"}`, http.StatusBadRequest, ""},
+			{"POST", web + `, "site": "` + strings.Repeat("a", 5000) + `"}`, http.StatusBadRequest, ""},
+			{"POST", "null", http.StatusOK, ""},
+			{"POST", `{"namespace": "other", "service": "web"}`, http.StatusOK, ""},
+			{"POST", web + `, "client": "10.9.0.1"}`, http.StatusOK, "woken by a connection from pod/client to service/web"},
+			{"POST", web + `, "client": "192.0.2.1", "site": "ingress/wiki"}`, http.StatusOK, "woken by a request from 192.0.2.1 to ingress/wiki"},
+			{"POST", web + `, "client": "fe80::1%\n", "site": "ingress/\u001b[2J"}`, http.StatusOK, "woken by a connection from fe80::1 to service/web"},
+		} {
+			w.reach(appsleep.Asleep)
+			answer := httptest.NewRecorder()
+			handler.ServeHTTP(answer, httptest.NewRequest(c.method, appsleep.WakePath, strings.NewReader(c.body)))
+			if cause := w.app().Status.LastWake; answer.Code != c.code || cause != c.cause {
+				t.Errorf("%s %.80s: got %d and %q, want %d and %q", c.method, c.body, answer.Code, cause, c.code, c.cause)
+			}
+		}
+	})
+}
