@@ -29,7 +29,7 @@ func (v visit) sleep(workload fsm.Value, replicas *int32) (isAsleep bool) {
 	switch status.Phase {
 	case appsleep.Asleep:
 		v.state("asleep for %s", duration.HumanDuration(v.Now.Sub(status.Since)))
-		v.note("it starts its pods for the next connection to one of its Services, or request to one of its sites")
+		v.wayToWake(workload)
 	case appsleep.CannotSleep:
 		cause, next, _ := strings.Cut(status.Detail, "; ")
 		v.warn("cannot sleep: "+cause, next+", or remove the annotation "+appsleep.Annotation, "")
@@ -43,6 +43,17 @@ func (v visit) sleep(workload fsm.Value, replicas *int32) (isAsleep bool) {
 		v.note("%s ago, it was %s", duration.HumanDuration(v.Now.Sub(status.WokenAt)), status.LastWake)
 	}
 	return status.Phase == appsleep.Asleep
+}
+
+// wayToWake warns about a sleeping app whose Services have been deleted or changed since it fell asleep.
+func (v visit) wayToWake(workload fsm.Value) {
+	services := sleeping.Selecting(v.View, workload.GetNamespace(), apps.Template(workload).Labels)
+	if slices.ContainsFunc(services, serviceproxy.HasClusterIP) {
+		v.note("it starts its pods for the next connection to one of its Services, or request to one of its sites")
+		return
+	}
+	v.warn("no Service with a cluster IP selects its pods, so no client can wake it",
+		"add such a Service, or remove the annotation "+appsleep.Annotation, "")
 }
 
 // sleepingBackends examines the apps of a Service whose clients wait for a wake, and reports whether the Service is such a one.

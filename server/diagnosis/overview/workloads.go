@@ -32,7 +32,8 @@ func checkWorkloads(r *Result, in Input) {
 			if apps.Is(o) && !isComplete {
 				r.Workloads.Add(r.examine(in, o))
 			}
-			if appsleep.IsAsleep(o.Value) {
+			// An app keeps its sleep status for a while after it is scaled to zero or deleted.
+			if appsleep.IsAsleep(o.Value) && apps.StatusOf(in.View, o, in.Now).Health == apps.Asleep {
 				r.Asleep++
 			}
 		}

@@ -1,0 +1,87 @@
+package diagnosis_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/controllers/deployment"
+	"github.com/holt-project/holt/server/controllers/endpointslice"
+	"github.com/holt-project/holt/server/controllers/replicaset"
+	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/objects/sleeping"
+)
+
+// withSleeper returns a cluster with the Deployment "mine" in the given state, and its Service.
+func withSleeper(t *testing.T, status appsleep.Status) *ct.Cluster {
+	c := ct.New(t)
+	labels := map[string]string{"app": "mine"}
+	c.Create(ct.Node("n1", 10, time.Now()), &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}})
+	c.Create(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "mine"},
+		Spec: corev1.ServiceSpec{ClusterIP: "10.0.0.1", Selector: labels, Ports: []corev1.ServicePort{{Port: 80}}}})
+	c.Create(&appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "mine", Annotations: map[string]string{appsleep.Annotation: "10m"}},
+		Spec: appsv1.DeploymentSpec{Selector: &metav1.LabelSelector{MatchLabels: labels}, Template: ct.Template(labels, "app")}})
+	loops := c.Loops(deployment.New(), replicaset.New(), endpointslice.New())
+	c.Settle(c.Kubelet("n1"), loops...)
+	ct.EditStatus(c, "mine", func(d *appsv1.Deployment) { appsleep.SetStatus(d, status) })
+	c.Settle(c.Kubelet("n1"), loops...)
+	return c
+}
+
+func TestAsleepIsHealthy(t *testing.T) {
+	now := time.Now().Truncate(time.Second)
+	c := withSleeper(t, appsleep.Status{Phase: appsleep.Asleep, Since: now.Add(-20 * time.Minute),
+		LastWake: "woken by a request, and was ready after 80ms", WokenAt: now.Add(-40 * time.Minute)})
+	for _, want := range []struct {
+		resource, name string
+		level          whyapi.Level
+		text           string
+	}{
+		{sleeping.Deployments, "mine", whyapi.Asleep, "asleep for 20m"},
+		{sleeping.Deployments, "mine", whyapi.Asleep, "40m ago, it was woken by a request, and was ready after 80ms"},
+		{"replicasets.apps", ct.List[*appsv1.ReplicaSet](c)[0].Name, whyapi.Healthy, "asleep with its Deployment"},
+		{"services", "mine", whyapi.Healthy, "its app is asleep, and wakes for the next client"},
+	} {
+		x := diagnosis.Examiner{View: c.Store.View(), Now: now}
+		o, _ := x.View.Get(fsm.Key{Resource: want.resource, Namespace: "default", Name: want.name})
+		d := x.Examine(t.Context(), o)
+		if len(d.Findings) > 0 || d.Level != want.level || !strings.Contains(d.State+"\n"+strings.Join(d.Notes, "\n"), want.text) {
+			t.Errorf("%s: got %+v, want the level %s and %q", want.resource, d, want.level, want.text)
+		}
+	}
+}
+
+func TestWhatWouldKeepAnAppFromWaking(t *testing.T) {
+	for text, change := range map[string]func(*ct.Cluster){
+		"no client can wake it": func(c *ct.Cluster) { c.Remove(ct.Get[*corev1.Service](c, "mine")) },
+		"no node could run its pod, so it would not wake": func(c *ct.Cluster) {
+			ct.Edit(c, "n1", func(n *corev1.Node) { n.Spec.Unschedulable = true })
+		},
+		"so the app could not wake": func(c *ct.Cluster) {
+			secret := &corev1.SecretEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: "gone"}}
+			ct.Edit(c, "mine", func(d *appsv1.Deployment) {
+				d.Spec.Template.Spec.Containers[0].EnvFrom = []corev1.EnvFromSource{{SecretRef: secret}}
+			})
+		},
+	} {
+		c := withSleeper(t, appsleep.Status{Phase: appsleep.Asleep, Since: time.Now()})
+		change(c)
+		findingWith(t, c, nil, sleeping.Deployments, text)
+	}
+}
+
+func TestWhyAnAppCannotSleep(t *testing.T) {
+	c := withSleeper(t, appsleep.Status{Phase: appsleep.CannotSleep, Since: time.Now(), Detail: "it has a UDP port; remove that port"})
+	f := findingWith(t, c, nil, sleeping.Deployments, "cannot sleep: it has a UDP port")
+	if f.Next != "remove that port, or remove the annotation holt.dev/sleep-after" {
+		t.Errorf("the next step is %q", f.Next)
+	}
+}
