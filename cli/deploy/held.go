@@ -15,6 +15,8 @@ func isPaused(u object) bool {
 // hasOldPods reports whether a live workload's status counts pods that are not of its current template.
 func hasOldPods(u object) bool {
 	switch {
+	case isAsleep(u): // a StatefulSet does not count the pods that are stopping as updated
+		return false
 	case is(u, deploymentKind, statefulSetKind):
 		return statusCount(u, "replicas") > statusCount(u, "updatedReplicas")
 	case is(u, daemonSetKind):

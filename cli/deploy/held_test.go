@@ -49,6 +49,7 @@ func TestAHeldRolloutIsNotCalledDeployed(t *testing.T) {
 			"spec: {replicas: 1}, status: {replicas: 2, updatedReplicas: 1, availableReplicas: 1}", waits},
 		"the old pod has been scaled away": {"StatefulSet", "",
 			"spec: {replicas: 1}, status: {replicas: 1, updatedReplicas: 1, availableReplicas: 1}", deployed},
+		"asleep, while its pods stop": {"StatefulSet", "", "spec: {replicas: 2}, status: {replicas: 2, conditions: [" + asleep + "]}", deployed},
 		"a DaemonSet with OnDelete": {"DaemonSet", "",
 			"spec: {updateStrategy: {type: OnDelete}}, status: {desiredNumberScheduled: 1, currentNumberScheduled: 1, numberAvailable: 1}",
 			"not fully rolled out in daemonset/web"},

@@ -43,6 +43,7 @@ func (r *run) noteIfTask(ctx context.Context, u, live object) error {
 		}
 		r.finished[keyOf(u)] = !reruns
 		return err
+	case live != nil && isAsleep(live): // it was serving when it fell asleep
 	case live == nil || statusCount(live, "availableReplicas") == 0:
 		r.tasks[keyOf(u)] = u
 	default: // a task that keeps being restarted is available most of the time

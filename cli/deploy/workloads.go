@@ -111,7 +111,8 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 }
 
 func (r *run) rememberReady(w workload) {
-	if len(w.revisions) > 0 && len(w.pods) > 0 {
+	hasServed := len(w.pods) > 0 || isAsleep(w.live) && rolledOut(w.live)
+	if len(w.revisions) > 0 && hasServed {
 		r.record.ready[keyOf(w.live).String()] = w.revisions[0].GetName()
 	}
 }
@@ -245,8 +246,8 @@ func rolledOut(u object) bool {
 	switch {
 	case !observed(u):
 		return false
-	case isAsleep(u) && want > 0: // it fell asleep after its rollout, and any change of its spec wakes it
-		return true
+	case isAsleep(u) && want > 0: // it falls asleep only after a rollout has finished or was rejected, and a change of its spec wakes it
+		return conditionStatus(u, string(guard.Condition)) != "False"
 	case is(u, deploymentKind):
 		return statusCount(u, "updatedReplicas") == want && statusCount(u, "replicas") == want && statusCount(u, "availableReplicas") == want
 	case is(u, statefulSetKind):
