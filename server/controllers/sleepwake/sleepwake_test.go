@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
@@ -101,9 +102,12 @@ func TestAClientWhileAnAppFallsAsleep(t *testing.T) {
 		"is held, and asks for a wake": (*world).requestWake,
 		"has got through":              func(w *world) { w.proxies["n2"].open = 1 },
 		"is on a node that has joined since the others answered": func(w *world) {
-			time.Sleep(20 * time.Millisecond)
-			w.loops[0].MarkAll()
-			w.settle() // asks again, now that the nodes have the mark
+			w.questions = 0
+			for w.questions == 0 { // until the nodes have answered with the mark
+				time.Sleep(time.Until(w.loops[0].Next()))
+				w.loops[0].Step()
+				synctest.Wait()
+			}
 			w.addNode("n3").open = 1
 		},
 	} {
@@ -326,10 +330,12 @@ func editService(change func(*corev1.Service)) func(*world) {
 
 func TestAnObstacleWakesAnApp(t *testing.T) {
 	for reason, change := range map[string]func(*world){
-		"has the UDP port 80":                   editService(func(s *corev1.Service) { s.Spec.Ports[0].Protocol = corev1.ProtocolUDP }),
-		"the traffic policy Local":              editService(func(s *corev1.Service) { *s.Spec.InternalTrafficPolicy = "Local" }),
-		"another proxy serves":                  editService(func(s *corev1.Service) { s.Labels = map[string]string{serviceproxy.NameLabel: "other"} }),
-		"another controller serves the Ingress": func(w *world) { w.Create(ingresstest.New("site", "class other", "Prefix a.test/ web")) },
+		"has the UDP port 80":      editService(func(s *corev1.Service) { s.Spec.Ports[0].Protocol = corev1.ProtocolUDP }),
+		"the traffic policy Local": editService(func(s *corev1.Service) { *s.Spec.InternalTrafficPolicy = "Local" }),
+		"another proxy serves":     editService(func(s *corev1.Service) { s.Labels = map[string]string{serviceproxy.NameLabel: "other"} }),
+		"another controller serves the Ingress": func(w *world) {
+			w.Create(ingresstest.New("site", "class other", "Prefix a.test/ web"))
+		},
 		"leads to its headless Service": func(w *world) {
 			w.Create(ingress.NewClass(true), newService("pods", corev1.ClusterIPNone))
 			w.settle()
@@ -451,7 +457,8 @@ func TestTheWakeRoute(t *testing.T) {
 			{"POST", `{"namespace": "other", "service": "web"}`, http.StatusOK, ""},
 			{"POST", web + `, "client": "10.9.0.1"}`, http.StatusOK, "woken by a connection from pod/client to service/web"},
 			{"POST", web + `, "client": "192.0.2.1", "site": "ingress/wiki"}`, http.StatusOK, "woken by a request from 192.0.2.1 to ingress/wiki"},
-			{"POST", web + `, "client": "fe80::1%\n", "site": "ingress/\u001b[2J"}`, http.StatusOK, "woken by a connection from fe80::1 to service/web"},
+			{"POST", web + `, "client": "fe80::1%\n", "site": "ingress/\u001b[2J"}`, http.StatusOK,
+				"woken by a connection from fe80::1 to service/web"},
 		} {
 			w.reach(appsleep.Asleep)
 			answer := httptest.NewRecorder()
