@@ -10,10 +10,12 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/fdstore"
 	"github.com/holt-project/holt/internal/linux/kernel"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // Run runs an agent until ctx ends. The node's pods keep running after it returns.
 func Run(ctx context.Context, cfg Config) error {
+	sleep.Stagger()
 	err := joinAndRun(ctx, cfg)
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return nil // a request to stop during the start is not a failure

@@ -22,6 +22,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/netdump"
 	"github.com/holt-project/holt/internal/linux/sysmon"
 	"github.com/holt-project/holt/internal/pki"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/upgrade"
 )
 
@@ -152,15 +153,8 @@ func (a ownAddress) missingError() error {
 
 // watch returns an error when the address has a successor, and nil when ctx is done. It logs each loss of the address once.
 func (a ownAddress) watch(ctx context.Context) error {
-	tick := time.NewTicker(addressCheckInterval)
-	defer tick.Stop()
 	warned := false
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
+	for sleep.UntilBeat(ctx, addressCheckInterval) {
 		lost := machineLacks(a.Addr)
 		if lost && !a.explicit {
 			if next := successor(a.Addr); next.IsValid() {
@@ -172,4 +166,5 @@ func (a ownAddress) watch(ctx context.Context) error {
 		}
 		warned = lost
 	}
+	return nil
 }

@@ -134,7 +134,7 @@ func adminCertificateInvalid(cfg *Config, now time.Time) bool {
 // change again.
 func (k *adminKubeconfig) followServers(ctx context.Context) {
 	written := map[string]string{}
-	for sleep.For(ctx, contextsInterval) {
+	for sleep.UntilBeat(ctx, contextsInterval) {
 		servers := k.servers()
 		if maps.Equal(servers, written) {
 			continue

@@ -113,7 +113,7 @@ func followSupport(ctx context.Context, raft *consensus.Server, agreements map[c
 		for feature, agreement := range agreements {
 			agreement.Set(supportOf(members, feature))
 		}
-		sleep.For(ctx, supportInterval)
+		sleep.UntilBeat(ctx, supportInterval)
 	}
 }
 

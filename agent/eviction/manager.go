@@ -137,7 +137,7 @@ func (m *Manager) check(ctx context.Context) time.Duration {
 	starved := m.observe()
 	if len(starved) == 0 {
 		m.lastReported = ""
-		return checkInterval
+		return sleep.ToBeat(checkInterval)
 	}
 	first := starved[0]
 	short := kinds[first.Signal].resource

@@ -135,16 +135,13 @@ func (f *Fence) Run(ctx context.Context) {
 
 // whileFencing calls ask in every period in which the node has a fenced pod, until ctx ends.
 func (f *Fence) whileFencing(ctx context.Context, period time.Duration, ask func()) {
-	tick := time.NewTicker(period)
-	defer tick.Stop()
 	for ctx.Err() == nil {
+		// The next beat is chosen first, so that a slow answer does not lengthen the period.
+		next := sleep.NextBeat(time.Now(), period)
 		if slices.ContainsFunc(f.cfg.Pods(), f.fenced) {
 			ask()
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, time.Until(next))
 	}
 }
 

@@ -49,7 +49,7 @@ func (n *Network) Run(ctx context.Context) error {
 	}
 	tasks.Go(func() { n.finishChangeovers(ctx) })
 	tasks.Go(func() { n.checkPaths(ctx) })
-	resync := time.NewTicker(resyncInterval)
+	resync := time.NewTimer(sleep.ToBeat(resyncInterval))
 	defer resync.Stop()
 
 	var failure string
@@ -69,6 +69,7 @@ func (n *Network) Run(ctx context.Context) error {
 			sleep.For(ctx, repairDelay)
 		case <-resync.C:
 			full = true
+			resync.Reset(sleep.ToBeat(resyncInterval))
 		case <-ctx.Done():
 		}
 	}

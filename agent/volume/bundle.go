@@ -3,7 +3,6 @@ package volume
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // maxFilesBytes limits the total size of the files in a pod's volumes. A pod can refer to a 1 MiB Secret any number of
@@ -43,7 +43,10 @@ type bundle struct {
 	sharedAfter time.Time
 }
 
-func rereadAfter(read time.Time) time.Time { return read.Add(rereadInterval + rand.N(maxJitter)) }
+// rereadAfter ends on a beat, so that the pods of a node refresh their volumes in a few batches.
+func rereadAfter(read time.Time) time.Time {
+	return sleep.NextBeat(read.Add(rereadInterval), maxJitter)
+}
 
 // setUpFiles returns the setUp function for a volume type that consists of files. gather adds the files to a bundle, and
 // medium creates their directory. The directory and the time of the next update are returned even with an error, because

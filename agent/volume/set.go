@@ -52,7 +52,7 @@ type Fields func(item *corev1.DownwardAPIVolumeFile) (string, error)
 const (
 	// rereadInterval is how often a volume's files are compared with their sources, as in Kubernetes.
 	rereadInterval = time.Minute
-	// maxJitter keeps the volumes of many pods from being refreshed at the same time.
+	// maxJitter keeps the nodes of a cluster from refreshing their volumes at the same time.
 	maxJitter = 10 * time.Second
 )
 

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // PortAnnotation of a Node is the port on which its agent gossips. Without it, the agent has the port of the servers.
@@ -129,13 +130,9 @@ func Start(c Config, log *slog.Logger) (*Pool, error) {
 // Run joins the members at the addresses that known returns, and joins them again whenever one of them is missing,
 // until ctx ends. Addresses are hosts with or without a port.
 func (p *Pool) Run(ctx context.Context, known func() []string) {
-	t := time.NewTicker(rejoinInterval)
-	defer t.Stop()
 	for {
 		p.join(ctx, p.missing(known()))
-		select {
-		case <-t.C:
-		case <-ctx.Done():
+		if !sleep.UntilBeat(ctx, rejoinInterval) {
 			return
 		}
 	}

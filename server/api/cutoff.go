@@ -29,7 +29,7 @@ func (c *CutOff) Run(ctx context.Context, leadership Leadership) {
 		connected, cutOff := context.WithCancel(context.Background())
 		c.connected.Store(&connected)
 		missed := 0
-		for missed < cutOffChecks && sleep.For(ctx, cutOffInterval) {
+		for missed < cutOffChecks && sleep.UntilBeat(ctx, cutOffInterval) {
 			missed++
 			if hasLeader(leadership) {
 				missed = 0

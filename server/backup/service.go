@@ -44,7 +44,7 @@ func (s Service) Run(ctx context.Context) {
 	if s.Handler.Schedule != nil {
 		wg.Go(func() { s.Handler.Schedule.Run(ctx) })
 	}
-	for sleep.For(ctx, abandonedCheckInterval) {
+	for sleep.UntilBeat(ctx, abandonedCheckInterval) {
 		s.DropStaged(ctx)
 	}
 }

@@ -3,6 +3,8 @@ package slowness
 import (
 	"context"
 	"time"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -19,17 +21,13 @@ type CPU struct{ delays Waits }
 
 // Run measures until ctx is done.
 func (c *CPU) Run(ctx context.Context) {
-	timer := time.NewTimer(wakeInterval)
-	defer timer.Stop()
 	for {
-		due := time.Now().Add(wakeInterval)
-		timer.Reset(wakeInterval)
-		select {
-		case <-timer.C:
-			c.delays.Note(time.Since(due))
-		case <-ctx.Done():
+		wait := sleep.ToBeat(wakeInterval)
+		due := time.Now().Add(wait)
+		if !sleep.For(ctx, wait) {
 			return
 		}
+		c.delays.Note(time.Since(due))
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/transport/peers"
 )
@@ -160,15 +161,8 @@ const (
 // stayMember rejoins whenever the server has had no leader for a while, because the server may have been removed as dead.
 // It fails if an administrator removed the server.
 func (j *Joiner) stayMember(ctx context.Context) error {
-	tick := time.NewTicker(leaderCheckInterval)
-	defer tick.Stop()
 	heard := time.Now()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
+	for sleep.UntilBeat(ctx, leaderCheckInterval) {
 		if _, address, _ := j.Raft.Leader(); address != "" && !j.Raft.Moved() {
 			heard = time.Now()
 		}
@@ -180,6 +174,7 @@ func (j *Joiner) stayMember(ctx context.Context) error {
 			return err
 		}
 	}
+	return nil
 }
 
 // ensureMember asks the leader to add this server, or to record its new address. It does nothing if the server has a leader

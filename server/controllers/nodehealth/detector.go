@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -66,7 +68,7 @@ func (d *Detector) Run(ctx context.Context) {
 		d.round()
 		select {
 		case <-changed:
-		case <-time.After(roundInterval):
+		case <-time.After(sleep.ToBeat(roundInterval)):
 		case <-ctx.Done():
 		}
 	}

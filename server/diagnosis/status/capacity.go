@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/linux/memory"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/diagnosis/overview"
 )
@@ -32,16 +33,9 @@ func capacityProblems(raft *consensus.Server) []statusapi.OwnProblem {
 
 // logCapacity logs the problems of capacityProblems until ctx ends.
 func logCapacity(ctx context.Context, raft *consensus.Server, log *slog.Logger) {
-	tick := time.NewTicker(capacityCheck)
-	defer tick.Stop()
 	var logged []statusapi.OwnProblem
 	var loggedAt time.Time
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for sleep.UntilBeat(ctx, capacityCheck) {
 		problems := capacityProblems(raft)
 		same := slices.EqualFunc(problems, logged, func(a, b statusapi.OwnProblem) bool { return a.Severity == b.Severity })
 		if same && time.Since(loggedAt) < capacityRepeat {

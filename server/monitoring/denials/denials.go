@@ -134,7 +134,7 @@ func (r *Recorder) Run(ctx context.Context) {
 			return
 		case <-r.wake:
 		}
-		if !sleep.For(ctx, checkInterval) {
+		if !sleep.UntilBeat(ctx, checkInterval) {
 			return
 		}
 		for _, event := range r.takeDue(time.Now()) {
