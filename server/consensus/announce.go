@@ -7,12 +7,12 @@ import (
 )
 
 // announcer notifies followers of a commit when no further entry is about to carry the commit index to them. The library
-// would wait for its CommitTimeout. An announcement is an AppendEntries without entries, so every release understands it. A
-// lost announcement is not repeated, because the library's timer still runs.
+// would wait for its CommitTimeout. An announcement is an AppendEntries without entries, so every release understands it.
+// After each heartbeat, remind repeats a lost announcement, and announces the commits that no proposal has caused.
 type announcer struct {
 	// committed returns the commit index if this server leads in term, and zero otherwise.
 	committed func(term uint64) uint64
-	send      func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest)
+	send      func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest) error
 	wg        sync.WaitGroup
 
 	mu        sync.Mutex
@@ -25,7 +25,7 @@ type announcer struct {
 type uninformed struct {
 	address raft.ServerAddress
 	// known is the template for an announcement. Its previous entry is the follower's last entry, and its commit index is
-	// the last one that the follower was sent.
+	// the last one that the follower has received.
 	known   raft.AppendEntriesRequest
 	sending bool
 }
@@ -65,6 +65,15 @@ func (a *announcer) postpone() (resume func()) {
 	}
 }
 
+// remind sends the follower an announcement if one is due.
+func (a *announcer) remind(id raft.ServerID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if f := a.followers[id]; f != nil {
+		a.announce(id, f)
+	}
+}
+
 // announce sends the commit index if the follower does not know it yet. At most one announcement to a follower is in flight
 // at a time. The caller holds mu.
 func (a *announcer) announce(id raft.ServerID, f *uninformed) {
@@ -79,15 +88,21 @@ func (a *announcer) announce(id raft.ServerID, f *uninformed) {
 	if commit <= f.known.LeaderCommitIndex {
 		return
 	}
-	f.known.LeaderCommitIndex = commit
 	f.sending = true
 	address := f.address
 	m := f.known
+	m.LeaderCommitIndex = commit
 	a.wg.Go(func() {
-		a.send(id, address, &m)
+		err := a.send(id, address, &m)
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		f.sending = false
+		if err != nil {
+			return // a retry waits for a heartbeat, so a dead follower causes no loop
+		}
+		if f.known.Term == m.Term {
+			f.known.LeaderCommitIndex = max(f.known.LeaderCommitIndex, commit)
+		}
 		a.announce(id, f)
 	})
 }
@@ -115,7 +130,7 @@ func (t *transport) committed(term uint64) uint64 {
 }
 
 // announce implements announcer.send. It ignores the response, because the library's own messages will run into the same
-// failure or newer term, and handle it.
-func (t *transport) announce(id raft.ServerID, to raft.ServerAddress, m *raft.AppendEntriesRequest) {
-	_ = t.inner.AppendEntries(id, destination(id, to), m, &raft.AppendEntriesResponse{})
+// rejection or newer term, and handle it.
+func (t *transport) announce(id raft.ServerID, to raft.ServerAddress, m *raft.AppendEntriesRequest) error {
+	return t.inner.AppendEntries(id, destination(id, to), m, &raft.AppendEntriesResponse{})
 }

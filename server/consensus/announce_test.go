@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -12,13 +13,15 @@ func TestAnnouncements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var commit uint64
 		var sent [][3]uint64 // the previous entry, its term, and the commit index
+		var failure error
 		answer := make(chan struct{})
 		a := &announcer{
 			followers: map[raft.ServerID]*uninformed{},
 			committed: func(term uint64) uint64 { return map[uint64]uint64{3: commit}[term] },
-			send: func(_ raft.ServerID, _ raft.ServerAddress, m *raft.AppendEntriesRequest) {
+			send: func(_ raft.ServerID, _ raft.ServerAddress, m *raft.AppendEntriesRequest) error {
 				sent = append(sent, [3]uint64{m.PrevLogEntry, m.PrevLogTerm, m.LeaderCommitIndex})
 				<-answer
+				return failure
 			},
 		}
 		accept := func(term, index uint64) {
@@ -46,6 +49,15 @@ func TestAnnouncements(t *testing.T) {
 		expect("after its answer", [3]uint64{10, 2, 10})
 		accept(3, 11)
 		expect("before the commit")
+		commit = 11
+		failure = net.ErrClosed
+		a.remind("f")
+		expect("after a heartbeat, for a commit without a proposal", [3]uint64{11, 2, 11})
+		failure = nil
+		a.remind("f")
+		expect("after a heartbeat, for a lost announcement", [3]uint64{11, 2, 11})
+		a.remind("f")
+		expect("after a heartbeat, with nothing new")
 		commit = 12
 		accept(2, 12)
 		expect("for an entry that was sent in an earlier term")

@@ -102,7 +102,7 @@ func (a *autopilot) run(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			a.log.Warn("failed to change the cluster's members; retrying", "promote", d.promote, "remove", d.remove, "error", err)
 		}
-		wait := autopilotTick
+		wait := sleep.ToBeat(autopilotTick)
 		if err == nil && len(servers) > len(a.members.voters()) {
 			wait = promotionTick // a non-voter is waiting for its promotion
 		}

@@ -41,8 +41,8 @@ type Timing struct {
 	Lease time.Duration
 	// Request bounds every wait whose context has no deadline. Default 10 s.
 	Request time.Duration
-	// Commit is how often an idle leader repeats its commit index; the library randomizes it up to twice this value. A
-	// follower waits for it only after a lost announcement or a membership change. Default 20 ms.
+	// Commit is how often an idle leader repeats its commit index; the library randomizes it up to twice this value. Commits
+	// are announced at once, so this only makes the library retry after it has given up on a follower. Default 500 ms.
 	Commit time.Duration
 	// Audit is how often this server compares its state with the others'. Default 10 s.
 	Audit time.Duration
@@ -115,7 +115,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.Timing.MaxHeartbeat, messageTimeout) // a heartbeat times out after this long anyway
 	setDefault(&c.Timing.Election, c.Timing.Heartbeat)
 	setDefault(&c.Timing.Lease, c.Timing.Heartbeat)
-	setDefault(&c.Timing.Commit, 20*time.Millisecond)
+	setDefault(&c.Timing.Commit, 500*time.Millisecond)
 	setDefault(&c.Timing.Audit, 10*time.Second)
 	setDefault(&c.Timing.Request, 10*time.Second)
 	setDefault(&c.Timing.SlowDisk, 2*time.Second)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // leaderFailureDetector notices that the leader's process has exited, because its machine refuses connections long before
@@ -22,23 +24,14 @@ type leaderFailureDetector struct {
 	handover   *handover
 }
 
-// checksPerTimeout is how often the detector checks in one heartbeat timeout. A check reads only memory unless the
-// leader is silent.
+// checksPerTimeout is how often the detector checks on a silent leader in one heartbeat timeout.
 const checksPerTimeout = 10
 
 // loop checks on the leader until the server closes.
 func (d *leaderFailureDetector) loop() {
-	interval := d.leadership.cfg.Timing.Heartbeat / checksPerTimeout
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
 	var endedTerm uint64 // the last term that this server ended by starting an election
 	checksWithoutLeader := 0
-	for {
-		select {
-		case <-tick.C:
-		case <-d.life.ctx.Done():
-			return
-		}
+	for d.awaitNextCheck() {
 		term := d.members.raft.CurrentTerm()
 		lost := d.lostLeader()
 		if lost == "" || term == endedTerm || !d.members.isVoter(d.leadership.self.id) {
@@ -57,6 +50,18 @@ func (d *leaderFailureDetector) loop() {
 		}
 		checksWithoutLeader++
 	}
+}
+
+// awaitNextCheck sleeps until the leader can have been silent for too long. It returns false if the server has closed.
+func (d *leaderFailureDetector) awaitNextCheck() bool {
+	l := d.leadership
+	changed := l.changed.wait()
+	if l.leads() {
+		return sleep.OrWake(d.life.ctx, time.Hour, changed)
+	}
+	timing := l.cfg.Timing
+	untilSilent := silenceLimit(timing) - time.Since(d.members.raft.LastContact())
+	return sleep.For(d.life.ctx, max(untilSilent, timing.Heartbeat/checksPerTimeout))
 }
 
 // lostLeader returns the ID of the leader if, as far as this server can tell, it has stopped leading. Otherwise it returns

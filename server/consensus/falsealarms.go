@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,11 +15,12 @@ import (
 
 // silenceMeter detects false alarms, in which a live leader seemed dead. It measures how long this server, as the leader,
 // is out of touch with a majority. That covers its own stalls, its followers' stalls and the network. A leader that dies
-// measures nothing, and a single slow follower does not count. It is used by one goroutine.
+// measures nothing, and a single slow follower does not count.
 type silenceMeter struct {
 	members *membership
 	timers  *timers
 
+	mu sync.Mutex // guards what follows
 	// contact is when a majority last answered. It is zero while this server follows another.
 	contact time.Time
 	term    uint64 // this server's term at the time of contact
@@ -29,27 +31,35 @@ type silenceMeter struct {
 // noticed comes from the monotonic clock, so a jump of the wall clock is not mistaken for silence.
 type lastAnswer struct{ wall, noticed time.Time }
 
-// loop measures until the server closes.
+// loop measures until the server closes. Only an answer or a new leader can end a silence, so it needs no timer.
 func (m *silenceMeter) loop() {
 	l := m.members.leadership
+	m.members.trans.onHeartbeat.Store(new(m.measure))
 	for {
 		changed := l.changed.wait()
-		wait := time.Hour
-		if l.leads() {
-			m.measureAsLeader(time.Now())
-			wait = m.timers.floor.Heartbeat / checksPerTimeout
-		} else {
-			_, leader := l.raft.LeaderWithID()
-			followsAnother := leader != "" && leader != l.self.id
-			wasLeader := !m.contact.IsZero()
-			if followsAnother && wasLeader {
-				m.silenceEnded(time.Now())
-				m.contact = time.Time{}
-			}
-		}
-		if !sleep.OrWake(l.life.ctx, wait, changed) {
+		m.measure()
+		select {
+		case <-changed:
+		case <-l.life.ctx.Done():
 			return
 		}
+	}
+}
+
+func (m *silenceMeter) measure() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l := m.members.leadership
+	if l.leads() {
+		m.measureAsLeader(time.Now())
+		return
+	}
+	_, leader := l.raft.LeaderWithID()
+	followsAnother := leader != "" && leader != l.self.id
+	wasLeader := !m.contact.IsZero()
+	if followsAnother && wasLeader {
+		m.silenceEnded(time.Now())
+		m.contact = time.Time{}
 	}
 }
 

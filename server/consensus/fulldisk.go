@@ -74,7 +74,7 @@ func (d *diskSpace) own() disk.Space {
 func (d *diskSpace) refillLoop() {
 	logged := disk.NoPressure
 	failing := false
-	for sleep.For(d.members.life.ctx, spaceInterval) {
+	for sleep.UntilBeat(d.members.life.ctx, spaceInterval) {
 		err := d.reserve.Refill()
 		if err != nil && !failing {
 			d.cfg.Log.Warn("cannot reserve disk space for the Raft log", "error", err)
@@ -98,9 +98,9 @@ func (d *diskSpace) refillLoop() {
 // handoverLoop gives leadership to a voter with free space while this server leads with a full disk. It runs until the
 // server closes.
 func (d *diskSpace) handoverLoop(h *handover) {
-	delay := spaceInterval
+	delay := sleep.ToBeat(spaceInterval)
 	for sleep.For(h.life.ctx, delay) {
-		delay = spaceInterval
+		delay = sleep.ToBeat(spaceInterval)
 		if d.own().Pressure == disk.NoPressure || !h.leadership.leads() || d.members.isNewLeader() {
 			continue
 		}

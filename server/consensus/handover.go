@@ -13,6 +13,9 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
+// targetPollInterval is how often the target of a handover is asked for its progress.
+const targetPollInterval = 20 * time.Millisecond
+
 // handover gives leadership to another server (Ongaro's dissertation, section 3.10). It avoids the library's own transfer,
 // whose interruption may leave a leader that rejects all writes (hashicorp/raft#696). Here nothing outlives the call: new
 // entries are held back, the target catches up, and the leader asks it to start an election at once.
@@ -76,7 +79,7 @@ func (h *handover) awaitCandidacy(ctx context.Context, target raft.Server, term 
 		if state.Term > term {
 			return nil
 		}
-		if !sleep.For(ctx, timing.Commit) {
+		if !sleep.For(ctx, targetPollInterval) {
 			return fmt.Errorf("%s did not start an election", target.ID)
 		}
 	}
@@ -198,7 +201,7 @@ func (h *handover) awaitCatchUp(ctx context.Context, target raft.Server) error {
 		if err == nil && a.ID == string(target.ID) && a.Last >= h.raft.LastIndex() {
 			return nil
 		}
-		if !sleep.OrWake(ctx, h.leadership.cfg.Timing.Commit, h.leadership.changed.wait()) {
+		if !sleep.OrWake(ctx, targetPollInterval, h.leadership.changed.wait()) {
 			return errors.Join(context.Cause(ctx), err)
 		}
 		if !h.leadership.leads() {

@@ -80,8 +80,10 @@ func (l *leadership) leader() (name, address string, self bool) {
 
 // leaderIsSilent reports whether the leader, which is another server, has been silent for too long to be relied on.
 func (l *leadership) leaderIsSilent(t Timing) bool {
-	return time.Since(l.raft.LastContact()) > missedHeartbeats*t.Heartbeat/10
+	return time.Since(l.raft.LastContact()) > silenceLimit(t)
 }
+
+func silenceLimit(t Timing) time.Duration { return missedHeartbeats * t.Heartbeat / 10 }
 
 // leaderless reports whether raft neither leads nor follows a leader.
 func (l *leadership) leaderless() bool {

@@ -55,7 +55,7 @@ func (e *timersExchange) loop() {
 		if servers := e.members.servers(); len(servers) > 1 {
 			life.spawn(func() { e.learn(servers) })
 		}
-		if !sleep.For(life.ctx, exchangeInterval) {
+		if !sleep.UntilBeat(life.ctx, exchangeInterval) {
 			return
 		}
 	}

@@ -21,6 +21,8 @@ type transport struct {
 	once  sync.Once
 
 	commits *announcer
+	// onHeartbeat is called when any server has answered a heartbeat. It must not block.
+	onHeartbeat atomic.Pointer[func()]
 
 	mu        sync.Mutex
 	followers map[raft.ServerID]*followerState // guarded by mu
@@ -88,6 +90,10 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args 
 		err := send(args, resp)
 		if err == nil {
 			follower.heartbeats.raise()
+			t.commits.remind(id)
+			if notify := t.onHeartbeat.Load(); notify != nil {
+				(*notify)()
+			}
 		}
 		return err
 	}
