@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/kernel"
 	"github.com/holt-project/holt/internal/linux/memory"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/api/aggregator"
 	"github.com/holt-project/holt/server/api/customresources"
@@ -52,6 +53,7 @@ type service = func(context.Context)
 
 // Run runs a server until ctx is canceled.
 func Run(ctx context.Context, cfg Config) error {
+	sleep.Stagger()
 	useRestoredRanges(&cfg)
 	if err := cfg.validate(); err != nil {
 		return err
@@ -318,7 +320,7 @@ func newClients(m *member, log *slog.Logger) *clients {
 		apiServers:    apiServers,
 		customMetrics: horizontalpodautoscaler.NewFetcher(apiServers),
 		purger:        aggregator.NewPurger(apiServers),
-		usage:         usage.New(agents, log),
+		usage:         usage.New(m.agents(peers.PollingTransport(m.identity.PeerTLS)), log),
 	}
 }
 

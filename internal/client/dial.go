@@ -23,6 +23,8 @@ const (
 	maxReply = 20 * time.Second
 	// pingAfter is how long a connection may be silent before the client sends a ping.
 	pingAfter = time.Second
+	// pollingIdleTimeout outlasts the pause between the rounds of a poll, and ends before an agent closes the connection.
+	pollingIdleTimeout = 90 * time.Second
 	// replySteps divides each wait for the server. A stall of the client itself uses up only one step.
 	replySteps = 4
 	// keepAliveProbes is so high that unanswered probes do not close a connection before maxReply has passed.
@@ -52,6 +54,14 @@ func newUpgradeTransport(config *tls.Config, least time.Duration, proxy *Proxy) 
 	d := newDialer(config, least)
 	d.noHTTP2 = true
 	return &http.Transport{DialTLSContext: proxy.wrap(d), DisableKeepAlives: true}
+}
+
+// NewPollingTransport is for short requests that have their own deadline, and are repeated regularly. It uses HTTP/1.1, so an idle
+// connection needs no pings, and a request that times out takes its connection with it.
+func NewPollingTransport(config *tls.Config, least time.Duration) *http.Transport {
+	d := newDialer(config, least)
+	d.noHTTP2 = true
+	return &http.Transport{DialTLSContext: d.dial, IdleConnTimeout: pollingIdleTimeout}
 }
 
 func newDialer(config *tls.Config, least time.Duration) *dialer {

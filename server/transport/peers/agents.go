@@ -31,6 +31,11 @@ func Transport(config func() *tls.Config) *client.Following {
 	})
 }
 
+// PollingTransport is like Transport, but costs nothing between requests. Each request must have a deadline.
+func PollingTransport(config func() *tls.Config) *client.Following {
+	return client.Follow(config, func(c *tls.Config) *http.Transport { return client.NewPollingTransport(c, 2*time.Second) })
+}
+
 // Agents reaches the agents of nodes.
 type Agents struct {
 	Transport http.RoundTripper
