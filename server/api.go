@@ -46,6 +46,7 @@ import (
 	"github.com/holt-project/holt/server/consensus/raftlog"
 	"github.com/holt-project/holt/server/console/live"
 	"github.com/holt-project/holt/server/controllers/rolloutguard"
+	"github.com/holt-project/holt/server/controllers/sleepwake"
 	"github.com/holt-project/holt/server/diagnosis/detail"
 	"github.com/holt-project/holt/server/diagnosis/explain"
 	"github.com/holt-project/holt/server/diagnosis/status"
@@ -223,8 +224,9 @@ func newPlans(cfg *Config, m *member, authz *auth.Authorizer, fields *managedfie
 		site := newSites(cfg, reg)
 		chain, err := newAdmission(cfg, m.raft, reg, fork, log, site, authz, fields, webhooks)
 		return plan.Parts{Kinds: reg, Fields: fields, Admission: chain, Authz: authz,
-			Controllers: append(workloadControllers(reg), scheduler.New(), rolloutguard.NewOptimist(), newLoadBalancers(cfg, site)),
-			Review:      newPreview(site).Reviewer}, err
+			Controllers: append(workloadControllers(reg), scheduler.New(), rolloutguard.NewOptimist(), sleepwake.NewPreview(),
+				newLoadBalancers(cfg, site)),
+			Review: newPreview(site).Reviewer}, err
 	}
 	return &plan.Handler{Store: m.store, Linearize: m.log().Linearize, Wire: wire}
 }
