@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"runtime"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -135,6 +136,9 @@ func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.
 		c.uploadEnd.Store(nil)
 		go c.upload(o.body, sendTimeout) // stores its error in c.uploadEnd
 	}
+	// A read would find nothing yet. On a busy node the response has arrived once the other requests have had their turn, which saves
+	// a system call and a wait in the poller.
+	runtime.Gosched()
 	if answer, err = c.readHead(o); err != nil {
 		if end := c.uploadEnd.Load(); end != nil && end.err != nil {
 			err = end.err // a failed upload explains why there is no response

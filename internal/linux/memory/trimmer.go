@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -48,6 +50,8 @@ type Trimmer struct {
 	Starting bool
 	// Headroom is the minimum number of bytes that the heap may grow between collections under heavy load.
 	Headroom uint64
+	// MaxHeadroom lets the Headroom grow to what the process allocates in a second, up to this many bytes. It may be zero.
+	MaxHeadroom uint64
 	// Burst is how many bytes the process may allocate without a collection when heavy load begins, capped at the size of
 	// the live heap. Collecting a large heap slows down all requests for seconds, so it is better done once the burst is
 	// over.
@@ -70,6 +74,7 @@ func New() Trimmer {
 func ForProxy() Trimmer {
 	t := New()
 	t.Headroom = 32 << 20
+	t.MaxHeadroom = 64 << 20
 	t.Lingers = true
 	return t
 }
@@ -96,25 +101,21 @@ func spared(live uint64) int {
 
 // Run trims until ctx is done.
 func (t Trimmer) Run(ctx context.Context) {
-	tick := time.NewTicker(sampleInterval)
-	defer tick.Stop()
 	lastAllocated := t.Read().Allocated
 	percent := 100
 	var gaps uint64                // bytes between live objects, which the last Return could not give back
 	var allocatedBeforeLoad uint64 // the total when the heavy load began
+	var peakRate uint64            // of the heavy load, in bytes per second
 	idleSeconds := 0
 	headroomLeft := 0 // in seconds
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for sleep.UntilBeat(ctx, sampleInterval) {
 		now := t.Read()
 		rate := now.Allocated - lastAllocated
 		if headroomLeft == 0 {
 			allocatedBeforeLoad = lastAllocated
+			peakRate = 0
 		}
+		peakRate = max(peakRate, rate)
 		headroomLeft = max(headroomLeft-1, 0)
 		if t.Headroom > 0 && rate > heavyRate {
 			headroomLeft = headroomSeconds
@@ -123,7 +124,7 @@ func (t Trimmer) Run(ctx context.Context) {
 		next := spared(now.Live)
 		if headroomLeft > 0 {
 			const smallestHeap = 4 << 20 // Go never applies the percentage to a smaller heap
-			room := t.Headroom
+			room := max(t.Headroom, min(peakRate, t.MaxHeadroom))
 			burst := min(t.Burst, now.Live)
 			if now.Allocated-allocatedBeforeLoad < burst {
 				room = max(room, burst)

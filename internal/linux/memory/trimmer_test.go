@@ -81,6 +81,26 @@ func TestHeadroomEndsWithTheLoad(t *testing.T) {
 	}
 }
 
+func TestHeadroomGrowsWithTheRate(t *testing.T) {
+	for rate, want := range map[uint64]int{16 << 20: 400, 48 << 20: 600, 200 << 20: 800} {
+		synctest.Test(t, func(t *testing.T) {
+			u := memory.Usage{Live: 8 << 20, Held: 8 << 20}
+			var percents []int
+			trimmer := memory.Trimmer{Headroom: 32 << 20, MaxHeadroom: 64 << 20, Spare: func(p int) { percents = append(percents, p) }}
+			trimmer.Read = func() memory.Usage {
+				u.Allocated += rate
+				return u
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			trimmer.Run(ctx)
+			if !slices.Equal(percents, []int{want}) {
+				t.Errorf("at %d MiB/s, the heap may grow by %v percent, want %d", rate>>20, percents, want)
+			}
+		})
+	}
+}
+
 // TestOwnHeap reads real figures.
 func TestOwnHeap(t *testing.T) {
 	trimmer := memory.New()
