@@ -1,7 +1,7 @@
 # Benchmarks, and the figures in the pages.
 
 # Each name is a table of docs/reference/benchmarks.md. peers-single is measured by e2e/bench/peers with the argument single.
-TABLES ?= cluster cluster-volumes cluster-sized volume-backups cluster-push cluster-kubernetes peers-single peers-triple proxy web dns images peers-custom peers-hollow peers-rollout console
+TABLES ?= cluster cluster-idle cluster-sleep cluster-volumes cluster-sized volume-backups cluster-push cluster-kubernetes peers-single peers-triple proxy web dns images peers-custom peers-hollow peers-rollout console
 BENCH  ?=
 
 # What Holt is measured against. The first build takes minutes and no other target needs it.
@@ -31,9 +31,9 @@ PEERS_cluster-kubernetes = $(PEERS_cluster) $(PEERS_images) containernetworking-
 
 # Everything is built first, so that no compiler runs between the measurements.
 bench-programs: build images kubectl $(if $(filter peers-%,$(TABLES)),peers) $(if $(filter dns,$(TABLES)),coredns) \
-		$(if $(filter cluster-volumes,$(TABLES)),suite-storage) $(if $(filter cluster-sized,$(TABLES)),postgresql) \
+		$(if $(filter cluster-volumes,$(TABLES)),suite-storage) $(if $(filter cluster-sized cluster-sleep,$(TABLES)),postgresql) \
 		$(if $(filter cluster-kubernetes,$(TABLES)),peers-node) $(if $(filter console,$(TABLES)),browser) \
-		$(if $(filter volume-backups,$(TABLES)),restic)
+		$(if $(filter volume-backups,$(TABLES)),restic) $(if $(filter cluster-idle,$(TABLES)),bin/holt-v0.3.0)
 	$(call install,$(sort $(foreach table,$(TABLES),$(PEERS_$(table)))))
 	go build -ldflags '-s -w' -o bin/bench/ ./e2e/bench/...
 
@@ -43,13 +43,16 @@ bench: bench-programs ## measure all tables but that of bench-scale, or those of
 	@trap 'exit 130' INT; shopt -s nullglob; failed=; \
 	for table in $(TABLES); do \
 		sync; \
-		for program in bin/holt bin/peers/*; do dd if=$$program iflag=nocache count=0 status=none; done; \
+		for program in bin/holt bin/holt-v* bin/peers/*; do dd if=$$program iflag=nocache count=0 status=none; done; \
 		IFS=- read -r program argument <<<$$table; \
 		SECONDS=0; \
 		bin/bench/$$program $(BENCH) $$argument || failed="$$failed $$table"; \
 		printf '%s took %d s\n\n' $$table $$SECONDS; \
 	done; \
 	[ -z "$$failed" ] || { echo "make: some benchmarks failed; repeat them with: make bench TABLES='$${failed# }'" >&2; exit 1; }
+
+budgets: ## fail if the size of the binary, or the memory or CPU of an idle cluster, exceeds its budget
+	$(MAKE) bench TABLES=cluster-idle BENCH='-rounds 5'
 
 bench-scale: ## measure one server with 3,000 simulated agents and 90,000 pods; 11 minutes
 	$(MAKE) bench TABLES=peers-scale BENCH='-rounds 1 $(BENCH)'

@@ -24,7 +24,7 @@ const (
 	burstLabel   = "burst"
 )
 
-// burst measures many pods at once on one node: until all run, what they take while they do nothing, and until all are
+// burst measures many pods at once on one node: until all run, the memory of their shims, and until all are
 // gone. Their process ends when it is asked to.
 func (b *bench) burst(ctx context.Context) error {
 	if err := b.running(ctx); err != nil {
@@ -36,7 +36,7 @@ func (b *bench) burst(ctx context.Context) error {
 			if run > 0 {
 				return nil
 			}
-			return b.idlePods(ctx, agent)
+			return b.shims(ctx, agent)
 		})
 		if err != nil {
 			return err
@@ -49,10 +49,7 @@ func (b *bench) burst(ctx context.Context) error {
 
 // runBurst starts the pods of a burst on a node, calls whileRunning, and deletes the pods.
 func runBurst(ctx context.Context, api *client.Client, prefix, node string, whileRunning func() error) (start, end time.Duration, err error) {
-	name := func(i int) string { return fmt.Sprintf("%s-%d", prefix, i) }
-	start, err = each(ctx, api, harness.PodsKind, func(ctx context.Context, i int) error {
-		return api.Create(ctx, harness.PodsKind, oneOfMany(name(i), node))
-	}, running)
+	start, err = startBurst(ctx, api, prefix, node)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -60,10 +57,19 @@ func runBurst(ctx context.Context, api *client.Client, prefix, node string, whil
 		return 0, 0, err
 	}
 	end, err = each(ctx, api, harness.PodsKind, func(ctx context.Context, i int) error {
-		return api.Delete(ctx, harness.PodsKind, namespace, name(i), metav1.DeleteOptions{})
+		return api.Delete(ctx, harness.PodsKind, namespace, burstName(prefix, i), metav1.DeleteOptions{})
 	}, deleted)
 	return start, end, err
 }
+
+// startBurst creates the pods of a burst on a node, and returns how long it took until all were running.
+func startBurst(ctx context.Context, api *client.Client, prefix, node string) (time.Duration, error) {
+	return each(ctx, api, harness.PodsKind, func(ctx context.Context, i int) error {
+		return api.Create(ctx, harness.PodsKind, oneOfMany(burstName(prefix, i), node))
+	}, running)
+}
+
+func burstName(prefix string, i int) string { return fmt.Sprintf("%s-%d", prefix, i) }
 
 // each does something for every object of the burst, and measures until a watch has shown all of them as they are to be.
 func each(ctx context.Context, api *client.Client, resource schema.GroupVersionResource,

@@ -19,7 +19,7 @@ const (
 	whoamiImage = "holt.local/whoami:1"
 )
 
-// up measures from holt up to all nodes Ready, and then the memory of the idle agents. The last cluster is kept.
+// up measures from holt up to all nodes Ready. The last cluster is kept.
 func (b *bench) up(ctx context.Context) error {
 	for range b.Rounds {
 		if err := b.down(); err != nil {
@@ -30,9 +30,6 @@ func (b *bench) up(ctx context.Context) error {
 			return err
 		}
 		b.table.AddTimes("holt up, to all nodes Ready", holt, time.Since(begun))
-		if err := b.idleAgents(ctx); err != nil {
-			return err
-		}
 	}
 	return nil
 }

@@ -118,7 +118,7 @@ func (b *bench) startNode(ctx context.Context, t turn) (api *client.Client, stop
 	}
 	// Kubernetes refuses the pod until its controllers have made the service account.
 	return api, cluster.Stop, harness.AwaitCommand(ctx, "a first pod", func(context.Context) error {
-		_, err := runPod(ctx, api, whoami("first"))
+		_, err := runPod(ctx, api, whoami("first"), running)
 		return err
 	})
 }
@@ -148,7 +148,7 @@ func (b *bench) idleNode(ctx context.Context, t turn, state string) error {
 
 func (b *bench) singlePods(ctx context.Context, t turn, api *client.Client) error {
 	for i := range turnPods {
-		took, err := runPod(ctx, api, whoami(fmt.Sprintf("pod-%d", i)))
+		took, err := runPod(ctx, api, whoami(fmt.Sprintf("pod-%d", i)), running)
 		if err != nil {
 			return err
 		}

@@ -36,7 +36,6 @@ var measures = []struct {
 	measure func(*bench, context.Context) error
 	asked   bool // measured only when it is asked for: it takes minutes
 }{
-	{"size", (*bench).size, false},
 	{"up", (*bench).up, false},
 	{"pod", (*bench).pod, false},
 	{"burst", (*bench).burst, false},
@@ -58,9 +57,11 @@ func run(ctx context.Context) (err error) {
 	if err := b.Parse(flag.CommandLine, os.Args[1:]); err != nil {
 		return err
 	}
-	other := map[string]func(context.Context) error{"volumes": b.volumes, "sized": b.sized, "push": b.push, "kubernetes": b.kubernetes}[flag.Arg(0)]
+	other := map[string]func(context.Context) error{
+		"idle": b.idle, "sleep": b.sleep, "volumes": b.volumes, "sized": b.sized, "push": b.push, "kubernetes": b.kubernetes,
+	}[flag.Arg(0)]
 	if flag.NArg() > 0 && (other == nil || flag.NArg() > 1 || *only != "") || *only != "" && !slices.Contains(names, *only) {
-		return fmt.Errorf("usage: cluster [-rounds N] [-quick] [-only %s | volumes | sized | push | kubernetes]", strings.Join(names, "|"))
+		return fmt.Errorf("usage: cluster [-rounds N] [-quick] [-only %s | idle | sleep | volumes | sized | push | kubernetes]", strings.Join(names, "|"))
 	}
 	if b.programs, err = harness.FindPrograms(); err != nil {
 		return err

@@ -23,7 +23,7 @@ func (b *bench) pod(ctx context.Context) error {
 		return err
 	}
 	for i := range podRuns + 2 {
-		took, err := runPod(ctx, b.cluster.API, whoami(fmt.Sprintf("pod-%d", i)))
+		took, err := runPod(ctx, b.cluster.API, whoami(fmt.Sprintf("pod-%d", i)), running)
 		if err != nil {
 			return err
 		}
@@ -36,7 +36,7 @@ func (b *bench) pod(ctx context.Context) error {
 	return err
 }
 
-func runPod(ctx context.Context, api *client.Client, pod *corev1.Pod) (time.Duration, error) {
+func runPod(ctx context.Context, api *client.Client, pod *corev1.Pod, hasStarted func(event) bool) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	watch, err := openWatch(ctx, api, harness.PodsKind, url.Values{"fieldSelector": {"metadata.name=" + pod.Name}})
@@ -48,7 +48,7 @@ func runPod(ctx context.Context, api *client.Client, pod *corev1.Pod) (time.Dura
 	if err := api.Create(ctx, harness.PodsKind, pod); err != nil {
 		return 0, err
 	}
-	if err := watch.await(ctx, running); err != nil {
+	if err := watch.await(ctx, hasStarted); err != nil {
 		return 0, fmt.Errorf("pod %s does not run: %w", pod.Name, err)
 	}
 	took := time.Since(begun)

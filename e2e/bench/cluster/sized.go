@@ -26,7 +26,7 @@ const (
 	// loadSeconds is the longest time of one load.
 	loadSeconds = "2"
 
-	startPostgres = `initdb --auth=trust --no-locale --data-checksums
+	startPostgres = `[ -e "$PGDATA" ] || initdb --auth=trust --no-locale --data-checksums
 echo 'host all all all trust' >/tmp/hba.conf
 exec postgres -c listen_addresses='*' -c hba_file=/tmp/hba.conf -c jit=off`
 )

@@ -76,7 +76,7 @@ func (b *bench) podsWithVolumes(ctx context.Context) error {
 				Ephemeral: &corev1.EphemeralVolumeSource{VolumeClaimTemplate: &corev1.PersistentVolumeClaimTemplate{Spec: claim("").Spec}},
 			})},
 		} {
-			took, err := runPod(ctx, b.cluster.API, one.pod)
+			took, err := runPod(ctx, b.cluster.API, one.pod, running)
 			if err := errors.Join(err, b.awaitNone(ctx, attachments)); err != nil {
 				return fmt.Errorf("%s: %w", one.row, err)
 			}

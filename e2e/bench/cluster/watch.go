@@ -40,6 +40,11 @@ func (s *status) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*plain)(s))
 }
 
+func ready(e event) bool {
+	containers := e.Object.Status.ContainerStatuses
+	return len(containers) > 0 && containers[0].Ready
+}
+
 func running(e event) bool { return e.Object.Status.Phase == string(corev1.PodRunning) }
 func bound(e event) bool   { return e.Object.Status.Phase == string(corev1.ClaimBound) }
 func deleted(e event) bool { return e.Type == "DELETED" }

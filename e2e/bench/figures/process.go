@@ -26,6 +26,12 @@ func Memory(pid int) (rss, pss int64, err error) {
 	return sizes["Rss:"], sizes["Pss:"], err
 }
 
+// AnonymousMemory is the resident memory of a process without the pages of files, which come and go with the page cache.
+func AnonymousMemory(pid int) (int64, error) {
+	sizes, err := rollup(pid)
+	return sizes["Anonymous:"], err
+}
+
 // MemoryTogether is the resident memory of processes that run one binary. The pages of files count once, with the
 // process that has most of them.
 func MemoryTogether(pids ...int) (int64, error) {
