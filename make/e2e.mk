@@ -55,6 +55,10 @@ e2e-agents: build images kubectl test-packages ## AGENTS=100 real agents: pods t
 e2e-alerts: build images kubectl test-packages ## no alert in FOR=30m of everyday work, and one each for a failing site and a killed node
 	HOLT_QUIET_FOR=$(FOR) $(E2E) -v -run '^TestAlertsOfARealCluster$$' ./e2e
 
+e2e-sleep: CYCLES = 1000
+e2e-sleep: build images kubectl test-packages ## CYCLES=1000 of sleeping and waking, raced against clients while the leader and agents are killed
+	HOLT_SLEEP_CYCLES=$(CYCLES) $(E2E) -v -run '^TestSleepLosesNoClient$$' ./e2e
+
 e2e-backup-consistency: BACKUPS = 100
 e2e-backup-consistency: build images kubectl restic test-packages postgresql ## BACKUPS=100 backups each of a busy PostgreSQL and SQLite, all restored and checked
 	$(call install,sqlite3)

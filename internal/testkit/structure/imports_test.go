@@ -24,6 +24,7 @@ var agentSiblings = map[string][]string{
 	"agent/devices":   {"agent/plugins", "agent/pods"},               // who has registered, and what a container gets
 	"agent/dns":       {"agent/servicefeed"},                         // as announcer
 	"agent/proxy":     {"agent/servicefeed"},                         // as announcer
+	"agent/waker":     {"agent/servicefeed"},                         // as announcer
 	"agent/sites":     {"agent/servicefeed", "agent/shim"},           // as announcer; the package cgroup limits its process
 	"agent/eviction":  {"agent/pods"},                                // what pods request, and how it is told why one ends
 	"agent/pods":      {"agent/shim", "agent/image", "agent/volume"}, // what to run, what is in the image, where it is mounted
