@@ -261,6 +261,25 @@ func TestChangesWakeAnApp(t *testing.T) {
 	})
 }
 
+func TestABadUpdateOfASleepingStatefulSetLeavesTheOldVersionServing(t *testing.T) {
+	for _, policy := range []appsv1.PodManagementPolicyType{appsv1.OrderedReadyPodManagement, appsv1.ParallelPodManagement} {
+		set := newStatefulSet()
+		set.Spec.Replicas = new(int32(3))
+		set.Spec.PodManagementPolicy = policy
+		inWorld(t, set, func(w *world) {
+			w.reach(appsleep.Asleep)
+			w.kubelet.Sick = map[string]bool{"bad": true}
+			w.setImage("bad")
+			w.settle()
+			w.wantPods("bad v1 v1")
+			w.Remove(ct.Get[*corev1.Pod](w.Cluster, "web-2")) // as in Kubernetes, a fix does not replace a pod that is not ready
+			w.setImage("v2")
+			w.settle()
+			w.wantPods("v2 v2 v2")
+		})
+	}
+}
+
 func TestRecreateDoesNotStartTheOldVersion(t *testing.T) {
 	d := newDeployment()
 	d.Spec.Strategy.Type = appsv1.RecreateDeploymentStrategyType

@@ -67,6 +67,9 @@ func (s *set) versionOf(n int) version {
 	if strategy.Type == appsv1.RollingUpdateStatefulSetStrategyType && n < firstOrdinal(s.sts)+before {
 		return s.current
 	}
+	if s.wakesWithOldVersion(n) {
+		return s.current
+	}
 	return s.update
 }
 

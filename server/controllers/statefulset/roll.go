@@ -34,6 +34,7 @@ func (s *set) roll() {
 	}
 	for _, pod := range old {
 		switch {
+		case s.wakesWithOldVersion(ordinal(pod)): // it is unavailable only because it is starting, or its turn has not come
 		case !s.ordered() && !s.available(pod):
 			s.delete(pod)
 		case budget > 0:

@@ -1,6 +1,14 @@
 package statefulset
 
-import "k8s.io/apimachinery/pkg/api/equality"
+import (
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+
+	"github.com/holt-project/holt/internal/contract/appsleep"
+)
 
 // sleep deletes all pods of a sleeping StatefulSet at once. It leaves the owners of the claims alone, so the retention policy
 // does not take this for a scale-down. The status keeps its observedGeneration, because a newer generation is what wakes the set.
@@ -15,4 +23,20 @@ func (s *set) sleep() {
 	if !equality.Semantic.DeepEqual(s.sts.Status, next.Status) {
 		s.plan.UpdateStatus(resource, next)
 	}
+}
+
+// wakesWithOldVersion reports whether a pod of a set that has just woken gets the version from before the sleep. An update that has
+// woken the set then begins with the highest ordinal, as it would have while the set was awake, so a bad one leaves the others serving.
+func (s *set) wakesWithOldVersion(n int) bool {
+	wokenAt := appsleep.StatusOf(s.sts).WokenAt
+	isRolling := s.sts.Spec.UpdateStrategy.Type == appsv1.RollingUpdateStatefulSetStrategyType
+	if !isRolling || s.now.Sub(wokenAt) > appsleep.MaxWait {
+		return false
+	}
+	isHighest := n == firstOrdinal(s.sts)+int(*s.sts.Spec.Replicas)-1
+	// If the update has replaced the next pod successfully, it is this pod's turn.
+	isItsTurn := slices.ContainsFunc(s.pods, func(pod *corev1.Pod) bool {
+		return ordinal(pod) == n+1 && !terminating(pod) && s.available(pod) && hasRevision(pod, s.update.name)
+	})
+	return !isHighest && !isItsTurn
 }
