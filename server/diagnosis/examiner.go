@@ -67,6 +67,8 @@ type Examiner struct {
 	// Live is for a caller that examines an object at each of its changes. It skips the Events of pods that have only just
 	// been created or deleted, because reading Events is the most expensive part.
 	Live bool
+	// HasNoLeader is set if this server cannot reach a leader.
+	HasNoLeader bool
 
 	// These caches are filled on first use.
 	events       map[string]map[types.UID][]*corev1.Event       // by namespace

@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/serviceproxy"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/objects/sleeping"
 	"github.com/holt-project/holt/server/scheduler"
@@ -47,6 +48,10 @@ func (v visit) sleep(workload fsm.Value, replicas *int32) (isAsleep bool) {
 
 // wayToWake warns about a sleeping app whose Services have been deleted or changed since it fell asleep.
 func (v visit) wayToWake(workload fsm.Value) {
+	if v.HasNoLeader {
+		v.failToWake()
+		return
+	}
 	services := sleeping.Selecting(v.View, workload.GetNamespace(), apps.Template(workload).Labels)
 	if slices.ContainsFunc(services, serviceproxy.HasClusterIP) {
 		v.note("it starts its pods for the next connection to one of its Services, or request to one of its sites")
@@ -56,6 +61,11 @@ func (v visit) wayToWake(workload fsm.Value) {
 		"add such a Service, or remove the annotation "+appsleep.Annotation, "")
 }
 
+func (v visit) failToWake() {
+	v.addFinding(whyapi.Finding{Severity: whyapi.Error, Harm: whyapi.Down, Cause: "a sleeping app cannot wake while the cluster has no leader",
+		Next: "start or reconnect the servers that are down", Command: "holt status"})
+}
+
 // sleepingBackends examines the apps of a Service whose clients wait for a wake, and reports whether the Service is such a one.
 func (v visit) sleepingBackends(s *corev1.Service) (isAsleep bool) {
 	for _, app := range sleeping.Behind(v.View, s) {
@@ -63,10 +73,13 @@ func (v visit) sleepingBackends(s *corev1.Service) (isAsleep bool) {
 			continue
 		}
 		isAsleep = true
-		if serviceproxy.HasClusterIP(s) {
-			v.note("its app is asleep, and wakes for the next client")
-		} else {
+		switch {
+		case !serviceproxy.HasClusterIP(s):
 			v.note("its app is asleep, and a headless Service cannot wake it")
+		case v.HasNoLeader:
+			v.failToWake()
+		default:
+			v.note("its app is asleep, and wakes for the next client")
 		}
 	}
 	return isAsleep

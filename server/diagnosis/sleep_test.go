@@ -36,6 +36,18 @@ func withSleeper(t *testing.T, status appsleep.Status) *ct.Cluster {
 	return c
 }
 
+func TestNothingWakesWithoutALeader(t *testing.T) {
+	c := withSleeper(t, appsleep.Status{Phase: appsleep.Asleep, Since: time.Now()})
+	for _, resource := range []string{sleeping.Deployments, "services"} {
+		x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now(), HasNoLeader: true}
+		o, _ := x.View.Get(fsm.Key{Resource: resource, Namespace: "default", Name: "mine"})
+		d := x.Examine(t.Context(), o)
+		if d.Level != whyapi.Down || len(d.Findings) != 1 || !strings.Contains(d.Findings[0].Cause, "cannot wake") {
+			t.Errorf("%s: %+v", resource, d)
+		}
+	}
+}
+
 func TestAsleepIsHealthy(t *testing.T) {
 	now := time.Now().Truncate(time.Second)
 	c := withSleeper(t, appsleep.Status{Phase: appsleep.Asleep, Since: now.Add(-20 * time.Minute),

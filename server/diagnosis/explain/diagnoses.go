@@ -84,7 +84,7 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 	}
 	connecting, stop := context.WithTimeout(ctx, connectTimeout)
 	defer stop()
-	examiner := diagnosis.Examiner{Config: h.cfg, View: v, Now: time.Now(), May: may}
+	examiner := diagnosis.Examiner{Config: h.cfg, View: v, Now: time.Now(), May: may, HasNoLeader: stale != nil}
 	// A connection to a pod that times out does not fail the request. The diagnosis lists that port as unchecked.
 	d := examiner.Examine(connecting, o)
 	if stale != nil {

@@ -23,4 +23,9 @@ func TestSleepingAppsAndTheirSitesAreHealthy(t *testing.T) {
 	if screen := clusterstatus.Text(&Build(t.Context(), in).Report, false); !strings.Contains(screen, "3/3 healthy; 2 asleep") {
 		t.Error(screen)
 	}
+	in.Leader = ""
+	screen := clusterstatus.Text(&Build(t.Context(), in).Report, false)
+	if !strings.Contains(screen, "1/3 healthy; 2 asleep") || !strings.Contains(screen, "cannot wake until") {
+		t.Error(screen)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -29,13 +30,19 @@ func checkWorkloads(r *Result, in Input) {
 		for o := range in.objects(resource) {
 			job, isJob := o.Value.(*batchv1.Job)
 			isComplete := isJob && job.Status.CompletionTime != nil
-			if apps.Is(o) && !isComplete {
-				r.Workloads.Add(r.examine(in, o))
-			}
 			// An app keeps its sleep status for a while after it is scaled to zero or deleted.
-			if appsleep.IsAsleep(o.Value) && apps.StatusOf(in.View, o, in.Now).Health == apps.Asleep {
+			isAsleep := appsleep.IsAsleep(o.Value) && apps.StatusOf(in.View, o, in.Now).Health == apps.Asleep
+			if isAsleep {
 				r.Asleep++
 			}
+			if apps.Is(o) && !isComplete {
+				isHealthy := r.examine(in, o)
+				cannotWake := isAsleep && in.Leader == ""
+				r.Workloads.Add(isHealthy && !cannotWake)
+			}
 		}
+	}
+	if r.Asleep > 0 && in.Leader == "" {
+		r.add(whyapi.Error, "", "sleeping apps", "cannot wake until the cluster has a leader again", "").Level = whyapi.Down
 	}
 }
