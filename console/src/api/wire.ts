@@ -146,7 +146,7 @@ export interface Diagnosis {
   object: string;
   namespace?: string;
   state: string;
-  level?: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "idle";
+  level?: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "idle";
   changes?: Array<RecentChange>;
   findings?: Array<Finding>;
   notes?: Array<string>;
@@ -271,7 +271,7 @@ export interface ReportedProblem {
   reason: string;
   command: string;
   id?: string;
-  level?: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "idle";
+  level?: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "idle";
   next?: string;
   since?: string;
   causedBy?: string;
@@ -299,6 +299,7 @@ export interface Report {
   certificates: Count;
   volumes?: Volumes;
   trash?: Trash;
+  asleep?: number;
   extensions: Count;
   requested: Record<string, number>;
   nextExpiry?: string;
@@ -466,8 +467,8 @@ export interface Amount {
 
 /** summary.App */
 export interface App {
-  health: "healthy" | "progressing" | "degraded" | "down" | "idle";
-  level: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "idle";
+  health: "healthy" | "progressing" | "degraded" | "down" | "asleep" | "idle";
+  level: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "idle";
   ready: number;
   desired: number;
   images: Array<string>;
@@ -491,7 +492,7 @@ export interface Cluster {
 /** summary.Machine */
 export interface Machine {
   state: "ready" | "lost" | "notReady";
-  level: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "idle";
+  level: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "idle";
   since?: string;
   stranded?: number;
   evictAt?: string;
@@ -525,7 +526,7 @@ export interface Problem {
   cause: string;
   next?: string;
   command?: string;
-  level: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "idle";
+  level: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "idle";
   symptom?: string;
   advisory?: boolean;
   changes?: Array<RecentChange>;
@@ -540,6 +541,7 @@ export interface Route {
   service?: string;
   app?: string;
   endpoints: number;
+  asleep?: boolean;
 }
 
 /** summary.Site */
