@@ -62,8 +62,8 @@ func hostsAndPorts(u object) (all []string) {
 	return all
 }
 
-// warnOfMovedPorts points out the Services of a Compose project that switch to another port of their pods. Services are applied
-// first, while the old pods still listen on the old port.
+// warnOfMovedPorts points out the Services of a Compose project that get another kind of address, or switch to another port of
+// their pods. Services are applied first, while the old pods still listen on the old port.
 func (r *run) warnOfMovedPorts() {
 	if r.project.compose == nil {
 		return
@@ -72,6 +72,9 @@ func (r *run) warnOfMovedPorts() {
 		live := r.live[keyOf(u)]
 		if live == nil || !is(u, serviceKind) {
 			continue
+		}
+		if isHeadless(live) != isHeadless(u) {
+			r.say("Warning: %s gains or loses its fixed address, so its name does not resolve for a moment, and some requests may fail.", apply.Name(u))
 		}
 		before := targetPorts(live)
 		after := targetPorts(u)

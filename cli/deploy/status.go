@@ -222,6 +222,10 @@ func (d Deployed) Logs(ctx context.Context, services []string) (LogSource, error
 		source.Workload = apply.Name(workloads[0])
 		return source, nil
 	}
+	isAwake := func(u object) bool { return !isAsleep(u) }
+	if len(workloads) > 0 && !slices.ContainsFunc(workloads, isAwake) {
+		return source, errors.New("all these services are asleep: name one of them to read the logs of its last pods")
+	}
 	for _, label := range []string{compose.ServiceLabel, "app"} {
 		var values []string
 		for _, u := range workloads {

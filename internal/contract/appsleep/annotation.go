@@ -25,7 +25,7 @@ func IsRequested(annotations map[string]string) bool {
 func ParseAfter(text string) (time.Duration, error) {
 	after, err := time.ParseDuration(text)
 	if err != nil || after < MinAfter {
-		return 0, fmt.Errorf("%.40q is not a duration of at least %s; write one such as 90s, 10m or 24h", text, MinAfter)
+		return 0, fmt.Errorf("%.40q is not a duration of at least %s; write one with the units s, m or h, such as 10m", text, MinAfter)
 	}
 	return after, nil
 }
