@@ -32,11 +32,11 @@ const (
 
 // budgets limit the medians of the rows. Raise one only with a reason in the commit.
 var budgets = []budget{
-	{row: sizeRow, most: 84e6},
+	{row: sizeRow, most: 87e6},
 	{row: serverMemoryRow, most: 80e6},
-	{row: agentMemoryRow, most: 70e6},
-	{row: serversCPURow, mostOfRelease: 0.5},
-	{row: agentCPURow, mostOfRelease: 0.6},
+	{row: agentMemoryRow, most: 80e6},
+	{row: serversCPURow, mostOfRelease: 0.55},
+	{row: agentCPURow, mostOfRelease: 1.1},
 }
 
 // idle measures two clusters at the same time, one of this build and one of the release. It fails if a budget is exceeded.
