@@ -169,7 +169,7 @@ func (p *Proxy) Activity(names []types.NamespacedName) []appsleep.Activity {
 			// In this order, a connection that ends in between counts twice instead of not at all.
 			open := s.stats.active.Load()
 			idle := uptime() - time.Duration(s.stats.lastUsed.Load())
-			all[i] = appsleep.Activity{Open: open, Idle: idle, Mark: s.sleep.mark}
+			all[i] = appsleep.Activity{Open: open, Idle: idle, Refused: s.stats.refused.Load(), Mark: s.sleep.mark}
 		}
 	}
 	return all

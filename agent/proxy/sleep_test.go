@@ -123,6 +123,20 @@ func TestWaitersAreRejectedWhenNoAppWillStart(t *testing.T) {
 	}
 }
 
+func TestActivitySaysWhetherTheLastClientWasRefused(t *testing.T) {
+	h, outside := oneHost(t, func(c *proxy.Config) { c.SetMaxWait(50 * time.Millisecond) })
+	pod := h.pod(t, "pod")
+	h.mark(appsleep.MarkAwake, ready(pod))
+	wantReset(t, outside, nodePortAddr)
+	if !h.activity().Refused {
+		t.Error("the refusal is not reported")
+	}
+	pod.serveEcho(t)
+	c := mustDial(t, outside, nodePortAddr)
+	defer c.Close()
+	testkit.Await(t, "a served client ends the report", func() bool { return !h.activity().Refused })
+}
+
 func TestTheWaitIsBounded(t *testing.T) {
 	const limit = 100 * time.Millisecond
 	h, outside := oneHost(t, func(c *proxy.Config) { c.SetMaxWait(limit) })

@@ -188,6 +188,7 @@ func (l *loop) dialNext(c *conn) {
 	}
 	l.noteRejection(&a.picker, a.backend.addr.IsValid())
 	if a.backend.addr.IsValid() {
+		c.stats.refused.Store(true)
 		l.table.holds.noteListening(a.picker.route, nil)
 	}
 	if a.synAck != nil {
@@ -298,6 +299,9 @@ func (l *loop) establish(c *conn) {
 func (l *loop) beginRelay(c *conn) {
 	c.state = relaying
 	c.endAttempt()
+	if c.stats.refused.Load() { // a store for every connection would make the loops contend
+		c.stats.refused.Store(false)
+	}
 	c.deadline = l.now + keepAliveAfter
 	l.relay(c)
 	if c.state == closed {

@@ -34,6 +34,7 @@ type activity struct {
 	open, waiting atomic.Int64
 	// lastUsed and lastWake are durations since processStart. They are kept only while the Service has a mark.
 	lastUsed, lastWake atomic.Int64
+	refused            atomic.Bool                // the last attempt found no pod that accepted its connection
 	sleep              atomic.Pointer[sleepState] // nil without a mark
 }
 
@@ -126,7 +127,7 @@ func (p *Proxy) Activity(services []types.NamespacedName) []*appsleep.Activity {
 		switch {
 		case state != nil:
 			idle := time.Since(processStart) - time.Duration(a.lastUsed.Load())
-			all[i] = &appsleep.Activity{Open: open, Idle: idle, Mark: state.mark}
+			all[i] = &appsleep.Activity{Open: open, Idle: idle, Refused: a.refused.Load(), Mark: state.mark}
 		case open > 0 || hasEndpoints[service]: // the mark has not arrived yet, so the pods must keep running
 			all[i] = &appsleep.Activity{Open: open}
 		}
@@ -146,6 +147,9 @@ func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr
 			s.wake(b, client)
 		} else {
 			repeatable, err := try()
+			if state != nil {
+				b.activity.refused.Store(errors.Is(err, syscall.ECONNREFUSED))
+			}
 			switch {
 			case !repeatable:
 				return err

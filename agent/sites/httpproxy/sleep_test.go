@@ -59,10 +59,12 @@ func TestARequestWakesTheAppAndIsServed(t *testing.T) {
 		silent := s.proxy.endpoints.services.get(web[0].Endpoints).endpoints[0]
 		eventually(t, "the pod has refused several dials", func() bool { return silent.attempts.Load() > 6 })
 		equal(t, "the requests that have kept their places", s.waiters(), 2)
+		equal(t, "refused before the pod listens", s.activity().Refused, true)
 		s.pods("web", echo("new"))
 		equal(t, "the short body", shortReply().want(200, "Pod: new").body, "early")
 		equal(t, "the long body comes back", longReply().want(200, "Pod: new").body == long, true)
 		equal(t, "waiters", s.waiters(), 0)
+		equal(t, "refused afterwards", s.activity().Refused, false)
 	})
 }
 

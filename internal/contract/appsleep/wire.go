@@ -17,13 +17,19 @@ type Activity struct {
 	Open int64 `json:"open,omitempty"`
 	// Idle is the time since the last of them ended, or since the proxy began to pay attention.
 	Idle time.Duration `json:"idle"`
+	// Refused is set if the last of them failed because the pods did not accept its connection.
+	Refused bool `json:"refused,omitempty"`
 	// Mark was in effect before Open was read. So if it is asleep and nothing is open, no client can still reach a pod.
 	Mark Mark `json:"mark,omitempty"`
 }
 
 // Merge combines the activity in two proxies. The result has a mark only if both have the same one.
 func (a Activity) Merge(other Activity) Activity {
-	merged := Activity{Open: a.Open + other.Open, Idle: min(a.Idle, other.Idle)}
+	merged := Activity{Open: a.Open + other.Open, Idle: a.Idle, Refused: a.Refused}
+	if other.Idle < a.Idle {
+		merged.Idle = other.Idle
+		merged.Refused = other.Refused
+	}
 	if a.Mark == other.Mark {
 		merged.Mark = a.Mark
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -131,9 +132,10 @@ func (s *step) whileHolding() {
 	case !appsleep.IsRequested(s.app.Value.GetAnnotations()):
 		s.wake("the removal of the annotation " + appsleep.Annotation)
 	case err != nil:
-		s.wake("a change that keeps it from sleeping")
+		cause, _, _ := strings.Cut(err.Error(), "; ")
+		s.wake("an obstacle to its sleep (" + cause + ")")
 	case s.app.HasChanged:
-		s.wake("a change of its spec")
+		s.wake("a change to the workload")
 	case isRejectionLifted(s.view, s.app):
 		s.wake("another try of its rejected version")
 	case s.app.Status.Phase == appsleep.FallingAsleep:

@@ -92,6 +92,9 @@ func (s *step) stayAwake(use usage, after time.Duration) {
 	case use.busyService != "":
 		s.postpone(after, after)
 		s.enter(appsleep.Awake, "a connection to service/"+use.busyService+" was open")
+	case use.refusingService != "":
+		s.postpone(after, after)
+		s.enter(appsleep.Awake, "its pods refused the last client of service/"+use.refusingService)
 	default:
 		s.postpone(after-use.idle, after)
 		s.enter(appsleep.Awake, "")
@@ -146,12 +149,14 @@ func hasRolledOut(workload fsm.Value) bool {
 type usage struct {
 	idle                    time.Duration
 	busyService, silentNode string
+	// refusingService has failed its last client. Its app stays awake, because only running pods can show what is wrong.
+	refusingService string
 	// isHeld is set if all nodes have applied the marks that the Services have now.
 	isHeld bool
 }
 
 func (u usage) isIdleFor(after time.Duration) bool {
-	return u.silentNode == "" && u.busyService == "" && u.idle >= after
+	return u.silentNode == "" && u.busyService == "" && u.refusingService == "" && u.idle >= after
 }
 
 // use returns the nodes' answers about the app, once. Without an answer it asks, and schedules another plan.
@@ -175,6 +180,9 @@ func (s *step) use() (usage, bool) {
 		}
 		if !serviceproxy.HasClusterIP(service) {
 			continue // a Gateway's route may lead to a headless Service, but the nodes report only its open requests
+		}
+		if activity.Refused {
+			use.refusingService = service.Name
 		}
 		use.idle = min(use.idle, activity.Idle)
 		use.isHeld = use.isHeld && activity.Mark.IsAsleep() && activity.Mark == sleeping.MarkOf(s.view, service)

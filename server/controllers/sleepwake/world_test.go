@@ -54,6 +54,7 @@ type world struct {
 
 // proxy is what a node knows about the Service web.
 type proxy struct {
+	refused  bool
 	mark     appsleep.Mark
 	open     int64
 	lastUsed time.Time
@@ -138,7 +139,7 @@ func (w *world) ask(_ context.Context, node *corev1.Node, services []types.Names
 	for _, service := range services {
 		activity := appsleep.Activity{Open: p.openToHeadless}
 		if service.Name == "web" {
-			activity = appsleep.Activity{Open: p.open, Idle: time.Since(p.lastUsed), Mark: p.mark}
+			activity = appsleep.Activity{Open: p.open, Idle: time.Since(p.lastUsed), Mark: p.mark, Refused: p.refused}
 		}
 		all = append(all, activity)
 	}
