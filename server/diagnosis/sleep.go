@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/serviceproxy"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/objects/quota"
 	"github.com/holt-project/holt/server/objects/sleeping"
 	"github.com/holt-project/holt/server/scheduler"
 )
@@ -54,7 +56,7 @@ func (v visit) wayToWake(workload fsm.Value) {
 	}
 	services := sleeping.Selecting(v.View, workload.GetNamespace(), apps.Template(workload).Labels)
 	if slices.ContainsFunc(services, serviceproxy.HasClusterIP) {
-		v.note("it starts its pods for the next connection to one of its Services, or request to one of its sites")
+		v.note("it wakes when the next client connects")
 		return
 	}
 	v.warn("no Service with a cluster IP selects its pods, so no client can wake it",
@@ -80,6 +82,7 @@ func (v visit) sleepingBackends(s *corev1.Service) (isAsleep bool) {
 			v.failToWake()
 		default:
 			v.note("its app is asleep, and wakes for the next client")
+			v.unchecked("whether the app's pods will answer on the targetPort")
 		}
 	}
 	return isAsleep
@@ -99,6 +102,9 @@ func (v visit) ownerIsAsleep(s *appsv1.ReplicaSet) bool {
 func (v visit) roomToWake(app *fsm.Object) {
 	template := apps.Template(app.Value)
 	isStopping := len(apps.Pods(v.View, app)) > 0 // these pods still hold their room
+	if !isStopping && !v.hasProblem() {
+		v.quotaToWake(firstPod(app))
+	}
 	mayPreempt := template.Spec.PriorityClassName != ""
 	if isStopping || mayPreempt || template.Spec.NodeName != "" || len(template.Spec.ResourceClaims) > 0 || v.hasProblem() {
 		return
@@ -109,6 +115,24 @@ func (v visit) roomToWake(app *fsm.Object) {
 	if obstacle := v.placer.Obstacle(firstPod(app)); obstacle != "" {
 		v.warn("no node could run its pod, so it would not wake: "+obstacle,
 			"make room on a node, uncordon or start the node that has its volume, or add a node", "kubectl get nodes")
+	}
+}
+
+// quotaToWake warns about the quotas that have no room for a sleeping app's first pod.
+func (v visit) quotaToWake(pod *corev1.Pod) {
+	for o := range v.View.List("resourcequotas", pod.Namespace) {
+		q := o.Value.(*corev1.ResourceQuota)
+		charge := quota.Charge(v.View, &q.Spec, "pods", pod, v.Now)
+		for _, name := range slices.Sorted(maps.Keys(charge)) {
+			hard := q.Spec.Hard[name]
+			needed := charge[name]
+			used := q.Status.Used[name]
+			needed.Add(used)
+			if needed.Cmp(used) > 0 && needed.Cmp(hard) > 0 && v.mayQuietly("get", o.Key) {
+				at := v.at(o.Resource, o.Namespace, o.Name)
+				at.risk(fmt.Sprintf("has no room for another pod (%s of %s %s)", &used, &hard, name), "raise the quota, or request less", at.kubectl("describe"))
+			}
+		}
 	}
 }
 

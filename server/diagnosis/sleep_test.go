@@ -7,6 +7,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
@@ -88,6 +89,13 @@ func TestWhatWouldKeepAnAppFromWaking(t *testing.T) {
 		change(c)
 		findingWith(t, c, nil, sleeping.Deployments, text)
 	}
+}
+
+func TestAFullQuotaWouldKeepAnAppFromWaking(t *testing.T) {
+	c := withSleeper(t, appsleep.Status{Phase: appsleep.Asleep, Since: time.Now()})
+	hard := corev1.ResourceList{corev1.ResourcePods: resource.MustParse("0")}
+	c.Create(&corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Name: "small"}, Spec: corev1.ResourceQuotaSpec{Hard: hard}})
+	findingWith(t, c, nil, sleeping.Deployments, "has no room for another pod (0 of 0 pods), so the app could not wake")
 }
 
 func TestWhyAnAppCannotSleep(t *testing.T) {
