@@ -26,7 +26,7 @@ import (
 const sleepCyclesEnv = "HOLT_SLEEP_CYCLES"
 
 // TestSleepLosesNoClient sends each request at about the moment at which its app falls asleep, while the leader and the agents are
-// killed in turn. Only a request that has entered through a killed agent may fail.
+// killed in turn. Only a request through a killed agent may fail.
 func TestSleepLosesNoClient(t *testing.T) {
 	sideBySide(t, medium)
 	cycles := 24
@@ -71,9 +71,13 @@ type sleepRace struct {
 	t       *testing.T
 	cluster *harness.Cluster
 	// outages counts the beginnings and the ends of each agent's outages, so it is odd during one.
-	outages                   [2]atomic.Int64
+	outages [2]atomic.Int64
+	// killing counts in the same way, and is odd while any agent is being killed.
+	killing                   atomic.Int64
 	cycles, requests, excused atomic.Int64
 }
+
+const sitePort = "80"
 
 type racedApp struct {
 	host string
@@ -95,7 +99,7 @@ func (r *sleepRace) createApp(number int) racedApp {
 		Pod: corev1.PodSpec{Containers: []corev1.Container{container}}}
 	nodePort, err := r.cluster.CreateSleeper(within(r.t, bound), app)
 	testkit.Must(r.t, err)
-	return racedApp{host: app.Host(), ports: [2]string{fmt.Sprint(nodePort), "80"}}
+	return racedApp{host: app.Host(), ports: [2]string{fmt.Sprint(nodePort), sitePort}}
 }
 
 func (a racedApp) ask(ctx context.Context, agent localcluster.Host, port string) (harness.Answer, error) {
@@ -121,12 +125,16 @@ func (r *sleepRace) runClient(ctx context.Context, app racedApp, random *rand.Ra
 		agent := r.cluster.Agents()[number]
 		port := app.ports[random.IntN(len(app.ports))]
 		outagesBefore := r.outages[number].Load()
+		killsBefore := r.killing.Load()
 		began := time.Now()
 		answer, err := app.ask(r.t.Context(), agent, port)
 		agentWasDown := outagesBefore%2 == 1 || r.outages[number].Load() != outagesBefore
+		// A connection to a node port also passes through the agent of the pod's node, for as long as that agent runs.
+		anAgentDied := killsBefore%2 == 1 || r.killing.Load() != killsBefore
+		mayHaveBeenCut := anAgentDied && port != sitePort
 		r.requests.Add(1)
 		switch {
-		case err != nil && agentWasDown:
+		case err != nil && (agentWasDown || mayHaveBeenCut):
 			r.excused.Add(1)
 		case err != nil:
 			r.t.Errorf("the request at %s to port %s of %s failed after %s: %v", began.Format(time.StampMilli), port, agent.Name, time.Since(began), err)
@@ -167,7 +175,10 @@ func (r *sleepRace) killAgent(number int, app racedApp) {
 	agent := r.cluster.Agents()[number]
 	r.outages[number].Add(1)
 	defer r.outages[number].Add(1)
+	r.t.Logf("killing %s at %s", agent.Name, time.Now().Format(time.StampMilli))
+	r.killing.Add(1)
 	testkit.Must(r.t, r.cluster.Local.KillProcess(ctx, agent.Name))
+	r.killing.Add(1)
 	testkit.Must(r.t, r.cluster.Local.Start(ctx, agent.Name))
 	r.awaitRoutes(app)
 }
