@@ -153,6 +153,8 @@ func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr
 			switch {
 			case !repeatable:
 				return err
+			case b.activity.maySleep() && errors.Is(err, context.Canceled) && ctx.Err() == nil:
+				continue // the app has begun to fall asleep, and the removal of its endpoints has interrupted the dial
 			case state == nil && b.activity.maySleep() && errors.Is(err, errNoEndpoints):
 				continue // the Service has got its mark and lost its endpoints since the state was read
 			case state == nil:

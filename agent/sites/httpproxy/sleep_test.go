@@ -139,6 +139,25 @@ func TestHowAWaitEnds(t *testing.T) {
 	}
 }
 
+func TestARequestThatIsDialingWhenItsAppFallsAsleepWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var wakes atomic.Int32
+		s := newPipeSite(t, &wakes)
+		s.proxy.config.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		s.endpoints("web", netip.MustParseAddrPort("127.0.0.1:1"))
+		s.proxy.SetMark(webService, appsleep.MarkAwake)
+		_, answer := s.getThroughPipe()
+		synctest.Wait()
+		s.proxy.SetMark(webService, asleep)
+		s.endpoints("web")
+		answer().want(503, "Retry-After: 5")
+		equal(t, "it has asked for a wake", wakes.Load() > 0, true)
+	})
+}
+
 func TestTheWaitersAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var wakes atomic.Int32
