@@ -179,7 +179,8 @@ func (r *sleepRace) killAgent(number int, app racedApp) {
 	r.killing.Add(1)
 	testkit.Must(r.t, r.cluster.Local.KillProcess(ctx, agent.Name))
 	r.killing.Add(1)
-	testkit.Must(r.t, r.cluster.Local.Start(ctx, agent.Name))
+	// A child that the agent had just forked counts as the agent until it has executed its program.
+	testkit.Must(r.t, harness.Await(ctx, agent.Name+" starts", func(ctx context.Context) error { return r.cluster.Local.Start(ctx, agent.Name) }))
 	r.awaitRoutes(app)
 }
 
