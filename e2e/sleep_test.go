@@ -87,15 +87,18 @@ type racedApp struct {
 
 // createApp varies what decides about a wake: the kind of workload, a readiness probe, and whether old pods linger.
 func (r *sleepRace) createApp(number int) racedApp {
+	hasProbe := number&1 != 0
+	lingers := number&2 != 0
+	isStateful := number&4 != 0
 	container := corev1.Container{Name: "whoami", Image: "holt.local/whoami:1", Args: []string{"-drain", "0s"}}
-	if number&1 != 0 {
+	if hasProbe {
 		container.ReadinessProbe = &corev1.Probe{}
 		container.ReadinessProbe.HTTPGet = &corev1.HTTPGetAction{Path: "/healthz", Port: intstr.FromInt32(8080)}
 	}
-	if number&2 != 0 {
+	if lingers {
 		container.Args = []string{"-drain", "300ms"}
 	}
-	app := harness.Sleeper{Namespace: "default", Name: fmt.Sprint("app-", number), Port: 8080, IsStateful: number&4 != 0, HasSite: true,
+	app := harness.Sleeper{Namespace: "default", Name: fmt.Sprint("app-", number), Port: 8080, IsStateful: isStateful, HasSite: true,
 		Pod: corev1.PodSpec{Containers: []corev1.Container{container}}}
 	nodePort, err := r.cluster.CreateSleeper(within(r.t, bound), app)
 	testkit.Must(r.t, err)
@@ -162,7 +165,8 @@ func (r *sleepRace) killLeader() {
 	leader, err := r.cluster.Leader(ctx)
 	testkit.Must(r.t, err)
 	testkit.Must(r.t, r.cluster.Local.KillProcess(ctx, leader))
-	time.Sleep(time.Second)
+	_, err = r.cluster.Leader(ctx) // another server must take over before this one returns
+	testkit.Must(r.t, err)
 	testkit.Must(r.t, r.cluster.Local.Start(ctx, leader))
 	testkit.Must(r.t, harness.Await(ctx, leader+" has caught up", func(ctx context.Context) error {
 		_, err := harness.List[corev1.NodeList](ctx, r.cluster.At(leader), corev1.SchemeGroupVersion.WithResource("nodes"), "", "")
@@ -179,8 +183,7 @@ func (r *sleepRace) killAgent(number int, app racedApp) {
 	r.killing.Add(1)
 	testkit.Must(r.t, r.cluster.Local.KillProcess(ctx, agent.Name))
 	r.killing.Add(1)
-	// A child that the agent had just forked counts as the agent until it has executed its program.
-	testkit.Must(r.t, harness.Await(ctx, agent.Name+" starts", func(ctx context.Context) error { return r.cluster.Local.Start(ctx, agent.Name) }))
+	testkit.Must(r.t, r.cluster.Local.Start(ctx, agent.Name))
 	r.awaitRoutes(app)
 }
 

@@ -215,7 +215,20 @@ func (h *host) signalMain(ctx context.Context, signal unix.Signal) error {
 	if err := unix.PidfdSendSignal(fd, signal, nil, 0); err != nil {
 		return fmt.Errorf("sending %s to process %d of %s: %w", unix.SignalName(signal), pid, h.Name, err)
 	}
-	return waitPidfd(ctx, fd)
+	if err := waitPidfd(ctx, fd); err != nil {
+		return err
+	}
+	return h.awaitForkedChild(ctx)
+}
+
+// awaitForkedChild waits for a child that the holt process forked just before it exited. Until that child has executed its own
+// program, it has holt's command line, so the host would seem to be running.
+func (h *host) awaitForkedChild(ctx context.Context) error {
+	child, err := h.mainPID()
+	if err != nil || child == 0 {
+		return err
+	}
+	return poll(ctx, func() (bool, error) { return !runsCommand(child, h.Command), nil })
 }
 
 // waitPidfd waits until a process has exited. It checks ctx several times a second.
