@@ -22,7 +22,7 @@ import (
 	"github.com/holt-project/holt/server/scheduler"
 )
 
-// sleep describes the sleep of a Deployment or a StatefulSet, and reports whether it is asleep. The caller must then not miss its pods.
+// sleep describes the sleep of a Deployment or a StatefulSet, and reports whether it is asleep. Its missing pods are then no problem.
 func (v visit) sleep(workload fsm.Value, replicas *int32) (isAsleep bool) {
 	status := appsleep.StatusOf(workload)
 	if status.Phase == "" || ptr.Deref(replicas, 1) == 0 {
@@ -48,7 +48,7 @@ func (v visit) sleep(workload fsm.Value, replicas *int32) (isAsleep bool) {
 	return status.Phase == appsleep.Asleep
 }
 
-// wayToWake warns about a sleeping app whose Services have been deleted or changed since it fell asleep.
+// wayToWake says whether a client can wake a sleeping app, which takes a leader and a Service.
 func (v visit) wayToWake(workload fsm.Value) {
 	if v.HasNoLeader {
 		v.failToWake()
@@ -98,21 +98,23 @@ func (v visit) ownerIsAsleep(s *appsv1.ReplicaSet) bool {
 	return exists && owner.Value.GetUID() == ref.UID && appsleep.IsAsleep(owner.Value)
 }
 
-// roomToWake warns about a sleeping app whose first pod would find no node. Sleeping apps reserve no room, and a drain does not see them.
+// roomToWake warns about a sleeping app whose first pod would fit no quota or no node. Sleeping apps reserve no room, and a
+// drain does not see them.
 func (v visit) roomToWake(app *fsm.Object) {
-	template := apps.Template(app.Value)
 	isStopping := len(apps.Pods(v.View, app)) > 0 // these pods still hold their room
-	if !isStopping && !v.hasProblem() {
-		v.quotaToWake(firstPod(app))
+	if isStopping || v.hasProblem() {
+		return
 	}
-	mayPreempt := template.Spec.PriorityClassName != ""
-	if isStopping || mayPreempt || template.Spec.NodeName != "" || len(template.Spec.ResourceClaims) > 0 || v.hasProblem() {
+	pod := firstPod(app)
+	v.quotaToWake(pod)
+	mayPreempt := pod.Spec.PriorityClassName != ""
+	if mayPreempt || pod.Spec.NodeName != "" || len(pod.Spec.ResourceClaims) > 0 || v.hasProblem() {
 		return
 	}
 	if v.placer == nil {
 		v.placer = scheduler.NewPlacer(v.View)
 	}
-	if obstacle := v.placer.Obstacle(firstPod(app)); obstacle != "" {
+	if obstacle := v.placer.Obstacle(pod); obstacle != "" {
 		v.warn("no node could run its pod, so it would not wake: "+obstacle,
 			"make room on a node, uncordon or start the node that has its volume, or add a node", "kubectl get nodes")
 	}

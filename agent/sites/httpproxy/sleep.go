@@ -142,39 +142,40 @@ func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr
 	defer w.leave()
 	for {
 		state := b.activity.sleep.Load()
-		delay := appsleep.WakeInterval
 		if state != nil && state.mark.IsAsleep() {
 			s.wake(b, client)
-		} else {
-			repeatable, err := try()
-			if state != nil {
-				b.activity.refused.Store(errors.Is(err, syscall.ECONNREFUSED))
-			}
-			switch {
-			case !repeatable:
-				return err
-			case b.activity.maySleep() && errors.Is(err, context.Canceled) && ctx.Err() == nil:
-				continue // the app has begun to fall asleep, and the removal of its endpoints has interrupted the dial
-			case state == nil && b.activity.maySleep() && errors.Is(err, errNoEndpoints):
-				continue // the Service has got its mark and lost its endpoints since the state was read
-			case state == nil:
-				return err
-			case state.isStarting(err):
-				delay = appsleep.RedialDelay(time.Since(state.readySince))
-			case !errors.Is(err, errNoEndpoints):
+			if err := w.wait(ctx, state, appsleep.WakeInterval); err != nil {
 				return err
 			}
+			continue
+		}
+
+		repeatable, err := try()
+		wasRefused := errors.Is(err, syscall.ECONNREFUSED)
+		if state != nil {
+			b.activity.refused.Store(wasRefused)
+		}
+		var delay time.Duration
+		switch {
+		case !repeatable:
+			return err
+		case b.activity.maySleep() && errors.Is(err, context.Canceled) && ctx.Err() == nil:
+			continue // the app has begun to fall asleep, and the removal of its endpoints has interrupted the dial
+		case state == nil && b.activity.maySleep() && errors.Is(err, errNoEndpoints):
+			continue // the Service has got its mark and lost its endpoints since the state was read
+		case state == nil:
+			return err
+		case wasRefused && time.Since(state.readySince) < appsleep.MaxWait: // a pod without a readiness probe is ready before it listens
+			delay = appsleep.RedialDelay(time.Since(state.readySince))
+		case errors.Is(err, errNoEndpoints):
+			delay = appsleep.WakeInterval
+		default:
+			return err
 		}
 		if err := w.wait(ctx, state, delay); err != nil {
 			return err
 		}
 	}
-}
-
-// isStarting reports whether an error only means that a new pod does not listen yet. That is normal after a wake, because a pod
-// without a readiness probe is ready before it listens. s may be nil.
-func (s *sleepState) isStarting(err error) bool {
-	return s != nil && errors.Is(err, syscall.ECONNREFUSED) && time.Since(s.readySince) < appsleep.MaxWait
 }
 
 // waiter is a request's place among those that wait for a Service. The request keeps its place while it dials, because otherwise
