@@ -125,7 +125,7 @@ func TestVolumeCommand(t *testing.T) {
 	u.refused("holt volume import data plain.tar.gz", "--node")
 	u.refused("head -c 4000000 plain.tar.gz | holt volume import data - --node agent-1", "truncated or damaged")
 	u.pod("data", "")
-	u.typeLine("kubectl get events | grep 'import into claim data has not finished'")
+	u.typeLine("kubectl get events | grep 'data. has an unfinished import'")
 	u.run("kubectl delete pod reader")
 	volume := u.importAndMount()
 	u.refused("kubectl get --raw /api/v1/nodes/agent-1/proxy/volumes/folder/"+volume+"/export", "pod default/reader uses the volume")

@@ -29,28 +29,35 @@ var claimAdvice = []advice{
 func (v visit) claim(c *corev1.PersistentVolumeClaim) {
 	v.binding(c)
 	switch {
-	case len(v.chain) == 0: // neither an unfinished import nor a missing backup keeps a pod from being scheduled
-		v.unfinishedImport(c, whyapi.Warning)
+	case len(v.chain) == 0: // a missing backup does not keep a pod from being scheduled
+		v.unfinishedImport(c, whyapi.Warning, stopPodsAndImport)
 		v.claimBackups(c)
 	case volumebackup.IsRestoring(c):
 		v.restoreOfUnscheduled(c)
+	case c.Status.Phase == corev1.ClaimBound:
+		v.unfinishedImport(c, whyapi.Error, importAgain)
 	}
 }
 
+const (
+	importAgain       = "run holt volume import again"
+	stopPodsAndImport = "stop the pods that use the PVC if they have a node, and then " + importAgain
+)
+
 // unfinishedImport reports a claim that no agent will mount. The claim does not show whether the import is still running.
-func (v visit) unfinishedImport(c *corev1.PersistentVolumeClaim, severity whyapi.Severity) {
-	if !volumedata.ImportUnfinished(c) || volumebackup.IsRestoring(c) {
+func (v visit) unfinishedImport(c *corev1.PersistentVolumeClaim, severity whyapi.Severity, fix string) {
+	if !volumebackup.AwaitsImport(c) {
 		return
 	}
 	v.add(severity, "an import has not finished, so no pod can use the PVC",
-		"unless the import is still running, stop the pods that use the PVC, and then run holt volume import again; "+
+		"unless the import is still running, "+fix+"; "+
 			"to use the PVC with its current data instead, remove its annotation "+transfer.IncompleteAnnotation, "")
 }
 
 // importsOf examines the imports and restores into the claims of a pod that is scheduled but has not started.
 func (v visit) importsOf(pod *corev1.Pod) {
 	for next, c := range v.boundClaims(pod) {
-		next.unfinishedImport(c, whyapi.Error)
+		next.unfinishedImport(c, whyapi.Error, stopPodsAndImport)
 		if volumebackup.IsRestoring(c) {
 			next.restore(c)
 		}

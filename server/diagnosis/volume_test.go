@@ -69,6 +69,12 @@ func TestAPodThatWaitsForAnImportMustBeStoppedFirst(t *testing.T) {
 		"an import has not finished.* => .*stop the pods .* run holt volume import again")
 }
 
+func TestAnUnscheduledPodThatWaitsForAnImportNeedNotBeStopped(t *testing.T) {
+	claim := namespaced("v1", "PersistentVolumeClaim", "data, annotations: {"+transfer.IncompleteAnnotation+": 'true'}",
+		"spec: {volumeName: v}, status: {phase: Bound}")
+	wantFinding(t, nil, objects{pod(usesData), claim}, "an import has not finished.* => unless the import is still running, run holt volume import again")
+}
+
 func TestALocalVolumeIsUnavailableWithoutItsNode(t *testing.T) {
 	for _, status := range []corev1.ConditionStatus{corev1.ConditionTrue, corev1.ConditionUnknown} {
 		c := ct.New(t)

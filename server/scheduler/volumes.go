@@ -103,6 +103,8 @@ func unusable(v fsm.View, pod *corev1.Pod, c *corev1.PersistentVolumeClaim, name
 		return volumeutil.Foreign(pod, c)
 	case c.Annotations[volumebackup.WaitForNodesAnnotation] != "":
 		return fmt.Sprintf("persistentvolumeclaim %q %s", name, reasonAwaitsNodes)
+	case volumeutil.FullyBound(c) && volumebackup.AwaitsImport(c): // an import rejects a volume that has a scheduled pod
+		return fmt.Sprintf("persistentvolumeclaim %q has an unfinished import", name)
 	case !volumeutil.FullyBound(c) && !volumeutil.Delayed(v, c):
 		return "pod has unbound immediate PersistentVolumeClaims"
 	}

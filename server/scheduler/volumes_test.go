@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/selectednode"
+	"github.com/holt-project/holt/internal/contract/transfer"
 	"github.com/holt-project/holt/internal/contract/volumebackup"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/ephemeral"
@@ -216,6 +217,27 @@ func TestAPodWaitsWhileItsRestoredClaimWaitsForNodes(t *testing.T) {
 	c.Settle(nil, loops...)
 	if got := place(c, "db"); got != "a" && got != "b" {
 		t.Errorf("without the annotation, the pod's place is %q", got)
+	}
+}
+
+// An import rejects a volume that has a scheduled pod, so a waiting pod must not get the volume that an import has just created.
+func TestAPodGetsNoNodeUntilTheImportIntoItsClaimHasFinished(t *testing.T) {
+	c, loops := volumeCluster(t)
+	claim := claimOf("data", "local", corev1.ReadWriteOnce)
+	claim.Annotations = map[string]string{transfer.IncompleteAnnotation: "true"}
+	c.Create(claim, podUsing("db", "data"))
+	c.Settle(nil, loops...)
+	if phase := ct.Get[*corev1.PersistentVolumeClaim](c, "data").Status.Phase; phase != corev1.ClaimBound {
+		t.Fatalf("the claim is %s", phase)
+	}
+	if got := place(c, "db"); !strings.Contains(got, `"data" has an unfinished import`) {
+		t.Fatalf("the pod's place is %q", got)
+	}
+
+	ct.Edit(c, "data", func(claim *corev1.PersistentVolumeClaim) { delete(claim.Annotations, transfer.IncompleteAnnotation) })
+	c.Settle(nil, loops...)
+	if got := place(c, "db"); got != "a" && got != "b" {
+		t.Errorf("after the import, the pod's place is %q", got)
 	}
 }
 

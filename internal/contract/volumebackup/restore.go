@@ -49,6 +49,11 @@ func IsRestoring(claim *corev1.PersistentVolumeClaim) bool {
 	return claim != nil && claim.Annotations[RestoreAnnotation] != "" && claim.Annotations[transfer.IncompleteAnnotation] != ""
 }
 
+// AwaitsImport reports whether the claim is incomplete although no restore is going to fill it. claim may be nil.
+func AwaitsImport(claim *corev1.PersistentVolumeClaim) bool {
+	return claim != nil && claim.Annotations[transfer.IncompleteAnnotation] != "" && !IsRestoring(claim)
+}
+
 // Restored is a restore that has finished.
 type Restored struct {
 	// Claim is the claim's UID, so that a copy of the claim does not pass for restored.
