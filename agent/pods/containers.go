@@ -86,7 +86,7 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 		return 0, err
 	}
 	shrinkWait, err := s.resizePod(ctx, pod, true)
-	return min(volumes.wait, growWait, containersWait, shrinkWait), err
+	return min(growWait, containersWait, shrinkWait), err
 }
 
 // ensureContainers takes the next step for each container whose turn has come.

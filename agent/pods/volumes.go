@@ -59,6 +59,8 @@ type volumeKeeper struct {
 	// next is when the volumes are due for a refresh. lastPod is the version of the pod that they were last updated for.
 	next    time.Time
 	lastPod *corev1.Pod
+	// readyFor is the pod whose volumes the worker's latest step has found ready, or nil.
+	readyFor *corev1.Pod
 	// refresh is the revision that the manager asks for. refreshing is the revision of the last attempt, and refreshed that of
 	// the last attempt without an error. Any goroutine may read refreshed.
 	refresh    *atomic.Uint64
@@ -69,7 +71,7 @@ type volumeKeeper struct {
 // keptVolumes is the result of keep.
 type keptVolumes struct {
 	ready bool          // containers may start
-	wait  time.Duration // until keep must be called again
+	wait  time.Duration // until keep must be called again, if the volumes are not ready
 	err   error
 }
 
@@ -95,10 +97,16 @@ func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) keptVolumes {
 			return keptVolumes{err: err}
 		}
 	}
-	if k.next.IsZero() {
-		return keptVolumes{ready: true, wait: forever}
+	k.readyFor = pod
+	return keptVolumes{ready: true}
+}
+
+// refreshTimer yields when ready volumes are due for a refresh. It is nil if there is nothing to refresh.
+func (k *volumeKeeper) refreshTimer() <-chan time.Time {
+	if k.readyFor == nil || k.next.IsZero() {
+		return nil
 	}
-	return keptVolumes{ready: true, wait: max(time.Until(k.next), 0)}
+	return time.After(time.Until(k.next))
 }
 
 // errMounting means that a mount is in progress. The volume set wakes the worker when it has succeeded or failed.

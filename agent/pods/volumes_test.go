@@ -1,12 +1,15 @@
 package pods_test
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // A pod reads the token of its account, and what is said of itself, also once that has changed.
@@ -38,6 +41,26 @@ func TestAPodReadsItsTokenAndItself(t *testing.T) {
 	n.await("the changed annotation", func() bool {
 		content, err := os.ReadFile(note)
 		return err == nil && string(content) == "after"
+	})
+}
+
+// Nothing happens to the pod, so only the timer of its volumes can bring the new token.
+func TestTheTokenOfAnIdlePodIsRenewed(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	pod := newPod("idle", container("main", "sleep"))
+	lifetime := int64(14) // which is renewed after 1 to 11 s
+	pod.Spec.Volumes = []corev1.Volume{{Name: "api", VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{
+		Sources: []corev1.VolumeProjection{{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{Path: "token", ExpirationSeconds: &lifetime}}},
+	}}}}
+	n.api.create(pod)
+	n.waitReady("idle")
+	file := filepath.Join(n.cfg.DataDir, "pods", string(pod.UID), "volumes", "v", "api", "token")
+	first, err := os.ReadFile(file)
+	testkit.Must(t, err)
+	n.await("a new token", func() bool {
+		token, err := os.ReadFile(file)
+		return err == nil && !bytes.Equal(token, first)
 	})
 }
 

@@ -120,6 +120,7 @@ func (w *worker) run(ctx context.Context) {
 			syncCtx = w.syncContext(ctx)
 		}
 		w.starter.launched = false
+		w.starter.volumes.readyFor = nil
 		w.state.warned = false
 		wait, err := w.countedStep(ctx, syncCtx)
 		if errors.Is(err, errForgotten) {
@@ -148,7 +149,7 @@ func (w *worker) run(ctx context.Context) {
 			w.publish()
 		}
 		if wait > 0 {
-			w.sleep(ctx, wait)
+			w.sleep(ctx, syncCtx, wait)
 		}
 	}
 }
@@ -177,17 +178,25 @@ func (w *worker) syncContext(ctx context.Context) context.Context {
 	return ctx
 }
 
-func (w *worker) sleep(ctx context.Context, d time.Duration) {
+// sleep waits for d or for a wake-up. Meanwhile, it refreshes the pod's volumes without taking a step, because a step would wake
+// the pod's shim and compute its status. If a refresh fails, sleep returns, and the next step deals with the failure.
+func (w *worker) sleep(ctx, syncCtx context.Context, d time.Duration) {
 	var timer <-chan time.Time
 	if d != forever {
-		t := time.NewTimer(d)
-		defer t.Stop()
-		timer = t.C
+		timer = time.After(d)
 	}
-	select {
-	case <-w.state.wake:
-	case <-timer:
-	case <-ctx.Done():
+	volumes := w.starter.volumes
+	for {
+		select {
+		case <-volumes.refreshTimer():
+			if volumes.keep(syncCtx, volumes.readyFor).ready {
+				continue
+			}
+		case <-w.state.wake:
+		case <-timer:
+		case <-ctx.Done():
+		}
+		return
 	}
 }
 

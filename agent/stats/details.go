@@ -30,6 +30,7 @@ type details struct {
 
 // latestDetails returns details that are at most an interval old.
 func (m *Meter) latestDetails() *details {
+	m.disks.inDemand.Store(true)
 	base := m.latest()
 	m.detailsMu.Lock()
 	defer m.detailsMu.Unlock()

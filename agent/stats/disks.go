@@ -2,6 +2,7 @@ package stats
 
 import (
 	"context"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
@@ -17,6 +19,12 @@ const (
 	walkPauseFactor = 20
 	// diskIntervals is the minimum number of intervals between walks.
 	diskIntervals = 3
+	// quietIntervals is the most intervals between walks while the usage of the disks stays the same. One pod may have grown
+	// by as much as another one has shrunk.
+	quietIntervals = 30
+	// A disk counts as unchanged within these margins, which allow for the logs of an idle node.
+	quietBytes  = 256 << 10
+	quietInodes = 16
 )
 
 // Places lists the directories that count toward a pod's disk usage, keyed by name.
@@ -39,30 +47,72 @@ type diskUsage struct {
 type disks struct {
 	cfg  *Config
 	last atomic.Pointer[map[types.UID]*diskUsage] // nil before the first time
+	// inDemand is set by those who read the disk usage, and makes sure that the next walk takes place.
+	inDemand atomic.Bool
 }
 
-// run measures until ctx is canceled. If a pod cannot be measured, the error is dropped and the pod keeps its previous
-// usage until the next round.
+// run measures until ctx is canceled. It skips a walk if nobody has read the last one and nothing seems to have changed. It cannot
+// wait for a reader instead, because eviction needs recent figures as soon as the disk is full.
 func (d *disks) run(ctx context.Context) {
+	var lastWalk walkConditions
 	for ctx.Err() == nil {
-		start := time.Now()
-		all := map[types.UID]*diskUsage{}
-		for _, pod := range d.cfg.Pods() {
-			if usage, err := d.measure(ctx, pod); err == nil {
-				all[pod.UID] = usage
-			} else if before := d.of(pod.UID); before != nil {
-				all[pod.UID] = before
-			}
+		now := d.conditions()
+		wasRead := d.inDemand.Swap(false)
+		isOld := now.at.Sub(lastWalk.at) >= quietIntervals*d.cfg.Interval
+		if wasRead || isOld || now.differsFrom(lastWalk) {
+			d.walk(ctx)
+			lastWalk = now
 		}
-		if ctx.Err() == nil {
-			d.last.Store(&all)
+		sleep.For(ctx, max(diskIntervals*d.cfg.Interval, walkPauseFactor*time.Since(now.at)))
+	}
+}
+
+// walkConditions describes the pods and the file systems that they write to, at the beginning of a walk.
+type walkConditions struct {
+	at           time.Time
+	data, images *nodestats.FS // nil if unknown
+	podVersions  map[types.UID]string
+}
+
+func (d *disks) conditions() walkConditions {
+	c := walkConditions{at: time.Now(), data: fileSystem(d.cfg.Data), images: fileSystem(d.cfg.Images), podVersions: map[types.UID]string{}}
+	for _, pod := range d.cfg.Pods() {
+		c.podVersions[pod.UID] = pod.ResourceVersion
+	}
+	return c
+}
+
+func (c walkConditions) differsFrom(earlier walkConditions) bool {
+	return !maps.Equal(c.podVersions, earlier.podVersions) || hasChanged(c.data, earlier.data) || hasChanged(c.images, earlier.images)
+}
+
+func hasChanged(now, earlier *nodestats.FS) bool {
+	if now == nil || earlier == nil {
+		return true
+	}
+	return distance(now.UsedBytes, earlier.UsedBytes) > quietBytes || distance(now.InodesUsed, earlier.InodesUsed) > quietInodes
+}
+
+// distance is zero if the file system does not report the number.
+func distance(a, b *uint64) uint64 {
+	if a == nil || b == nil {
+		return 0
+	}
+	return max(*a, *b) - min(*a, *b)
+}
+
+// walk measures all pods. If a pod cannot be measured, the error is dropped and the pod keeps its previous usage.
+func (d *disks) walk(ctx context.Context) {
+	all := map[types.UID]*diskUsage{}
+	for _, pod := range d.cfg.Pods() {
+		if usage, err := d.measure(ctx, pod); err == nil {
+			all[pod.UID] = usage
+		} else if before := d.of(pod.UID); before != nil {
+			all[pod.UID] = before
 		}
-		pause := time.NewTimer(max(diskIntervals*d.cfg.Interval, walkPauseFactor*time.Since(start)))
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
-		}
+	}
+	if ctx.Err() == nil {
+		d.last.Store(&all)
 	}
 }
 

@@ -6,7 +6,7 @@
 //	GET /metrics/cadvisor   containers and the links of pods, under cAdvisor's names and labels
 //	Meter.Collect           the volumes of claims, for /metrics
 //
-// Requests cause a measurement at most every ten seconds. Run also measures once a minute, so the first request finds rates.
+// Requests cause a measurement at most every ten seconds. Run measures after 70 s without any, so the first request finds rates.
 // A rate covers the time since the previous measurement, or since the container's start.
 //
 // Network, throttling and disk I/O counters are read only for requests that show them (details.go). Such a request also

@@ -16,13 +16,15 @@ import (
 
 	"github.com/holt-project/holt/agent/shim/cgroup"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
 	// defaultInterval is the time between measurements while clients are requesting them.
 	defaultInterval = 10 * time.Second
-	// backgroundIntervals is the number of intervals between measurements while there are no requests.
-	backgroundIntervals = 6
+	// backgroundIntervals is the number of intervals between measurements while there are no requests. It is a little
+	// more than a minute, so that the measurement that the servers request every minute is the only one.
+	backgroundIntervals = 7
 )
 
 // Config says what to measure. All fields but Interval are required.
@@ -107,29 +109,30 @@ func (m *Meter) Run(ctx context.Context) {
 	defer walking.Wait()
 	walking.Go(func() { m.disks.run(ctx) })
 	go m.claims.run(ctx) // not waited for: a claim may be on a network file system that hangs
-	tick := time.NewTicker(backgroundIntervals * m.cfg.Interval)
-	defer tick.Stop()
-	for {
-		m.latest()
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	maxAge := backgroundIntervals * m.cfg.Interval
+	for ctx.Err() == nil {
+		_, at := m.newerThan(maxAge)
+		sleep.For(ctx, time.Until(at.Add(maxAge)))
 	}
 }
 
 // latest returns a measurement that is at most an interval old.
 func (m *Meter) latest() *measurement {
+	last, _ := m.newerThan(m.cfg.Interval)
+	return last
+}
+
+// newerThan returns the last measurement and its time, after measuring again if that has reached maxAge.
+func (m *Meter) newerThan(maxAge time.Duration) (*measurement, time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.last == nil || time.Since(m.at) >= m.cfg.Interval {
+	if m.last == nil || time.Since(m.at) >= maxAge {
 		r := m.newRound(m.before)
 		m.last = r.measure(m.Node())
 		m.at = time.Now()
 		m.before = r.sums
 	}
-	return m.last
+	return m.last, m.at
 }
 
 // Summary returns a measurement that is at most an interval old. The caller must not change it.
@@ -138,6 +141,7 @@ func (m *Meter) Summary() *nodestats.Summary { return m.latest().Summary }
 // Look measures everything immediately, without CPU rates. The pods' disk usage comes from the last walk, because walking
 // is slow.
 func (m *Meter) Look() *nodestats.Summary {
+	m.disks.inDemand.Store(true)
 	return m.newRound(nil).measure(m.Node()).Summary
 }
 

@@ -2,9 +2,12 @@ package volume
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -63,12 +66,35 @@ func setUpFiles(medium func(dir string) error, gather func(context.Context, *bun
 		if err := gather(ctx, b, r); err != nil {
 			return dir, b.next, err
 		}
+		digest := b.digest()
+		isRefresh := !r.sharedAfter.IsZero()
+		if isRefresh && r.set.digests[b.volume] == digest && filled(dir) {
+			return dir, b.next, nil // comparing the files themselves would take dozens of system calls
+		}
+		delete(r.set.digests, b.volume) // a write that fails may still have replaced the files
 		if err := medium(dir); err != nil {
 			return dir, b.next, err
 		}
 		r.set.sizes[b.volume] = r.set.roomFor(b.volume) - b.room
-		return dir, b.next, write(dir, b.files, fsGroup(r.pod))
+		if err := write(dir, b.files, fsGroup(r.pod)); err != nil {
+			return dir, b.next, err
+		}
+		r.set.digests[b.volume] = digest
+		return dir, b.next, nil
 	}
+}
+
+// filesDigest identifies the paths and contents of a volume's files.
+type filesDigest [sha256.Size]byte
+
+func (b *bundle) digest() filesDigest {
+	hash := sha256.New()
+	for _, path := range slices.Sorted(maps.Keys(b.files)) {
+		content := b.files[path].content
+		fmt.Fprintf(hash, "%q %d\n", path, len(content))
+		hash.Write(content)
+	}
+	return filesDigest(hash.Sum(nil))
 }
 
 // roomFor returns the bytes that the pod's other volumes leave.

@@ -80,8 +80,9 @@ type Set struct {
 	jobs            map[string]*job // by volume
 	tokens          map[sourceKey]heldToken
 	credentials     map[sourceKey]*credential
-	sizes           map[string]int // of the written files, by volume
-	updated         time.Time      // when the last Make or Refresh ended
+	sizes           map[string]int         // of the written files, by volume
+	digests         map[string]filesDigest // of the written files, by volume
+	updated         time.Time              // when the last Make or Refresh ended
 }
 
 // New returns the Set for a pod. dir is the set's own directory, inside the agent's data directory. wake is called, from
@@ -98,6 +99,7 @@ func New(node Node, pod types.UID, dir string, wake func(), log *slog.Logger) *S
 		tokens:      map[sourceKey]heldToken{},
 		credentials: map[sourceKey]*credential{},
 		sizes:       map[string]int{},
+		digests:     map[string]filesDigest{},
 	}
 }
 
