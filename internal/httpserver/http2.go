@@ -65,6 +65,9 @@ type http2Conn struct {
 	idleTimer *time.Timer
 	credit    credit
 
+	lastPing       time.Time
+	keepAliveTimer *time.Timer // nil until keep-alives are sent
+
 	sendWindow, initialSendWindow int64 // of the connection, and of a new stream
 	dataSent                      int64
 	unrefunded, wideStreams       int
@@ -79,6 +82,8 @@ func serveHTTP2(ctx context.Context, s *Server, conn net.Conn, reader *bufio.Rea
 		idleSince: time.Now(), finalID: maxStreamID, sendWindow: initialWindow, initialSendWindow: initialWindow,
 	}
 	c.room.L = &c.mu
+	s.connections.Add(1)
+	defer s.connections.Add(-1)
 	// The framer writes to a buffer, so its errors are not checked. writeLoop sends the buffer, and closes the connection if
 	// that fails.
 	c.framer = http2.NewFramer(&c.out, nil)

@@ -84,7 +84,7 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, size int,
 		}
 	case *http2.PingFrame:
 		if !f.IsAck() {
-			c.framer.WritePing(true, f.Data)
+			c.answerPing(f.Data)
 		}
 	case *http2.RSTStreamFrame:
 		if s != nil {

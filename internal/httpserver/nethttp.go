@@ -27,11 +27,12 @@ func ConfigureServer(ctx context.Context, server *http.Server, log *slog.Logger)
 	config := cmp.Or(server.HTTP2, &http.HTTP2Config{})
 	s := New(log)
 	s.limits = limits{
-		streams:      cmp.Or(config.MaxConcurrentStreams, 250),
-		uploadWindow: cmp.Or(config.MaxReceiveBufferPerStream, 1<<20),
-		unreadBodies: config.MaxReceiveBufferPerConnection,
-		idle:         server.IdleTimeout,
-		allowStalls:  true,
+		streams:        cmp.Or(config.MaxConcurrentStreams, 250),
+		uploadWindow:   cmp.Or(config.MaxReceiveBufferPerStream, 1<<20),
+		unreadBodies:   config.MaxReceiveBufferPerConnection,
+		idle:           server.IdleTimeout,
+		allowStalls:    true,
+		keepAlivesFrom: manyConnections,
 	}
 	server.RegisterOnShutdown(s.CloseIdle)
 	context.AfterFunc(ctx, s.CloseIdle)

@@ -71,6 +71,8 @@ type limits struct {
 	unreadBodies int // bytes of all streams together; if it is zero, only the streams' windows limit them
 	idle         time.Duration
 	allowStalls  bool // a client may stop reading for longer than StallTimeout
+	// keepAlivesFrom is the number of connections from which the server sends keep-alives. Zero means never.
+	keepAlivesFrom int32
 }
 
 // Server holds what connections share.
@@ -81,6 +83,7 @@ type Server struct {
 	drain, close         context.CancelFunc
 	work                 chan *stream
 	idleWorkers          atomic.Int32
+	connections          atomic.Int32      // of HTTP/2
 	canonical, lowercase map[string]string // of common header names
 }
 
