@@ -27,6 +27,9 @@ func (w *worker) admit(ctx context.Context, pod *corev1.Pod) error {
 	if d.portsBusy {
 		w.state.event("", corev1.EventTypeNormal, "HostPortBusy", "Waiting for a terminating pod to release a host port")
 	}
+	if d.claimBusy {
+		w.state.event("", corev1.EventTypeNormal, "VolumeBusy", "Waiting for a removed pod to stop, because it may be using the same PVC")
+	}
 	w.state.rec.Admitted = d.admitted // saved with the sandbox
 	return nil
 }

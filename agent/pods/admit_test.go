@@ -162,3 +162,40 @@ func TestAdmissionPrefersTheScheduledPod(t *testing.T) {
 	}
 	n.waitReady("scheduled")
 }
+
+// A restore removes the pods that are newer than its backup, and their controllers replace them at once.
+func TestAdmissionWaitsForARemovedPodWithTheSameClaim(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, func(c *pods.Config) { c.Timing.ForcedGrace = time.Hour })
+	withClaim := func(name, claim, command string) *corev1.Pod {
+		n.api.give(claim, &corev1.PersistentVolume{Spec: corev1.PersistentVolumeSpec{PersistentVolumeSource: corev1.PersistentVolumeSource{
+			Local: &corev1.LocalVolumeSource{Path: t.TempDir()}}}})
+		pod := newPod(name, container("main", command))
+		pod.Spec.Volumes = []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{
+			PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim}}}}
+		return pod
+	}
+	old := withClaim("old", "data", "stubborn")
+	n.api.create(old)
+	n.waitReady("old")
+	n.waitHandler("old")
+	n.api.remove("old")
+	restored := withClaim("restored", "data", "sleep")
+	restored.Status.Phase = corev1.PodRunning // as it was in the backup
+	n.api.create(restored)
+	n.api.create(withClaim("new", "data", "sleep"))
+	n.api.create(withClaim("unrelated", "other", "sleep"))
+	n.waitReady("unrelated")
+	n.await("the pods to wait", func() bool { return n.api.hasEvent("VolumeBusy") })
+	for _, name := range []string{"restored", "new"} {
+		if ip := n.api.get(name).Status.PodIP; ip != "" {
+			t.Errorf("pod %s has started with the address %s while the removed pod is running", name, ip)
+		}
+	}
+	n.End(old.UID, status.Failure{}, 0)
+	for _, name := range []string{"restored", "new", "unrelated"} { // the clean-up would give them an hour
+		n.waitReady(name)
+		n.api.delete(name, 1)
+		n.waitGone(name)
+	}
+}

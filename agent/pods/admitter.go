@@ -41,7 +41,8 @@ type decidedPod struct {
 	stage     stage
 	admitted  bool
 	allocated resources.Allocation
-	pod       *corev1.Pod // remembers the host ports after the object is gone; nil if this agent never saw the pod
+	pod       *corev1.Pod // remembers the host ports and claims after the object is gone; nil if this agent never saw the pod
+	killed    bool        // its processes can no longer write, although its termination may not be complete
 }
 
 // decision is the admitter's answer. A pod that is neither admitted nor rejected waits.
@@ -49,6 +50,7 @@ type decision struct {
 	admitted  bool
 	rejection *fit.Rejection
 	portsBusy bool // the pod waits for a terminating pod's host port
+	claimBusy bool // the pod waits for a removed pod that is still running with one of its claims
 }
 
 // podSet holds pods and the requests of each.
@@ -66,6 +68,10 @@ func (s *podSet) add(pod *corev1.Pod, requests corev1.ResourceList) {
 func (a *admitter) decide(pod *corev1.Pod, node *corev1.Node, wake func()) decision {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if a.sharesClaimWithRemovedPod(pod) {
+		a.waiting[pod.UID] = wake
+		return decision{claimBusy: true}
+	}
 	if !hasRun(pod) {
 		staying, leaving := a.others(pod)
 		if r := a.check(pod, node, staying); r != nil {
@@ -86,6 +92,40 @@ func (a *admitter) decide(pod *corev1.Pod, node *corev1.Node, wake func()) decis
 	a.decided[pod.UID] = decidedPod{stage: syncing, admitted: true, allocated: resources.Desired(pod), pod: pod}
 	a.wakeWaiting()
 	return decision{admitted: true}
+}
+
+// sharesClaimWithRemovedPod reports whether a pod that has disappeared from the API may still be writing to one of the pod's
+// claims. That happens after a restore or a forced deletion, and no controller can wait for such a pod. The caller holds a.mu.
+func (a *admitter) sharesClaimWithRemovedPod(pod *corev1.Pod) bool {
+	claims := podrules.VolumeClaims(pod)
+	if len(claims) == 0 {
+		return false
+	}
+	isShared := func(claim string) bool { return slices.Contains(claims, claim) }
+	for uid, other := range a.decided {
+		mayBeRunning := other.admitted && other.stage != terminated && !other.killed
+		if !mayBeRunning || a.desired.byUID[uid] != nil {
+			continue
+		}
+		if other.pod == nil { // it was removed while no agent was running, so it may have any claim
+			return true
+		}
+		if other.pod.Namespace == pod.Namespace && slices.ContainsFunc(podrules.VolumeClaims(other.pod), isShared) {
+			return true
+		}
+	}
+	return false
+}
+
+// markKilled lets other pods use a pod's claims, even if unmounting its volumes hangs.
+func (a *admitter) markKilled(uid types.UID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if d, decided := a.decided[uid]; decided {
+		d.killed = true
+		a.decided[uid] = d
+		a.wakeWaiting()
+	}
 }
 
 // wanted reports whether the pod exists, is not being deleted, and has not finished.

@@ -314,7 +314,9 @@ func (t *terminator) release(ctx context.Context) error {
 		t.box.watching = nil
 		failpoint.Here(failpoint.ShutDown)
 	}
-	if err := t.killSandbox(ctx); err != nil {
+	err := t.killSandbox(ctx)
+	t.m.admitter.markKilled(t.state.uid) // a process that survives SIGKILL is stuck in the kernel, possibly forever
+	if err != nil {
 		return err
 	}
 	failpoint.Here(failpoint.CleanedUp)
