@@ -2,6 +2,10 @@ package admission
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
@@ -22,6 +26,7 @@ func Sleep(_ context.Context, a *Attributes) error {
 	if a.Object == nil || a.Subresource != "" {
 		return nil
 	}
+	warnAboutMistypedSleep(a)
 	invalid := checkSleep(a.Object)
 	if invalid == nil {
 		return nil
@@ -30,6 +35,24 @@ func Sleep(_ context.Context, a *Attributes) error {
 		return nil
 	}
 	return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), name(a), field.ErrorList{invalid})
+}
+
+// warnAboutMistypedSleep warns about a workload's annotations and labels that look like a request to sleep, but are not one.
+func warnAboutMistypedSleep(a *Attributes) {
+	if _, canSleep := sleeping.AppOf(&fsm.Object{Value: a.Object}); !canSleep {
+		return
+	}
+	isAboutSleep := func(key string) bool { return strings.HasPrefix(strings.ToLower(key), "holt.dev/sleep") }
+	for _, key := range slices.Sorted(maps.Keys(a.Object.GetAnnotations())) {
+		if isAboutSleep(key) && key != appsleep.Annotation {
+			a.Warn(fmt.Sprintf("the annotation %s has no effect; did you mean %s?", key, appsleep.Annotation))
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(a.Object.GetLabels())) {
+		if isAboutSleep(key) {
+			a.Warn(fmt.Sprintf("the label %s has no effect; to let the app sleep, set the annotation %s", key, appsleep.Annotation))
+		}
+	}
 }
 
 // checkSleep ignores ReplicaSets and ControllerRevisions, which get copies of their owner's annotations.

@@ -48,3 +48,21 @@ func TestSleep(t *testing.T) {
 		}
 	}
 }
+
+func TestAMistypedRequestToSleepGetsAWarning(t *testing.T) {
+	kind := kinds.Builtin().ByStore("deployments.apps")
+	for metadata, want := range map[string]string{
+		"annotations: {holt.dev/sleep-after: 5m, example.com/sleep: x}": "",
+		"annotations: {holt.dev/sleep: 5m}":                             "the annotation holt.dev/sleep has no effect; did you mean holt.dev/sleep-after?",
+		"annotations: {holt.dev/Sleep-After: 5m}":                       "the annotation holt.dev/Sleep-After has no effect; did you mean holt.dev/sleep-after?",
+		"labels: {holt.dev/sleep-after: 5m}": "the label holt.dev/sleep-after has no effect; " +
+			"to let the app sleep, set the annotation holt.dev/sleep-after",
+	} {
+		a := &admission.Attributes{Kind: kind, Object: kind.New()}
+		testkit.Must(t, yaml.UnmarshalStrict([]byte("metadata: {"+metadata+"}"), a.Object))
+		testkit.Must(t, admission.Sleep(t.Context(), a))
+		if got := strings.Join(a.Warnings, "\n"); got != want {
+			t.Errorf("%s: the warnings are %q, want %q", metadata, got, want)
+		}
+	}
+}
