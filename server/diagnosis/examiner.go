@@ -101,6 +101,8 @@ type visit struct {
 	failing *[]fsm.Key
 	// closely is set if there is a symptom to explain, so that a survey takes the expensive steps too.
 	closely bool
+	// isAsleep is set while the needs of a sleeping app's next pod are examined.
+	isAsleep bool
 }
 
 // Examine diagnoses an object. Of a kind that it does not know, it checks only the Events. ctx bounds the connections to pods

@@ -34,6 +34,7 @@ func (v visit) nextPod(app *fsm.Object) {
 		return
 	}
 	v.checked("what the next pod needs")
+	v.isAsleep = appsleep.IsAsleep(app.Value)
 	template := apps.Template(app.Value)
 	for _, need := range podrules.RequiredSources(&template.Spec) {
 		v.source(need)
@@ -44,8 +45,12 @@ func (v visit) nextPod(app *fsm.Object) {
 	v.otherReferences(&template.Spec)
 	v.admissionOf(template)
 	v.matchingNode(&template.Spec)
-	if appsleep.IsAsleep(app.Value) {
-		v.roomToWake(app)
+	if !v.isAsleep {
+		return
+	}
+	v.roomToWake(app)
+	if !v.hasProblem() {
+		v.note("it is asleep, and wakes for the next client")
 	}
 }
 
@@ -62,7 +67,7 @@ func (v visit) startsPodsAgain(app *fsm.Object) bool {
 }
 
 func (v visit) risk(cause, next, command string) {
-	if root, exists := v.View.Get(v.root); exists && appsleep.IsAsleep(root.Value) {
+	if v.isAsleep {
 		v.warn(cause+", so the app could not wake", next, command)
 		return
 	}

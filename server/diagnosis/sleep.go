@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -21,6 +22,9 @@ import (
 	"github.com/holt-project/holt/server/objects/sleeping"
 	"github.com/holt-project/holt/server/scheduler"
 )
+
+// slowWakeWarningTime is how long a slow wake is a warning. It ends, because the cause may have been fixed since.
+const slowWakeWarningTime = time.Hour
 
 // sleep describes the sleep of a Deployment or a StatefulSet, and reports whether it is asleep. Its missing pods are then no problem.
 func (v visit) sleep(workload fsm.Value, replicas *int32) (isAsleep bool) {
@@ -45,22 +49,24 @@ func (v visit) sleep(workload fsm.Value, replicas *int32) (isAsleep bool) {
 	if status.LastWake != "" {
 		v.note("%s ago, it was %s", duration.HumanDuration(v.Now.Sub(status.WokenAt)), status.LastWake)
 	}
+	if status.WakeWasTooSlow && v.Now.Sub(status.WokenAt) < slowWakeWarningTime {
+		v.warn("its last wake took longer than the "+duration.HumanDuration(appsleep.MaxWait)+" after which waiting clients are rejected",
+			"make its pods start faster, or remove the annotation "+appsleep.Annotation, "")
+	}
 	return status.Phase == appsleep.Asleep
 }
 
-// wayToWake says whether a client can wake a sleeping app, which takes a leader and a Service.
+// wayToWake warns if no client can wake a sleeping app, which takes a leader and a Service.
 func (v visit) wayToWake(workload fsm.Value) {
 	if v.HasNoLeader {
 		v.failToWake()
 		return
 	}
 	services := sleeping.Selecting(v.View, workload.GetNamespace(), apps.Template(workload).Labels)
-	if slices.ContainsFunc(services, serviceproxy.HasClusterIP) {
-		v.note("it wakes when the next client connects")
-		return
+	if !slices.ContainsFunc(services, serviceproxy.HasClusterIP) {
+		v.warn("no Service with a cluster IP selects its pods, so no client can wake it",
+			"add such a Service, or remove the annotation "+appsleep.Annotation, "")
 	}
-	v.warn("no Service with a cluster IP selects its pods, so no client can wake it",
-		"add such a Service, or remove the annotation "+appsleep.Annotation, "")
 }
 
 func (v visit) failToWake() {
@@ -81,11 +87,24 @@ func (v visit) sleepingBackends(s *corev1.Service) (isAsleep bool) {
 		case v.HasNoLeader:
 			v.failToWake()
 		default:
-			v.note("its app is asleep, and wakes for the next client")
-			v.unchecked("whether the app's pods will answer on the targetPort")
+			v.sleepingBackend(app.Object)
 		}
 	}
 	return isAsleep
+}
+
+// sleepingBackend examines whether one of a Service's apps could wake. A survey examines the app itself instead.
+func (v visit) sleepingBackend(app *fsm.Object) {
+	next := v.at(app.Resource, app.Namespace, app.Name)
+	if v.Survey || !next.first() {
+		return
+	}
+	v.unchecked("whether the app's pods will answer on the targetPort")
+	if !v.may(app.Resource, app.Namespace, app.Name) {
+		v.note("its app is asleep")
+		return
+	}
+	next.nextPod(app)
 }
 
 // ownerIsAsleep reports whether a ReplicaSet has no pods because its Deployment sleeps.

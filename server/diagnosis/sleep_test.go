@@ -61,7 +61,7 @@ func TestAsleepIsHealthy(t *testing.T) {
 		{sleeping.Deployments, "mine", whyapi.Asleep, "asleep for 20m"},
 		{sleeping.Deployments, "mine", whyapi.Asleep, "40m ago, it was woken by a request, and was ready after 80ms"},
 		{"replicasets.apps", ct.List[*appsv1.ReplicaSet](c)[0].Name, whyapi.Healthy, "asleep with its Deployment"},
-		{"services", "mine", whyapi.Healthy, "its app is asleep, and wakes for the next client"},
+		{"services", "mine", whyapi.Healthy, "deployment/mine: it is asleep, and wakes for the next client"},
 	} {
 		x := diagnosis.Examiner{View: c.Store.View(), Now: now}
 		o, _ := x.View.Get(fsm.Key{Resource: want.resource, Namespace: "default", Name: want.name})
@@ -87,7 +87,31 @@ func TestWhatWouldKeepAnAppFromWaking(t *testing.T) {
 	} {
 		c := withSleeper(t, appsleep.Status{Phase: appsleep.Asleep, Since: time.Now()})
 		change(c)
-		findingWith(t, c, nil, sleeping.Deployments, text)
+		resources := []string{sleeping.Deployments}
+		if len(ct.List[*corev1.Service](c)) > 0 {
+			resources = append(resources, "services")
+		}
+		for _, resource := range resources {
+			findingWith(t, c, nil, resource, text)
+			x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now()}
+			o, _ := x.View.Get(fsm.Key{Resource: resource, Namespace: "default", Name: "mine"})
+			if notes := strings.Join(x.Examine(t.Context(), o).Notes, "\n"); strings.Contains(notes, "wakes") {
+				t.Errorf("%s: %s, but the notes promise a wake: %s", resource, text, notes)
+			}
+		}
+	}
+}
+
+func TestAWakeThatOutlastedItsClientsIsAWarningForAnHour(t *testing.T) {
+	status := appsleep.Status{Phase: appsleep.Asleep, Since: time.Now(), WakeWasTooSlow: true,
+		LastWake: "woken by a request, and was ready after 70s", WokenAt: time.Now().Add(-2 * time.Minute)}
+	c := withSleeper(t, status)
+	findingWith(t, c, nil, sleeping.Deployments, "its last wake took longer than the 60s")
+
+	x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now().Add(time.Hour)}
+	o, _ := x.View.Get(fsm.Key{Resource: sleeping.Deployments, Namespace: "default", Name: "mine"})
+	if findings := x.Examine(t.Context(), o).Findings; len(findings) > 0 {
+		t.Errorf("an hour later, the findings are %+v", findings)
 	}
 }
 

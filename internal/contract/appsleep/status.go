@@ -14,6 +14,8 @@ const (
 	Condition = "holt.dev/Asleep"
 	// WakeCondition describes the last wake.
 	WakeCondition = "holt.dev/Woken"
+	// wokenTooSlowly is the reason of a WakeCondition whose wake took longer than MaxWait.
+	wokenTooSlowly = "WokenTooSlowly"
 )
 
 // Phase says where a workload is in its cycle of sleeping and waking. It is empty for a workload that does not sleep.
@@ -45,6 +47,8 @@ type Status struct {
 	// LastWake says what woke the workload at WokenAt, and how long that took. Both are zero before the first wake.
 	LastWake string
 	WokenAt  time.Time
+	// WakeWasTooSlow is set if the last wake took longer than MaxWait.
+	WakeWasTooSlow bool
 }
 
 // StatusOf returns the status of a Deployment or a StatefulSet, and the zero Status for any other object.
@@ -74,6 +78,7 @@ func (s *Status) read(conditionType, reason, message string, at metav1.Time) {
 	case WakeCondition:
 		s.LastWake = message
 		s.WokenAt = at.Time
+		s.WakeWasTooSlow = reason == wokenTooSlowly
 	}
 }
 
@@ -114,5 +119,8 @@ func (s Status) conditions() []metav1.Condition {
 	}
 	woken := metav1.Condition{Type: WakeCondition, Status: metav1.ConditionTrue, Reason: "Woken", Message: s.LastWake,
 		LastTransitionTime: metav1.NewTime(s.WokenAt.Truncate(time.Second))}
+	if s.WakeWasTooSlow {
+		woken.Reason = wokenTooSlowly
+	}
 	return []metav1.Condition{asleep, woken}
 }

@@ -156,7 +156,9 @@ func (s *step) whileWaking() {
 	switch {
 	case slices.ContainsFunc(s.app.Pods(s.view), isServing):
 		status := s.statusIn(appsleep.Awake, "")
-		status.LastWake += ", and was ready after " + s.waker.durationOfWake(s.app, s.now).String()
+		took := s.waker.durationOfWake(s.app, s.now)
+		status.LastWake += ", and was ready after " + took.String()
+		status.WakeWasTooSlow = took > appsleep.MaxWait
 		setStatus(&s.plan, s.app, status)
 	case waited > appsleep.MaxWait && !appsleep.IsRequested(s.app.Value.GetAnnotations()):
 		s.clear()

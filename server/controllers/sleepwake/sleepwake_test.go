@@ -24,6 +24,20 @@ import (
 	"github.com/holt-project/holt/server/transport/admin"
 )
 
+func TestOnlyAWakeThatOutlastsItsClientsIsTooSlow(t *testing.T) {
+	forBothKinds(t, func(w *world) {
+		for _, took := range []time.Duration{appsleep.MaxWait + time.Second, appsleep.MaxWait - time.Second} {
+			w.reach(appsleep.Asleep)
+			w.requestWake()
+			time.Sleep(took)
+			w.settle()
+			if status := w.app().Status; status.WakeWasTooSlow != (took > appsleep.MaxWait) {
+				w.t.Errorf("after a wake of %v, the status is %+v", took, status)
+			}
+		}
+	})
+}
+
 func TestSleepAndWake(t *testing.T) {
 	forBothKinds(t, func(w *world) {
 		generation := w.app().Value.GetGeneration()

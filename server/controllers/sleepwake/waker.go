@@ -116,6 +116,7 @@ func (w *Waker) planWake(p *controllers.Plan, v fsm.View, app sleeping.App, caus
 	status.Phase = appsleep.Waking
 	status.WokenAt = now
 	status.LastWake = "woken by " + cause
+	status.WakeWasTooSlow = false
 	setStatus(p, app, status)
 	p.Report(app.Resource, app.Value, corev1.EventTypeNormal, "Woken", "Starting the pods for "+cause)
 	w.mu.Lock()
