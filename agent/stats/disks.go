@@ -47,7 +47,7 @@ type diskUsage struct {
 type disks struct {
 	cfg  *Config
 	last atomic.Pointer[map[types.UID]*diskUsage] // nil before the first time
-	// inDemand is set by those who read the disk usage, and makes sure that the next walk takes place.
+	// inDemand is set when a request or the eviction manager reads the disk usage. The next walk is then not skipped.
 	inDemand atomic.Bool
 }
 

@@ -31,6 +31,8 @@ func (v visit) autoscaler(h *autoscalingv2.HorizontalPodAutoscaler) {
 				v.advise(fmt.Sprintf("has reached its maximum of %d replicas", h.Spec.MaxReplicas),
 					"raise maxReplicas, or find out why the load is so high", v.kubectl("describe"))
 			}
+		case c.Reason == "TargetAsleep":
+			v.note("%s", c.Message)
 		case c.Status != corev1.ConditionFalse, c.Reason == "ScalingDisabled":
 		case c.Type != autoscalingv2.AbleToScale && c.Type != autoscalingv2.ScalingActive:
 		case v.Now.Sub(c.LastTransitionTime.Time) < conditionGrace: // new pods have no metrics yet

@@ -49,11 +49,16 @@ func (v visit) sleep(workload fsm.Value, replicas *int32) (isAsleep bool) {
 	if status.LastWake != "" {
 		v.note("%s ago, it was %s", duration.HumanDuration(v.Now.Sub(status.WokenAt)), status.LastWake)
 	}
+	v.slowWake(status)
+	return status.Phase == appsleep.Asleep
+}
+
+func (v visit) slowWake(status appsleep.Status) {
 	if status.WakeWasTooSlow && v.Now.Sub(status.WokenAt) < slowWakeWarningTime {
 		v.warn("its last wake took longer than the "+duration.HumanDuration(appsleep.MaxWait)+" after which waiting clients are rejected",
-			"make its pods start faster, or remove the annotation "+appsleep.Annotation, "")
+			"check the Events for a pod that crashed or had to wait; if the app always starts so slowly, remove the annotation "+appsleep.Annotation,
+			whyapi.InNamespace("kubectl get events", v.key.Namespace))
 	}
-	return status.Phase == appsleep.Asleep
 }
 
 // wayToWake warns if no client can wake a sleeping app, which takes a leader and a Service.
@@ -104,6 +109,7 @@ func (v visit) sleepingBackend(app *fsm.Object) {
 		v.note("its app is asleep")
 		return
 	}
+	next.slowWake(appsleep.StatusOf(app.Value))
 	next.nextPod(app)
 }
 

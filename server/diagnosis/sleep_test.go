@@ -1,11 +1,13 @@
 package diagnosis_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -107,6 +109,7 @@ func TestAWakeThatOutlastedItsClientsIsAWarningForAnHour(t *testing.T) {
 		LastWake: "woken by a request, and was ready after 70s", WokenAt: time.Now().Add(-2 * time.Minute)}
 	c := withSleeper(t, status)
 	findingWith(t, c, nil, sleeping.Deployments, "its last wake took longer than the 60s")
+	findingWith(t, c, nil, "services", "its last wake took longer than the 60s")
 
 	x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now().Add(time.Hour)}
 	o, _ := x.View.Get(fsm.Key{Resource: sleeping.Deployments, Namespace: "default", Name: "mine"})
@@ -127,5 +130,19 @@ func TestWhyAnAppCannotSleep(t *testing.T) {
 	f := findingWith(t, c, nil, sleeping.Deployments, "cannot sleep: it has a UDP port")
 	if f.Next != "remove that port, or remove the annotation holt.dev/sleep-after" {
 		t.Errorf("the next step is %q", f.Next)
+	}
+}
+
+func TestAnAutoscalerSaysThatSleepHasPausedIt(t *testing.T) {
+	const message = "scaling is paused while the target is asleep"
+	c := ct.New(t)
+	autoscaler := &autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "mine"}}
+	autoscaler.Status.Conditions = []autoscalingv2.HorizontalPodAutoscalerCondition{
+		{Type: autoscalingv2.ScalingActive, Status: corev1.ConditionUnknown, Reason: "TargetAsleep", Message: message}}
+	c.Put(autoscaler)
+	x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now()}
+	o, _ := x.View.Get(fsm.Key{Resource: whyapi.Autoscalers, Namespace: "default", Name: "mine"})
+	if d := x.Examine(t.Context(), o); len(d.Findings) > 0 || !slices.Contains(d.Notes, message) {
+		t.Errorf("got %+v", d)
 	}
 }
