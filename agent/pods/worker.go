@@ -26,6 +26,9 @@ import (
 // forever is the wait that a step returns when only a wake-up can bring more work.
 const forever = time.Duration(math.MaxInt64)
 
+// resyncInterval is the longest time between two steps. Nothing should depend on it, but it limits the harm of a lost wake-up.
+const resyncInterval = 10 * time.Minute
+
 // errForgotten stops a worker, because nothing of its pod is left.
 var errForgotten = errors.New("pod is forgotten")
 
@@ -181,10 +184,7 @@ func (w *worker) syncContext(ctx context.Context) context.Context {
 // sleep waits for d or for a wake-up. Meanwhile, it refreshes the pod's volumes without taking a step, because a step would wake
 // the pod's shim and compute its status. If a refresh fails, sleep returns, and the next step deals with the failure.
 func (w *worker) sleep(ctx, syncCtx context.Context, d time.Duration) {
-	var timer <-chan time.Time
-	if d != forever {
-		timer = time.After(d)
-	}
+	timer := time.After(min(d, resyncInterval))
 	volumes := w.starter.volumes
 	for {
 		select {
