@@ -3,6 +3,7 @@ package stats
 import (
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,7 +20,10 @@ func TestDisksAreWalkedOnlyWhenTheResultMayDiffer(t *testing.T) {
 	const round = diskIntervals * defaultInterval
 	type node struct {
 		*disks
-		pod *corev1.Pod
+		pod *atomic.Pointer[corev1.Pod]
+	}
+	podAt := func(version string) *corev1.Pod {
+		return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: "a", ResourceVersion: version}}
 	}
 	for name, c := range map[string]struct {
 		change   func(node) error
@@ -30,7 +34,7 @@ func TestDisksAreWalkedOnlyWhenTheResultMayDiffer(t *testing.T) {
 			return os.WriteFile(filepath.Join(n.cfg.Data, "file"), make([]byte, 1<<20), 0o600)
 		}, round},
 		"a pod changes": {func(n node) error {
-			n.pod.ResourceVersion = "2"
+			n.pod.Store(podAt("2"))
 			return nil
 		}, round},
 		"somebody reads the usage": {func(n node) error {
@@ -42,14 +46,15 @@ func TestDisksAreWalkedOnlyWhenTheResultMayDiffer(t *testing.T) {
 		testkit.Must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size=8m"))
 		t.Cleanup(func() { testkit.Must(t, unix.Unmount(dir, 0)) })
 		synctest.Test(t, func(t *testing.T) {
-			pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{UID: "a", ResourceVersion: "1"}}
+			var pod atomic.Pointer[corev1.Pod]
+			pod.Store(podAt("1"))
 			d := &disks{cfg: &Config{Data: dir, Images: dir, Interval: defaultInterval,
-				Pods:   func() []*corev1.Pod { return []*corev1.Pod{pod} },
+				Pods:   func() []*corev1.Pod { return []*corev1.Pod{pod.Load()} },
 				Places: func(*corev1.Pod) Places { return Places{Volumes: map[string]string{"v": dir}} }}}
 			began := time.Now()
 			go d.run(t.Context())
 			synctest.Wait()
-			testkit.Must(t, c.change(node{d, pod}))
+			testkit.Must(t, c.change(node{d, &pod}))
 			first := d.of("a")
 			for d.of("a") == first && time.Since(began) < time.Hour {
 				time.Sleep(time.Second)
