@@ -80,10 +80,10 @@ func (a *Address) compete(ctx context.Context, cluster Cluster, outside *outside
 		send:      func(m neighbor.Message) error { return a.link.conn.Send(m, others.receivers()...) },
 		outsiders: outside,
 	}
-	var lastRenewal, lastTick time.Time
+	var lastRenewal time.Time
 	for ctx.Err() == nil && err == nil {
 		wasHolder := c.holds
-		m, receiveErr := a.link.conn.Receive(lastTick.Add(tickInterval))
+		m, receiveErr := a.link.conn.Receive(c.planTick())
 		now := time.Now()
 		if receiveErr == nil {
 			others.learn(m.Sender, m.Peer)
@@ -92,11 +92,10 @@ func (a *Address) compete(ctx context.Context, cluster Cluster, outside *outside
 			return receiveErr
 		}
 		// Drain queued messages before the next tick, but do not let a flood of them delay it forever.
-		if receiveErr != nil || now.Sub(lastTick) > heartbeatInterval {
-			lastTick = now
+		if receiveErr != nil || c.tickIsOverdue(now) {
 			c.decide(now, cluster.KnowsLeader())
 		}
-		if c.holds != wasHolder || now.Sub(lastRenewal) >= renewInterval {
+		if c.holds != wasHolder || due(now, lastRenewal, renewInterval) {
 			lastRenewal = now
 			// An error from follow or speak ends the loop, and is returned after the last heartbeat.
 			err = a.follow(&c, wasHolder)

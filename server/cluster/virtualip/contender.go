@@ -2,6 +2,7 @@ package virtualip
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/holt-project/holt/internal/linux/neighbor"
@@ -29,6 +30,7 @@ type contender struct {
 	conflict                                    neighbor.Conflict
 	lastState                                   neighbor.Kind // the state in the last heartbeat
 	lastHeartbeat, lastAnnouncement, lastSurvey time.Time
+	lastTick                                    time.Time
 }
 
 // hear handles a message from the link, and ignores those about other addresses.
@@ -44,8 +46,33 @@ func (c *contender) hear(now time.Time, m neighbor.Message) {
 	c.outsiders.hear(now, m, keepsClaim)
 }
 
+// planTick returns when decide must be called next. While the election is settled, it skips the ticks that would have nothing to
+// decide or send, because each wake-up costs an idle server more than the tick itself.
+func (c *contender) planTick() time.Time {
+	soonest := c.lastTick.Add(tickInterval)
+	if !c.isSettled() {
+		return soonest
+	}
+	deadlines := []time.Time{c.lastTick.Add(heartbeatInterval), c.lastHeartbeat.Add(heartbeatInterval)}
+	if c.holds {
+		deadlines = append(deadlines, c.lastAnnouncement.Add(announceInterval.Round(tickInterval)))
+	} else {
+		deadlines = append(deadlines, c.heard.Add(heartbeatInterval+tickInterval)) // the holder's heartbeat is then late
+	}
+	next := slices.MinFunc(deadlines, time.Time.Compare)
+	if !next.After(soonest) {
+		return soonest
+	}
+	c.awake = next.Add(-tickInterval) // skipped ticks are not a stall
+	return next
+}
+
+// tickIsOverdue reports whether decide must be called even if more messages are queued.
+func (c *contender) tickIsOverdue(now time.Time) bool { return due(now, c.lastTick, heartbeatInterval) }
+
 // decide advances the election by one tick.
 func (c *contender) decide(now time.Time, knowsLeader bool) {
+	c.lastTick = now
 	c.outsiders.update(now)
 	if c.outsiders.yielding {
 		c.standAside(now)

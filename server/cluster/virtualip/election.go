@@ -46,7 +46,7 @@ type election struct {
 	grace   grace.Period
 
 	heard                  time.Time // when the wait for the holder's next heartbeat began
-	awake                  time.Time // when this process last handled a tick or a message
+	awake                  time.Time // when this process last handled a tick or a message, or the last tick that it means to skip
 	sawLeader, sawNoLeader time.Time // the last ticks with and without a Raft leader
 	took                   time.Time // when this server last took the address over
 	claimed                time.Time // the last tick at which this server claimed the address
@@ -73,6 +73,11 @@ func (e *election) state() neighbor.Kind {
 		return doubting
 	}
 	return claiming
+}
+
+// isSettled reports whether the last tick found a leader, and left this server either claiming or standing by without doubts.
+func (e *election) isSettled() bool {
+	return e.sawLeader.After(e.sawNoLeader) && e.doubts == 0 && e.holds == e.claims
 }
 
 // noticeStall detects that the process has just started or was suspended. It then has to listen before it acts, because

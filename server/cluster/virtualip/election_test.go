@@ -18,6 +18,8 @@ type peer struct {
 	contender
 	*neighbortest.Port
 	frozen, killed, leaderless bool
+	nextTick                   time.Time
+	ticks                      int
 }
 
 // network needs synctest's clock.
@@ -59,7 +61,13 @@ func (n *network) run(d time.Duration) (holders []int) {
 	for range d / tickInterval {
 		<-time.After(tickInterval)
 		holders = nil
+		var awake []*peer
 		for _, p := range n.running() {
+			timerFired := !time.Now().Before(p.nextTick)
+			if !timerFired && len(p.Inbox) == 0 {
+				continue
+			}
+			awake = append(awake, p)
 			for ; len(p.Inbox) > 0; p.Inbox = p.Inbox[1:] {
 				if m := p.Inbox[0]; m.Kind == neighbor.Request && !m.Frame && p.holds {
 					n.Send(p.Port, m.Answer()) // as the kernel does
@@ -67,13 +75,19 @@ func (n *network) run(d time.Duration) (holders []int) {
 				p.hear(time.Now(), p.Inbox[0])
 			}
 			held := p.holds
-			p.decide(time.Now(), !p.Cut && !p.leaderless)
+			if !time.Now().Before(p.planTick()) || p.tickIsOverdue(time.Now()) {
+				p.ticks++
+				p.decide(time.Now(), !p.Cut && !p.leaderless)
+			}
 			if p.holds && !held {
 				n.takeovers++
 			}
 		}
-		for _, p := range n.running() {
+		for _, p := range awake {
 			_ = p.speak(time.Now())
+			p.nextTick = p.planTick()
+		}
+		for _, p := range n.running() {
 			if p.holds {
 				holders = append(holders, int(p.MAC[1]))
 			}
@@ -171,6 +185,43 @@ func TestOnlyOneServerTakesOverFromAHolderThatStops(t *testing.T) {
 				t.Fatalf("%d stops have led to %d takeovers", round+1, n.takeovers)
 			}
 			holder.frozen = false
+		}
+	})
+}
+
+func TestSettledServersSkipTicksButNoHeartbeat(t *testing.T) {
+	inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
+		for i := range n.peers {
+			n.peers[i].ticks = 0
+		}
+		for range time.Minute / tickInterval {
+			n.run(tickInterval)
+			for i, p := range n.peers {
+				if age := time.Since(p.lastHeartbeat); age >= heartbeatInterval {
+					t.Fatalf("the last heartbeat of server %d is %s old", i, age)
+				}
+			}
+		}
+		for i, mostPerSecond := range []int{8, 5, 5} { // the holder also ticks for its announcements
+			if ticks := n.peers[i].ticks; ticks > 60*mostPerSecond {
+				t.Errorf("server %d has ticked %d times in a minute, want at most %d a second", i, ticks, mostPerSecond)
+			}
+		}
+	})
+}
+
+func TestSkippedTicksAreNotAStall(t *testing.T) {
+	inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
+		holder := &n.peers[0]
+		for phase := range 2 * heartbeatInterval / tickInterval {
+			n.run(time.Second + phase*tickInterval)
+			holder.frozen = true
+			n.run(silence - heartbeatInterval - tickInterval)
+			holder.frozen = false
+			n.expect(t, tickInterval, "the holder has paused briefly", 0)
+			if extra := holder.grace.Extra(time.Now()); extra > 0 {
+				t.Fatalf("a pause that could not cause a takeover has delayed the next one by %s", extra)
+			}
 		}
 	})
 }
