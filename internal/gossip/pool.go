@@ -106,7 +106,6 @@ func Start(c Config, log *slog.Logger) (*Pool, error) {
 	p.name = c.Name
 	p.address = net.JoinHostPort(c.Address, p.port)
 	m.Keyring = p.keys
-	m.Transport = c.transport
 	m.TCPTimeout = joinTimeout
 	m.ProbeInterval = probeInterval
 	m.ProbeTimeout = probeTimeout
@@ -119,8 +118,17 @@ func Start(c Config, log *slog.Logger) (*Pool, error) {
 	m.Delegate = (*datagrams)(p)
 	m.Logger = nil
 	m.LogOutput = logWriter{log}
+	m.Transport = c.transport
+	if m.Transport == nil {
+		opened, err := openSockets(p.address, log)
+		if err != nil {
+			return nil, fmt.Errorf("gossip on %s: %w", p.address, err)
+		}
+		m.Transport = opened
+	}
 	list, err := memberlist.Create(m)
 	if err != nil {
+		_ = m.Transport.Shutdown() // the library may have done so already
 		return nil, fmt.Errorf("gossip on %s: %w", p.address, err)
 	}
 	p.list = list

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -179,5 +180,23 @@ func TestConfirm(t *testing.T) {
 	start(t, "agent/other", at, key).Answer(func(string) bool { return true })
 	if confirms("agent/witness", "true", 300*time.Millisecond) {
 		t.Error("another member at the witness's address answers in its place")
+	}
+}
+
+func TestPacketsCauseLittleGarbage(t *testing.T) {
+	addressOfB := address()
+	start(t, "b", addressOfB, key)
+	a := start(t, "a", address(), key, addressOfB)
+	a.await(t, "b has joined", func() bool { return a.Alive("b") })
+
+	const pings = 500
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for range pings {
+		testkit.Await(t, "b answers a ping", func() bool { return a.Ping("b") })
+	}
+	runtime.ReadMemStats(&after)
+	if each := (after.TotalAlloc - before.TotalAlloc) / pings; each > 32<<10 {
+		t.Errorf("a ping and its answer allocate %d bytes", each)
 	}
 }
