@@ -36,7 +36,7 @@ var budgets = []budget{
 	{row: serverMemoryRow, most: 80e6},
 	{row: agentMemoryRow, most: 80e6},
 	{row: serversCPURow, mostOfRelease: 0.55},
-	{row: agentCPURow, mostOfRelease: 1.1},
+	{row: agentCPURow, mostOfRelease: 0.9},
 }
 
 // idle measures two clusters at the same time, one of this build and one of the release. It fails if a budget is exceeded.
