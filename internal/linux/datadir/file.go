@@ -56,6 +56,10 @@ func Write(path string, opts Options, write func(*os.File) error) error {
 	if err == nil && opts.Durability != SyncNone {
 		err = f.Sync()
 	}
+	if err != nil {
+		// Removing the file does not free its blocks while a forked child still has a copy of the descriptor.
+		_ = f.Truncate(0) // if this fails, the space is only freed a little later
+	}
 	// Close before the rename: Linux cannot execute a file that is open for writing, and Windows cannot rename it.
 	err = errors.Join(err, f.Close())
 	if err == nil {

@@ -65,6 +65,27 @@ func TestReplaceKeepsTheOldOneWhenWritingFails(t *testing.T) {
 	}
 }
 
+// A child process has a copy of each descriptor from its fork until its exec, and an open file keeps its blocks.
+func TestAFailedWriteFreesItsSpaceWhileTheFileIsOpenElsewhere(t *testing.T) {
+	var elsewhere *os.File
+	broken := errors.New("broken")
+	err := datadir.Write(filepath.Join(t.TempDir(), "f"), datadir.Options{}, func(f *os.File) (err error) {
+		elsewhere, err = os.Open(f.Name())
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = f.WriteString("half of the new")
+		return errors.Join(err, broken)
+	})
+	defer elsewhere.Close()
+	if !errors.Is(err, broken) {
+		t.Error(err)
+	}
+	if left, err := io.ReadAll(elsewhere); err != nil || len(left) > 0 {
+		t.Errorf("the removed file still has %q, %v", left, err)
+	}
+}
+
 func TestSecretsStayOutOfAnExistingHalf(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
 	public := filepath.Join(t.TempDir(), "public")
