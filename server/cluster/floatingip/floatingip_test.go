@@ -77,7 +77,10 @@ func (w *world) linearize(name string) error {
 	return nil
 }
 
+// reports takes a moment, as real requests do. Otherwise the leader's rounds would fall on the same virtual instants as the
+// holder's retries and timeouts, and the Go scheduler would decide whether a hook has exited before or after its replacement.
 func (w *world) reports(context.Context) map[string]string {
+	time.Sleep(time.Microsecond)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	all := map[string]string{}
