@@ -44,14 +44,15 @@ func Begin(command string, args ...string) Result {
 	return Result{Command: command, Commit: commit(), Machine: Machine(), Time: time.Now().UTC()}
 }
 
-// commit names the checkout. Changed pages do not make it dirty, because make figures changes them.
+// commit names the checkout. Changes to pages and to the record of gates do not make it dirty, because make figures and
+// make gate write those.
 func commit() string {
 	out, err := exec.Command("git", "rev-parse", "--short", "HEAD").Output()
 	if err != nil {
 		return "unknown"
 	}
 	name := strings.TrimSpace(string(out))
-	if exec.Command("git", "diff", "--quiet", "HEAD", "--", ":!*.md").Run() != nil {
+	if exec.Command("git", "diff", "--quiet", "HEAD", "--", ":!*.md", ":!e2e/gates/passed.txt").Run() != nil {
 		name += "-dirty"
 	}
 	return name
