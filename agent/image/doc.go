@@ -28,6 +28,7 @@
 //
 //   - A directory under layers/ is complete. It is unpacked and verified under tmp/, and renamed after its lower layers.
 //   - A power cut leaves no damaged layer, because Open removes the unsynced layers of other boots.
+//   - An image that ImportFile has returned survives a power cut.
 //   - A record is written after its layers, and deleted before them. Layers that no record refers to are swept.
 //   - A name belongs to the image that got it last, but a pushed image takes no name from an imported image.
 //   - Only pulls and lookups with the UID of a pushed image's namespace reach its record and its layers.

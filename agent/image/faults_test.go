@@ -169,10 +169,7 @@ func TestWhatNeverReachedTheDiskIsFetchedAgain(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	mark := filepath.Join(root, "layers", strings.TrimPrefix(img.Layers[0], "sha256:"), "unsettled")
-	if err := errors.Join(unix.Unlink(mark), unix.Symlink("another boot", mark)); err != nil {
-		t.Fatal(err)
-	}
+	pretendToReboot(t, root)
 	writeFile(t, filepath.Join(root, "images", strings.Repeat("0", 64)+".json"), nil) // a record without its content
 	s = openStore(t, root, quick)
 	if len(s.List()) != 0 {

@@ -103,14 +103,23 @@ func (s *Store) importUnlessKnown(ctx context.Context, path string, known map[st
 // ImportFile imports the images in one archive, regardless of its file name. The archive is an OCI layout or the output of
 // docker save, either uncompressed or compressed with gzip or zstd. On failure, ImportFile also returns the images that it
 // has already imported.
+//
+// The archive may be the only other copy, and its owner may delete it next, so ImportFile waits until the images are on disk.
 func (s *Store) ImportFile(ctx context.Context, path string) ([]Image, error) {
 	s.importing.Lock()
 	defer s.importing.Unlock()
-	return s.importArchive(ctx, path)
+	images, importErr := s.importArchive(ctx, path)
+	if len(images) == 0 {
+		return nil, importErr
+	}
+	if err := s.layers.unsynced.makeDurable(); err != nil {
+		return nil, errors.Join(importErr, fmt.Errorf("import %s: write the images to disk: %w", path, err))
+	}
+	return images, importErr
 }
 
-// importArchive implements ImportFile. The caller must hold s.importing. With an error, it also returns the images that
-// were installed before the failure.
+// importArchive does not wait for the disk. The caller must hold s.importing. With an error, it also returns the images
+// that were installed before the failure.
 func (s *Store) importArchive(ctx context.Context, path string) ([]Image, error) {
 	t, err := imagefile.OpenTar(ctx, path, s.dir.tmp(), s.opts.MaxUnpacked)
 	if err != nil {

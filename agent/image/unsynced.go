@@ -126,12 +126,7 @@ func (s *unsyncedLayers) sync() error {
 	if err != nil || len(marks) == 0 {
 		return err
 	}
-	f, err := os.Open(string(s.dir))
-	if err != nil {
-		return err
-	}
-	// One syncfs costs far less than an fsync of every file of a layer.
-	if err := errors.Join(unix.Syncfs(int(f.Fd())), f.Close()); err != nil {
+	if err := s.flush(); err != nil {
 		return err
 	}
 	for _, mark := range marks {
@@ -140,6 +135,24 @@ func (s *unsyncedLayers) sync() error {
 		}
 	}
 	return nil
+}
+
+// makeDurable returns once all images in the store would survive a power cut.
+func (s *unsyncedLayers) makeDurable() error {
+	if err := s.sync(); err != nil {
+		return err
+	}
+	// The removal of the marks must reach the disk too, or the next boot would find them and remove the layers.
+	return s.flush()
+}
+
+// flush calls syncfs, which costs far less than an fsync of every file of a layer.
+func (s *unsyncedLayers) flush() error {
+	f, err := os.Open(string(s.dir))
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
 }
 
 // close leaves the unsynced layers to the next process.

@@ -54,7 +54,7 @@ step_install() {
 		node_is_ready "$n"
 		runs "$n" "$dist_holt" server
 		prints '^$' on "$n" 'find /var/lib -maxdepth 1 -name "holt-install.*"'
-		on "$n" 'cat >/srv/whoami.tar; holt image import /srv/whoami.tar; sync' <bin/images/whoami.tar
+		on "$n" 'cat >/srv/whoami.tar; holt image import /srv/whoami.tar' <bin/images/whoami.tar
 	done
 	prints ann kubectl auth whoami
 }

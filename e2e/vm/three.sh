@@ -12,7 +12,7 @@ step_install() {
 		on 1 'cat /var/lib/holt/server/server-token' | on "$n" 'cat >server-token
 			/srv/holt-*-amd64/install.sh --virtual-ip 10.0.0.10 --join https://10.0.0.10:6443 --token-file server-token'
 	done
-	for n in 1 2 3; do on "$n" 'holt image import /srv/whoami.tar; sync'; done
+	for n in 1 2 3; do on "$n" 'holt image import /srv/whoami.tar'; done
 	fetch_kubeconfig 3
 	for n in 1 2 3; do
 		eventually node_is_ready "$n"
