@@ -17,7 +17,7 @@ func checkCordon(cache *clusterCache, pod *corev1.Pod) check {
 	if !cache.any(cordoned) {
 		return check{}
 	}
-	tolerates := tolerated(pod, ignored)
+	tolerates := nodeselector.Tolerated(pod, ignored)
 	return check{
 		admits: func(slot int) bool {
 			return cache.rooms[slot].marks&cordoned == 0 || (tolerates && cache.slots[slot].obj.DeletionTimestamp == nil)
@@ -26,30 +26,16 @@ func checkCordon(cache *clusterCache, pod *corev1.Pod) check {
 	}
 }
 
-func tolerated(pod *corev1.Pod, t *corev1.Taint) bool {
-	return slices.ContainsFunc(pod.Spec.Tolerations, func(tol corev1.Toleration) bool { return nodeselector.Tolerates(&tol, t) })
-}
-
 func checkTaints(cache *clusterCache, pod *corev1.Pod) check {
 	if !cache.any(tainted) {
 		return check{}
 	}
 	return check{
 		admits: func(slot int) bool {
-			return cache.rooms[slot].marks&tainted == 0 || untolerated(cache.slots[slot].obj, pod) == nil
+			return cache.rooms[slot].marks&tainted == 0 || nodeselector.Untolerated(cache.slots[slot].obj, pod) == nil
 		},
 		why: always("node(s) had untolerated taint(s)"),
 	}
-}
-
-func untolerated(n *corev1.Node, pod *corev1.Pod) *corev1.Taint {
-	for i := range n.Spec.Taints {
-		t := &n.Spec.Taints[i]
-		if t.Effect != corev1.TaintEffectPreferNoSchedule && !tolerated(pod, t) {
-			return t
-		}
-	}
-	return nil
 }
 
 func checkSelectors(cache *clusterCache, pod *corev1.Pod) check {

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
 // maxScore is the highest value of any one score.
@@ -148,7 +150,7 @@ func taintScore(cache *clusterCache, pod *corev1.Pod) scoreFunc {
 				continue
 			}
 			for j := range cache.slots[slot].obj.Spec.Taints {
-				if t := &cache.slots[slot].obj.Spec.Taints[j]; t.Effect == corev1.TaintEffectPreferNoSchedule && !tolerated(pod, t) {
+				if t := &cache.slots[slot].obj.Spec.Taints[j]; t.Effect == corev1.TaintEffectPreferNoSchedule && !nodeselector.Tolerated(pod, t) {
 					scores[i]++
 				}
 			}

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
 const (
@@ -129,7 +131,7 @@ func (cache *clusterCache) eligible(pod *corev1.Pod, c *corev1.TopologySpreadCon
 				return false
 			}
 		}
-		return (chosen == nil || chosen.has[slot]) && (!strict || untolerated(cache.slots[slot].obj, pod) == nil)
+		return (chosen == nil || chosen.has[slot]) && (!strict || nodeselector.Untolerated(cache.slots[slot].obj, pod) == nil)
 	}
 }
 

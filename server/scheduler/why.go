@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/nodeselector"
 	"github.com/holt-project/holt/server/scheduler/dra"
 )
 
@@ -165,7 +166,7 @@ func taintHelp(node *corev1.Node, pod *corev1.Pod) []string {
 	var help []string
 	for _, taint := range node.Spec.Taints {
 		switch {
-		case taint.Effect == corev1.TaintEffectPreferNoSchedule || tolerated(pod, &taint):
+		case taint.Effect == corev1.TaintEffectPreferNoSchedule || nodeselector.Tolerated(pod, &taint):
 		case taint.Key == corev1.TaintNodeUnschedulable && node.Spec.Unschedulable:
 		case meansNotReady(taint):
 			help = append(help, "The node is not ready: run holt why node/"+node.Name+", and bring the node back.")

@@ -1,10 +1,27 @@
 package nodeselector
 
 import (
+	"slices"
 	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
 )
+
+// Untolerated returns a taint that keeps the pod off the node, or nil.
+func Untolerated(node *corev1.Node, pod *corev1.Pod) *corev1.Taint {
+	for i := range node.Spec.Taints {
+		taint := &node.Spec.Taints[i]
+		if taint.Effect != corev1.TaintEffectPreferNoSchedule && !Tolerated(pod, taint) {
+			return taint
+		}
+	}
+	return nil
+}
+
+// Tolerated reports whether one of the pod's tolerations matches the taint.
+func Tolerated(pod *corev1.Pod, taint *corev1.Taint) bool {
+	return slices.ContainsFunc(pod.Spec.Tolerations, func(t corev1.Toleration) bool { return Tolerates(&t, taint) })
+}
 
 // Tolerates reports whether one toleration matches one taint.
 func Tolerates(t *corev1.Toleration, taint *corev1.Taint) bool {
