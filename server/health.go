@@ -2,10 +2,13 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/server/consensus/disk"
+	"github.com/holt-project/holt/server/controllers/sleepwake"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/observed"
 	"github.com/holt-project/holt/server/diagnosis/status"
@@ -18,17 +21,29 @@ import (
 // newReports wires the diagnosis, from which holt status, holt why, the console and the alerts get their problems.
 func newReports(cfg *Config, m *member, site sites.Sites, reporter *status.Reporter, c *clients, logs diagnosis.Logs) status.Overview {
 	diagnoses := diagnosis.Config{
-		PodRanges:  cfg.clusterCIDRs(),
-		NoSites:    site.Off,
-		HostClaims: site.HostClaims(),
-		DNS:        cfg.serviceAddress(DNSAddress),
-		Listens:    c.services.Listens,
-		Mounted:    c.usage.Volumes,
-		Observed:   observed.New(),
-		Logs:       logs,
-		Kinds:      m.kinds,
+		PodRanges:    cfg.clusterCIDRs(),
+		NoSites:      site.Off,
+		HostClaims:   site.HostClaims(),
+		DNS:          cfg.serviceAddress(DNSAddress),
+		Listens:      c.services.Listens,
+		Mounted:      c.usage.Volumes,
+		Observed:     observed.New(),
+		Logs:         logs,
+		Kinds:        m.kinds,
+		ReserveIsLow: m.reserveIsLow,
 	}
 	return status.Overview{Reporter: reporter, Sites: site.FeedSources(), Diagnoses: diagnoses, Webhooks: c.services, Peers: m.servers()}
+}
+
+// reserveIsLow reports whether full disks keep the cluster from creating pods, as far as this server knows.
+func (m *member) reserveIsLow() bool { return m.raft.DiskPressure() == disk.ReserveLow }
+
+// newNextPodCheck returns the check that keeps an app awake while holt why warns that its next pod could not start.
+func newNextPodCheck(ctx context.Context, m *member) sleepwake.NextPodCheck {
+	return func(v fsm.View, workload *fsm.Object) bool {
+		examiner := diagnosis.Examiner{Config: diagnosis.Config{ReserveIsLow: m.reserveIsLow}, View: v, Now: time.Now()}
+		return examiner.NextPodCouldStart(ctx, workload)
+	}
 }
 
 // newObserver returns the service that fills the record of symptoms.

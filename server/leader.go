@@ -61,7 +61,7 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		})
 		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, fencing, c.agentPool)...)
 		run(newWriter(chain), workloadControllers(m.kinds)...)
-		run(waker.Writer, sleepwake.New(ctx, waker, sleepSupport, c.usage.Activity))
+		run(waker.Writer, sleepwake.New(ctx, waker, sleepSupport, c.usage.Activity, newNextPodCheck(ctx, m)))
 		run(newWriter(chain), otherControllers(ctx, cfg, m.kinds, issuer, chain.Dynamic, c, meters.Scheduler())...)
 		run(newWriter(chain.Builtin()), externalhosts.New(externalhosts.Config{SitesOff: site.Off,
 			Servers: func() []netip.Addr { return serverAddresses(m.raft.Members(), cfg.sharedIP()) }}))

@@ -33,6 +33,16 @@ const FreeSpaceAdvice = "delete images or PersistentVolumeClaims on that machine
 // Open calls this first.
 func MakeRoomToStart(dataDir string) { disk.MakeRoomToStart(dataDir) }
 
+// DiskPressure returns the pressure that limits the cluster's writes. Only the leader knows about the other servers' disks, so a
+// follower returns the pressure on its own.
+func (s *Server) DiskPressure() disk.Pressure {
+	if _, _, isLeader := s.Leader(); !isLeader {
+		return s.space.own().Pressure
+	}
+	pressure, _ := s.space.shortage() // the error only describes the pressure
+	return pressure
+}
+
 // withDiskAdvice adds the next step to an error that stops the server, if a full disk has caused it.
 func withDiskAdvice(err error, dataDir string) error {
 	if !datadir.IsFull(err) {

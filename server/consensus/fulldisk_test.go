@@ -106,6 +106,9 @@ func TestWritesContinueWhileAMajorityHasDiskSpace(t *testing.T) {
 	if !strings.Contains(err.Error(), first.name) || strings.Contains(err.Error(), leader.name) {
 		t.Errorf("got %q, want the names of the followers", err)
 	}
+	if leader.DiskPressure() != disk.Full || first.DiskPressure() != disk.Full {
+		t.Errorf("the leader reports the pressure %d and a follower %d, want Full", leader.DiskPressure(), first.DiskPressure())
+	}
 	testkit.Must(t, c.write(deletion(t, "during"))[0].Err)
 	c.sameDigest()
 

@@ -50,6 +50,8 @@ type Config struct {
 	Logs Logs
 	// Kinds, unless nil, finds the custom resources that own workloads.
 	Kinds *kinds.Registry
+	// ReserveIsLow, unless nil, reports whether a server's disk is so full that the cluster may refuse to create pods.
+	ReserveIsLow func() bool
 }
 
 // Examiner examines the objects of one view.
@@ -126,10 +128,15 @@ func (x *Examiner) Examine(ctx context.Context, o *fsm.Object) whyapi.Diagnosis 
 
 // examineObject begins a new diagnosis, and finds the causes that the objects show.
 func (x *Examiner) examineObject(ctx context.Context, o *fsm.Object) visit {
-	d := whyapi.Diagnosis{Object: label(o.Resource, o.Name), Namespace: o.Namespace}
-	root := visit{Examiner: x, ctx: ctx, d: &d, key: o.Key, root: o.Key, failing: new([]fsm.Key), seen: map[fsm.Key]bool{}}
+	root := x.newVisit(ctx, o)
 	root.examine(o.Value)
 	return root
+}
+
+// newVisit returns the first visit of a new diagnosis.
+func (x *Examiner) newVisit(ctx context.Context, o *fsm.Object) visit {
+	d := whyapi.Diagnosis{Object: label(o.Resource, o.Name), Namespace: o.Namespace}
+	return visit{Examiner: x, ctx: ctx, d: &d, key: o.Key, root: o.Key, failing: new([]fsm.Key), seen: map[fsm.Key]bool{}}
 }
 
 func (x *Examiner) surveysCluster() bool { return x.Survey && !x.OneNamespace }

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,6 +29,13 @@ const (
 	installTime = time.Minute
 )
 
+// NextPodCouldStart reports whether a running app has all that a new pod would need. It does not check for room on the nodes.
+func (x *Examiner) NextPodCouldStart(ctx context.Context, app *fsm.Object) bool {
+	root := x.newVisit(ctx, app)
+	root.nextPod(app)
+	return !root.hasProblem()
+}
+
 // nextPod warns about an app that works now, but whose next pod could not start.
 func (v visit) nextPod(app *fsm.Object) {
 	if !v.startsPodsAgain(app) {
@@ -45,6 +53,10 @@ func (v visit) nextPod(app *fsm.Object) {
 	v.otherReferences(&template.Spec)
 	v.admissionOf(template)
 	v.matchingNode(&template.Spec)
+	if appsleep.IsRequested(app.Value.GetAnnotations()) {
+		v.imagesToWake(&template.Spec)
+		v.diskToWake()
+	}
 	if !v.isAsleep {
 		return
 	}

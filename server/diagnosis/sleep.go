@@ -15,11 +15,13 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/contract/serviceproxy"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/objects/quota"
 	"github.com/holt-project/holt/server/objects/sleeping"
+	"github.com/holt-project/holt/server/registry"
 	"github.com/holt-project/holt/server/scheduler"
 )
 
@@ -121,6 +123,47 @@ func (v visit) ownerIsAsleep(s *appsv1.ReplicaSet) bool {
 	}
 	owner, exists := v.View.Get(v.keyOf(deployments, ref.Name))
 	return exists && owner.Value.GetUID() == ref.UID && appsleep.IsAsleep(owner.Value)
+}
+
+// imagesToWake warns about the pushed images that have been deleted. A sleeping app has no pod, so its images look unused.
+func (v visit) imagesToWake(spec *corev1.PodSpec) {
+	if !v.mayQuietly("list", fsm.Key{Resource: images.TagStore, Namespace: v.key.Namespace}) {
+		return
+	}
+	for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
+		ref, isPushed := images.Parse(c.Image)
+		if !isPushed || ref.Namespace != v.key.Namespace || registry.Resolve(v.View, ref) != nil {
+			continue
+		}
+		if c.ImagePullPolicy != corev1.PullAlways && v.isOnANode(ref) { // it may have been imported there
+			continue
+		}
+		v.risk("the image "+ref.String()+" is not in the cluster's registry", "push the image again, or change the pod template",
+			whyapi.InNamespace("kubectl get imagetags", v.key.Namespace))
+	}
+}
+
+// isOnANode reports whether some node lists the image.
+func (v visit) isOnANode(ref images.Reference) bool {
+	if ref.Digest != "" {
+		ref.Tag = "" // a node lists an image's tags and its digest as separate names
+	}
+	name := ref.String()
+	hasName := func(image corev1.ContainerImage) bool { return slices.Contains(image.Names, name) }
+	for o := range v.View.List(nodes, "") {
+		if slices.ContainsFunc(o.Value.(*corev1.Node).Status.Images, hasName) {
+			return true
+		}
+	}
+	return false
+}
+
+// diskToWake warns if the servers may have no space left to record a new pod.
+func (v visit) diskToWake() {
+	if v.ReserveIsLow != nil && v.ReserveIsLow() {
+		v.warn("a server's disk is full and its reserve is running out, so Holt may refuse to create the pods of a wake",
+			"free up space on the servers that holt status lists", "holt status")
+	}
 }
 
 // roomToWake warns about a sleeping app whose first pod would fit no quota or no node. Sleeping apps reserve no room, and a

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
@@ -102,6 +103,61 @@ func TestWhatWouldKeepAnAppFromWaking(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestADeletedImageWouldKeepAnAppFromWaking(t *testing.T) {
+	const image = "holt.local/default/shop:1"
+	digest := "sha256:" + strings.Repeat("0", 64)
+	push := func(c *ct.Cluster) {
+		c.Put(&images.Manifest{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: images.ManifestName("shop", digest)}})
+		c.Put(&images.Tag{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "shop:1"}, Spec: images.TagSpec{Digest: digest}})
+	}
+	cache := func(c *ct.Cluster) {
+		ct.EditStatus(c, "n1", func(n *corev1.Node) { n.Status.Images = []corev1.ContainerImage{{Names: []string{image}}} })
+	}
+	for name, test := range map[string]struct {
+		prepare    func(*ct.Cluster)
+		policy     corev1.PullPolicy
+		couldStart bool
+	}{
+		"pushed":                       {push, corev1.PullAlways, true},
+		"nowhere":                      {func(*ct.Cluster) {}, corev1.PullIfNotPresent, false},
+		"on a node":                    {cache, corev1.PullIfNotPresent, true},
+		"on a node, but always pulled": {cache, corev1.PullAlways, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := withSleeper(t, appsleep.Status{Phase: appsleep.Asleep, Since: time.Now()})
+			ct.Edit(c, "mine", func(d *appsv1.Deployment) {
+				d.Spec.Template.Spec.Containers[0].Image = image
+				d.Spec.Template.Spec.Containers[0].ImagePullPolicy = test.policy
+			})
+			test.prepare(c)
+			if got := nextPodCouldStart(t, c, diagnosis.Config{}); got != test.couldStart {
+				t.Fatalf("the next pod could start: %v, want %v", got, test.couldStart)
+			}
+			if !test.couldStart {
+				findingWith(t, c, nil, sleeping.Deployments, image+" is not in the cluster's registry, so the app could not wake")
+			}
+		})
+	}
+}
+
+func TestFullServersWouldKeepAnAppFromWaking(t *testing.T) {
+	for _, phase := range []appsleep.Phase{appsleep.Awake, appsleep.Asleep} {
+		c := withSleeper(t, appsleep.Status{Phase: phase, Since: time.Now()})
+		for _, isLow := range []bool{false, true} {
+			cfg := diagnosis.Config{ReserveIsLow: func() bool { return isLow }}
+			if got := nextPodCouldStart(t, c, cfg); got == isLow {
+				t.Errorf("%s, with a low reserve %v: the next pod could start: %v", phase, isLow, got)
+			}
+		}
+	}
+}
+
+func nextPodCouldStart(t *testing.T, c *ct.Cluster, cfg diagnosis.Config) bool {
+	x := diagnosis.Examiner{Config: cfg, View: c.Store.View(), Now: time.Now()}
+	app, _ := x.View.Get(fsm.Key{Resource: sleeping.Deployments, Namespace: "default", Name: "mine"})
+	return x.NextPodCouldStart(t.Context(), app)
 }
 
 func TestAWakeThatOutlastedItsClientsIsAWarningForAnHour(t *testing.T) {

@@ -107,7 +107,7 @@ func imagesOf(spec *corev1.PodSpec) (names []string) {
 
 // contains reports whether the image or one of its members has the blob. It skips the manifests in seen, and adds to them.
 func contains(v fsm.View, image images.Reference, digest string, seen map[string]bool) bool {
-	m := resolve(v, image)
+	m := Resolve(v, image)
 	if m == nil || seen[m.Name] {
 		return false
 	}

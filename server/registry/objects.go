@@ -27,8 +27,8 @@ func tagKey(ref images.Reference) fsm.Key {
 	return fsm.Key{Resource: images.TagStore, Namespace: ref.Namespace, Name: images.TagName(ref.Name, ref.Tag)}
 }
 
-// resolve returns the manifest of a digest or a tag, or nil.
-func resolve(v fsm.View, ref images.Reference) *images.Manifest {
+// Resolve returns the manifest of a digest or a tag, or nil.
+func Resolve(v fsm.View, ref images.Reference) *images.Manifest {
 	if tag := get[*images.Tag](v, tagKey(ref)); tag != nil && ref.Digest == "" {
 		ref.Digest = tag.Spec.Digest
 	}

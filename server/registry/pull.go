@@ -29,7 +29,7 @@ func (g *Registry) getManifest(c *call) error {
 }
 
 func (c *call) manifest() (*images.Manifest, error) {
-	if m := resolve(c.view, c.ref); m != nil {
+	if m := Resolve(c.view, c.ref); m != nil {
 		return m, nil
 	}
 	return nil, newError(http.StatusNotFound, "MANIFEST_UNKNOWN", "the servers have no image %.400q: send it with holt push", c.ref)

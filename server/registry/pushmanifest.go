@@ -96,7 +96,7 @@ func (g *Registry) closure(ctx context.Context, c *call, top images.ManifestSpec
 			return nil, err
 		}
 		for _, digest := range all[i].Manifests {
-			member := resolve(c.view, at(c.ref, digest))
+			member := Resolve(c.view, at(c.ref, digest))
 			if member == nil {
 				return nil, fmt.Errorf("%w %s as a manifest of %s", replica.ErrUnknown, digest, c.ref.Repository())
 			}

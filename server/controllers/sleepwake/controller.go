@@ -29,13 +29,19 @@ type controller struct {
 	waker   *Waker
 	support support
 	survey  *survey
+	// nextPodCouldStart is asked just before an app falls asleep.
+	nextPodCouldStart NextPodCheck
 	// checkAt is the earliest time at which an app can have been idle for long enough, by the nodes' last answers.
 	checkAt map[fsm.Key]idleCheck
 }
 
+// NextPodCheck reports whether a workload has all that a new pod would need, such as its Secrets.
+type NextPodCheck func(v fsm.View, workload *fsm.Object) bool
+
 // New returns the controller. ctx bounds its questions to the nodes.
-func New(ctx context.Context, waker *Waker, servers *controllers.Agreement, ask AskNode) controllers.Controller {
-	c := &controller{waker: waker, support: support{servers: servers}, survey: newSurvey(ctx, ask), checkAt: map[fsm.Key]idleCheck{}}
+func New(ctx context.Context, waker *Waker, servers *controllers.Agreement, ask AskNode, nextPodCouldStart NextPodCheck) controllers.Controller {
+	c := &controller{waker: waker, support: support{servers: servers}, survey: newSurvey(ctx, ask), nextPodCouldStart: nextPodCouldStart,
+		checkAt: map[fsm.Key]idleCheck{}}
 	watches := map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 		sleeping.Deployments:  selfIfSleeper,
 		sleeping.StatefulSets: selfIfSleeper,

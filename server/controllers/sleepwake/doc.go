@@ -8,6 +8,7 @@
 //
 //   - A pod stops only after every ready node has confirmed that it has no client for the app, and will hold new ones.
 //   - A node that does not answer counts as busy.
+//   - An app stays awake while something is known that could keep its pods from starting again.
 //   - An app leaves Asleep only when all its pods are terminating, so no client is sent to a pod that is about to stop.
 //   - An app that is scaled to zero or being deleted never wakes.
 //   - Nodes are asked only when an app may have become idle, so a sleeping app causes no work.

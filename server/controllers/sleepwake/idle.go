@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/serviceproxy"
+	"github.com/holt-project/holt/internal/podrules/nodeselector"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/objects/sleeping"
 )
@@ -54,11 +55,35 @@ func (s *step) sleepIfIdle(after time.Duration) {
 	if !hasAnswer {
 		return
 	}
-	if use.isIdleFor(after) {
-		s.enter(appsleep.FallingAsleep, "")
+	if !use.isIdleFor(after) {
+		s.stayAwake(use, after)
 		return
 	}
-	s.stayAwake(use, after)
+	if risk := s.riskOfNotWaking(); risk != "" {
+		s.postpone(after, after)
+		s.enter(appsleep.Awake, risk)
+		return
+	}
+	s.enter(appsleep.FallingAsleep, "")
+}
+
+// riskOfNotWaking returns the reason why the app's running pods might not be replaced, or "" if there is none.
+func (s *step) riskOfNotWaking() string {
+	for _, pod := range s.app.Pods(s.view) {
+		stored, exists := s.view.Get(fsm.Key{Resource: "nodes", Name: pod.Spec.NodeName})
+		if !exists || !podutil.Active(pod) {
+			continue
+		}
+		node := stored.Value.(*corev1.Node)
+		if node.Spec.Unschedulable || nodeselector.Untolerated(node, pod) != nil {
+			return "node " + node.Name + " was cordoned or tainted, so a pod could not have started there again"
+		}
+	}
+	if !s.nextPodCouldStart(s.view, s.app.Object) {
+		// The cause may be about a Secret that the reader of the status is not allowed to see, so only holt why shows it.
+		return "its next pod could not have started"
+	}
+	return ""
 }
 
 // confirm stops the pods once all nodes hold the app's new clients, and have no others.

@@ -157,6 +157,35 @@ func TestAnAppInTroubleStaysAwake(t *testing.T) {
 	})
 }
 
+func TestAnAppStaysAwakeWhileItMightNotWake(t *testing.T) {
+	for name, c := range map[string]struct {
+		set    func(w *world, isOn bool)
+		detail string
+	}{
+		"a missing Secret": {func(w *world, isOn bool) { w.lacksSecret = isOn }, "its next pod could not have started"},
+		"a cordon": {func(w *world, isOn bool) {
+			ct.Edit(w.Cluster, "n1", func(n *corev1.Node) { n.Spec.Unschedulable = isOn })
+		}, "node n1 was cordoned or tainted"},
+		"a taint": {func(w *world, isOn bool) {
+			taint := corev1.Taint{Key: "reserved", Effect: corev1.TaintEffectPreferNoSchedule}
+			if isOn {
+				taint.Effect = corev1.TaintEffectNoSchedule
+			}
+			ct.Edit(w.Cluster, "n1", func(n *corev1.Node) { n.Spec.Taints = []corev1.Taint{taint} })
+		}, "node n1 was cordoned or tainted"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forBothKinds(t, func(w *world) {
+				c.set(w, true)
+				w.staysUp()
+				w.wantPhase(appsleep.Awake, c.detail)
+				c.set(w, false)
+				w.reach(appsleep.Asleep)
+			})
+		})
+	}
+}
+
 func TestAnAppFallsAsleepAfterAFailedMove(t *testing.T) {
 	inWorld(t, newDeployment(), func(w *world) {
 		old := w.activePods()[0]

@@ -46,6 +46,8 @@ type world struct {
 	waker   *sleepwake.Waker
 	// loops begins with the sleep controller.
 	loops []*ct.Loop
+	// lacksSecret keeps the app's next pod from starting.
+	lacksSecret bool
 
 	mu        sync.Mutex // guards the proxies and the count against concurrent questions
 	proxies   map[string]*proxy
@@ -124,7 +126,8 @@ func (w *world) elect(support controllers.Support) {
 	w.servers = controllers.NewAgreement()
 	w.servers.Set(support)
 	w.waker = sleepwake.NewWaker(w.Store.View, w.Writer)
-	sleep := sleepwake.New(w.t.Context(), w.waker, w.servers, w.ask)
+	nextPodCouldStart := func(fsm.View, *fsm.Object) bool { return !w.lacksSecret }
+	sleep := sleepwake.New(w.t.Context(), w.waker, w.servers, w.ask, nextPodCouldStart)
 	w.loops = w.Loops(sleep, deployment.New(), replicaset.New(), statefulset.New(), endpointslice.New())
 }
 
