@@ -53,6 +53,24 @@ func TestTheNodeEndsAPod(t *testing.T) {
 	<-n.End("unknown", status.Failure{}, 0)
 }
 
+// Such a pod is not being deleted, so only its readiness can take it out of its Services before it stops listening.
+func TestAPodThatTheNodeStopsIsNotReadyWhileItStillRuns(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	pod := newPod("victim", container("main", "stubborn"))
+	pod.Spec.TerminationGracePeriodSeconds = new(int64(3600))
+	n.api.create(pod)
+	n.waitReady("victim")
+	n.waitHandler("victim")
+	shutdown := status.Failure{Reason: "Terminated", Message: "the node is shutting down"}
+	n.End(pod.UID, shutdown, time.Hour)
+	got := n.waitPod("victim", "not ready", func(p *corev1.Pod) bool { return condition(p, corev1.PodReady) == corev1.ConditionFalse })
+	if got.Status.ContainerStatuses[0].State.Running == nil {
+		t.Errorf("the pod was ready until its container had stopped: %+v", got.Status)
+	}
+	<-n.End(pod.UID, shutdown, 0)
+}
+
 // What the node decided while an earlier agent ended a pod is carried out by the next one.
 func TestTheEndOfAPodOutlivesTheAgent(t *testing.T) {
 	t.Parallel()

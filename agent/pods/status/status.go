@@ -182,6 +182,10 @@ func conditions(pod *corev1.Pod, f *Facts, status *corev1.PodStatus) []corev1.Po
 	if missing := unmetGates(pod); missing != "" && ready.Status == corev1.ConditionTrue {
 		ready = cond(corev1.PodReady, false, "ReadinessGatesNotReady", missing)
 	}
+	if f.Failure != nil && ready.Status == corev1.ConditionTrue {
+		// The node is stopping a pod that is not being deleted. Nothing else would take it out of its Services while it drains.
+		ready = cond(corev1.PodReady, false, f.Failure.Reason, f.Failure.Message)
+	}
 	var incomplete []corev1.ContainerStatus
 	for i := range pod.Spec.InitContainers {
 		if !f.InitDone(&pod.Spec.InitContainers[i]) {
