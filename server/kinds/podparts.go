@@ -159,13 +159,13 @@ func finishSpecChange(p, before *corev1.Pod) field.ErrorList {
 // containerMayRestart reports whether a container that exited with the code may run again, according to its restart rules,
 // its restart policy or the pod's. A RestartAllContainers rule in any container applies to all of them.
 func containerMayRestart(spec *corev1.PodSpec, name string, code int32) bool {
+	if slices.ContainsFunc(spec.InitContainers, mayRestartAll) || slices.ContainsFunc(spec.Containers, mayRestartAll) {
+		return true
+	}
 	policy := spec.RestartPolicy
 	for i := range spec.Containers {
 		c := &spec.Containers[i]
 		for _, rule := range c.RestartPolicyRules {
-			if rule.Action == corev1.ContainerRestartRuleActionRestartAllContainers {
-				return true
-			}
 			if c.Name != name || rule.ExitCodes == nil {
 				continue
 			}
@@ -180,4 +180,10 @@ func containerMayRestart(spec *corev1.PodSpec, name string, code int32) bool {
 		}
 	}
 	return policy == corev1.RestartPolicyAlways || (policy == corev1.RestartPolicyOnFailure && code != 0)
+}
+
+func mayRestartAll(c corev1.Container) bool {
+	return slices.ContainsFunc(c.RestartPolicyRules, func(rule corev1.ContainerRestartRule) bool {
+		return rule.Action == corev1.ContainerRestartRuleActionRestartAllContainers
+	})
 }

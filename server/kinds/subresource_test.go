@@ -148,6 +148,25 @@ func TestEndedContainersStayEnded(t *testing.T) {
 	}
 }
 
+func TestARuleInAnyContainerLetsAllOfThemRestart(t *testing.T) {
+	k := find(t, "pods")
+	withRule := corev1.Container{Name: "other", Image: "i", RestartPolicy: new(corev1.ContainerRestartPolicyAlways),
+		RestartPolicyRules: []corev1.ContainerRestartRule{{Action: corev1.ContainerRestartRuleActionRestartAllContainers}}}
+	for name, add := range map[string]func(*corev1.PodSpec){
+		"container": func(spec *corev1.PodSpec) { spec.Containers = append(spec.Containers, withRule) },
+		"sidecar":   func(spec *corev1.PodSpec) { spec.InitContainers = append(spec.InitContainers, withRule) },
+	} {
+		pod := create(t, k, podWith("restartPolicy: Never, ", "")).(*corev1.Pod)
+		add(&pod.Spec)
+		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "c", State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}}}}
+		body := pod.DeepCopy()
+		body.Status.ContainerStatuses[0].State = corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
+		if errs := k.Subresources["status"].Update(pod, body); len(errs) > 0 {
+			t.Errorf("with the rule in another %s: %v", name, errs)
+		}
+	}
+}
+
 func TestServiceKeepsWhatWasAllocated(t *testing.T) {
 	k := find(t, "services")
 	old := create(t, k, serviceWith("type: NodePort, clusterIP: 10.0.0.1, ports: [{name: a, port: 80, nodePort: 30080}, {name: b, port: 81, nodePort: 30081}]"))
