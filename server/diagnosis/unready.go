@@ -33,6 +33,8 @@ func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
 	case ready.Reason == "NodeNotReady":
 		v.fail("the agent has not reported the pod's status since node "+pod.Spec.NodeName+" was lost",
 			"start the node; if the node is ready, look for a webhook that rejects the pod's status updates", "holt status")
+	case ready.Reason == corev1.PodReasonTerminationByKubelet:
+		v.wait(whyapi.Joined("node "+pod.Spec.NodeName+" is stopping it", ready.Message), "wait for the pod to stop", describe)
 	case ready.Reason == "ReadinessGatesNotReady":
 		v.warn(whyapi.Joined(cause, ready.Message), "start the controller that sets the condition, or remove readinessGates", describe)
 	case last.Type == corev1.EventTypeWarning && setupAdvice[last.Reason] != nil:

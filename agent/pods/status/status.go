@@ -184,7 +184,7 @@ func conditions(pod *corev1.Pod, f *Facts, status *corev1.PodStatus) []corev1.Po
 	}
 	if f.Failure != nil && ready.Status == corev1.ConditionTrue {
 		// The node is stopping a pod that is not being deleted. Nothing else would take it out of its Services while it drains.
-		ready = cond(corev1.PodReady, false, f.Failure.Reason, f.Failure.Message)
+		ready = cond(corev1.PodReady, false, corev1.PodReasonTerminationByKubelet, f.Failure.Message)
 	}
 	var incomplete []corev1.ContainerStatus
 	for i := range pod.Spec.InitContainers {
