@@ -4,9 +4,12 @@ import (
 	"context"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/consensus/disk"
 	"github.com/holt-project/holt/server/controllers/sleepwake"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -19,7 +22,8 @@ import (
 )
 
 // newReports wires the diagnosis, from which holt status, holt why, the console and the alerts get their problems.
-func newReports(cfg *Config, m *member, site sites.Sites, reporter *status.Reporter, c *clients, logs diagnosis.Logs) status.Overview {
+func newReports(cfg *Config, m *member, site sites.Sites, reporter *status.Reporter, c *clients, logs diagnosis.Logs,
+	chain admission.Chain) status.Overview {
 	diagnoses := diagnosis.Config{
 		PodRanges:    cfg.clusterCIDRs(),
 		NoSites:      site.Off,
@@ -31,6 +35,9 @@ func newReports(cfg *Config, m *member, site sites.Sites, reporter *status.Repor
 		Logs:         logs,
 		Kinds:        m.kinds,
 		ReserveIsLow: m.reserveIsLow,
+		TryPod: func(ctx context.Context, v fsm.View, pod *corev1.Pod) (*corev1.Pod, error) {
+			return chain.TryPod(ctx, v, m.kinds.Of(pod), pod)
+		},
 	}
 	return status.Overview{Reporter: reporter, Sites: site.FeedSources(), Diagnoses: diagnoses, Webhooks: c.services, Peers: m.servers()}
 }
@@ -39,9 +46,9 @@ func newReports(cfg *Config, m *member, site sites.Sites, reporter *status.Repor
 func (m *member) reserveIsLow() bool { return m.raft.DiskPressure() == disk.ReserveLow }
 
 // newNextPodCheck returns the check that keeps an app awake while holt why warns that its next pod could not start.
-func newNextPodCheck(ctx context.Context, m *member) sleepwake.NextPodCheck {
+func newNextPodCheck(ctx context.Context, cfg diagnosis.Config) sleepwake.NextPodCheck {
 	return func(v fsm.View, workload *fsm.Object) bool {
-		examiner := diagnosis.Examiner{Config: diagnosis.Config{ReserveIsLow: m.reserveIsLow}, View: v, Now: time.Now()}
+		examiner := diagnosis.Examiner{Config: cfg, View: v, Now: time.Now()}
 		return examiner.NextPodCouldStart(ctx, workload)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/sleepwake"
 	"github.com/holt-project/holt/server/controllers/storagemigration"
 	"github.com/holt-project/holt/server/controllers/writer"
+	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/monitoring/metrics"
 	"github.com/holt-project/holt/server/objects/managedfields"
 	"github.com/holt-project/holt/server/sites"
@@ -33,7 +34,7 @@ const autoscalers = "horizontalpodautoscalers.autoscaling"
 // canceled and all services have stopped.
 func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *clients, site sites.Sites, issuer *tokens.Authority,
 	chain admission.Chain, fields *managedfields.Tracker, meters *metrics.Set, volumeBackups *volumes.Service,
-	waker *sleepwake.Waker) func(context.Context) {
+	waker *sleepwake.Waker, diagnoses diagnosis.Config) func(context.Context) {
 	newWriter := func(steps admission.Chain) *writer.Writer { return m.newWriter(steps, fields) }
 	return func(ctx context.Context) {
 		m.backups.DropStaged(ctx)
@@ -61,7 +62,7 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		})
 		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, fencing, c.agentPool)...)
 		run(newWriter(chain), workloadControllers(m.kinds)...)
-		run(waker.Writer, sleepwake.New(ctx, waker, sleepSupport, c.usage.Activity, newNextPodCheck(ctx, m)))
+		run(waker.Writer, sleepwake.New(ctx, waker, sleepSupport, c.usage.Activity, newNextPodCheck(ctx, diagnoses)))
 		run(newWriter(chain), otherControllers(ctx, cfg, m.kinds, issuer, chain.Dynamic, c, meters.Scheduler())...)
 		run(newWriter(chain.Builtin()), externalhosts.New(externalhosts.Config{SitesOff: site.Off,
 			Servers: func() []netip.Addr { return serverAddresses(m.raft.Members(), cfg.sharedIP()) }}))

@@ -153,7 +153,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	upgrader := upgrades.Handler(upgrades.Config{Process: cfg.Upgrades, Version: cfg.Version, Store: m.store, Raft: m.raft,
 		Agents: c.agents, TLS: m.identity.PeerTLS, Log: cfg.Log})
 	podLogs := newLogs(cfg, m, users.authz, c.agents)
-	reports := newReports(cfg, m, site, reporter, c, podLogs)
+	reports := newReports(cfg, m, site, reporter, c, podLogs, chain)
 	observeApps := newObserver(cfg, m, site, reports.Diagnoses.Observed)
 	own := newRoutes(cfg, m, site, siteFeed, reports, plans, upgrader, observed.metrics.Handler(cfg.Log), users, c)
 	kubeconfig := &adminKubeconfig{cfg: cfg, store: m.store, members: m.raft.Members}
@@ -199,7 +199,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		Port:         int32(cfg.Port),
 		Log:          cfg.Log,
 	}, creds.initial)
-	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics, volumeBackups, waker)
+	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics, volumeBackups, waker, reports.Diagnoses)
 	joiner := &membership.Joiner{
 		Name:              cfg.Name,
 		Address:           cfg.address(),

@@ -71,6 +71,8 @@ type Attributes struct {
 	// Mutated says that a webhook or policy has changed the object. CalledWebhook says that a webhook was called.
 	Mutated, CalledWebhook bool
 
+	// isTrial is set by TryPod, which also runs on followers.
+	isTrial bool
 	decided []func(Outcome)
 }
 

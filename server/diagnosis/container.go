@@ -99,7 +99,9 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 		v.exited(whyapi.Error, pod, c, loopVerb(last), last, true)
 	case apps.CannotStart(s):
 		message, reason := problem.CutTag(waiting.Message)
-		if reason == problem.ImageNotPushed { // the agent's message would repeat the next step
+		hasImageVolume := slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Image != nil })
+		// The agent's message would repeat the next step, but only it tells whether the missing image is that of a volume.
+		if reason == problem.ImageNotPushed && !hasImageVolume {
 			message = "image " + c.Image + " not found in the cluster's registry"
 		}
 		cause := whyapi.Joined(waiting.Reason, message)

@@ -52,6 +52,9 @@ type Config struct {
 	Kinds *kinds.Registry
 	// ReserveIsLow, unless nil, reports whether a server's disk is so full that the cluster may refuse to create pods.
 	ReserveIsLow func() bool
+	// TryPod, unless nil, returns a new pod as admission would complete it, or the error with which admission would reject it. Both
+	// are nil if the outcome is unknown.
+	TryPod func(ctx context.Context, v fsm.View, pod *corev1.Pod) (*corev1.Pod, error)
 }
 
 // Examiner examines the objects of one view.

@@ -53,9 +53,8 @@ func (v visit) nextPod(app *fsm.Object) {
 	v.otherReferences(&template.Spec)
 	v.admissionOf(template)
 	v.matchingNode(&template.Spec)
-	if appsleep.IsRequested(app.Value.GetAnnotations()) {
-		v.imagesToWake(&template.Spec)
-		v.diskToWake()
+	if appsleep.StatusOf(app.Value).Phase != "" {
+		v.needsToWake(app)
 	}
 	if !v.isAsleep {
 		return

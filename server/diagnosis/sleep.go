@@ -1,8 +1,6 @@
 package diagnosis
 
 import (
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,14 +13,10 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/contract/serviceproxy"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
-	"github.com/holt-project/holt/server/objects/quota"
 	"github.com/holt-project/holt/server/objects/sleeping"
-	"github.com/holt-project/holt/server/registry"
-	"github.com/holt-project/holt/server/scheduler"
 )
 
 // slowWakeWarningTime is how long a slow wake is a warning. It ends, because the cause may have been fixed since.
@@ -123,103 +117,4 @@ func (v visit) ownerIsAsleep(s *appsv1.ReplicaSet) bool {
 	}
 	owner, exists := v.View.Get(v.keyOf(deployments, ref.Name))
 	return exists && owner.Value.GetUID() == ref.UID && appsleep.IsAsleep(owner.Value)
-}
-
-// imagesToWake warns about the pushed images that have been deleted. A sleeping app has no pod, so its images look unused.
-func (v visit) imagesToWake(spec *corev1.PodSpec) {
-	if !v.mayQuietly("list", fsm.Key{Resource: images.TagStore, Namespace: v.key.Namespace}) {
-		return
-	}
-	for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
-		ref, isPushed := images.Parse(c.Image)
-		if !isPushed || ref.Namespace != v.key.Namespace || registry.Resolve(v.View, ref) != nil {
-			continue
-		}
-		if c.ImagePullPolicy != corev1.PullAlways && v.isOnANode(ref) { // it may have been imported there
-			continue
-		}
-		v.risk("the image "+ref.String()+" is not in the cluster's registry", "push the image again, or change the pod template",
-			whyapi.InNamespace("kubectl get imagetags", v.key.Namespace))
-	}
-}
-
-// isOnANode reports whether some node lists the image.
-func (v visit) isOnANode(ref images.Reference) bool {
-	if ref.Digest != "" {
-		ref.Tag = "" // a node lists an image's tags and its digest as separate names
-	}
-	name := ref.String()
-	hasName := func(image corev1.ContainerImage) bool { return slices.Contains(image.Names, name) }
-	for o := range v.View.List(nodes, "") {
-		if slices.ContainsFunc(o.Value.(*corev1.Node).Status.Images, hasName) {
-			return true
-		}
-	}
-	return false
-}
-
-// diskToWake warns if the servers may have no space left to record a new pod.
-func (v visit) diskToWake() {
-	if v.ReserveIsLow != nil && v.ReserveIsLow() {
-		v.warn("a server's disk is full and its reserve is running out, so Holt may refuse to create the pods of a wake",
-			"free up space on the servers that holt status lists", "holt status")
-	}
-}
-
-// roomToWake warns about a sleeping app whose first pod would fit no quota or no node. Sleeping apps reserve no room, and a
-// drain does not see them.
-func (v visit) roomToWake(app *fsm.Object) {
-	isStopping := len(apps.Pods(v.View, app)) > 0 // these pods still hold their room
-	if isStopping || v.hasProblem() {
-		return
-	}
-	pod := firstPod(app)
-	v.quotaToWake(pod)
-	mayPreempt := pod.Spec.PriorityClassName != ""
-	if mayPreempt || pod.Spec.NodeName != "" || len(pod.Spec.ResourceClaims) > 0 || v.hasProblem() {
-		return
-	}
-	if v.placer == nil {
-		v.placer = scheduler.NewPlacer(v.View)
-	}
-	if obstacle := v.placer.Obstacle(pod); obstacle != "" {
-		v.warn("no node could run its pod, so it would not wake: "+obstacle,
-			"make room on a node, uncordon or start the node that has its volume, or add a node", "kubectl get nodes")
-	}
-}
-
-// quotaToWake warns about the quotas that have no room for a sleeping app's first pod.
-func (v visit) quotaToWake(pod *corev1.Pod) {
-	for o := range v.View.List("resourcequotas", pod.Namespace) {
-		q := o.Value.(*corev1.ResourceQuota)
-		charge := quota.Charge(v.View, &q.Spec, "pods", pod, v.Now)
-		for _, name := range slices.Sorted(maps.Keys(charge)) {
-			hard := q.Spec.Hard[name]
-			needed := charge[name]
-			used := q.Status.Used[name]
-			needed.Add(used)
-			if needed.Cmp(used) > 0 && needed.Cmp(hard) > 0 && v.mayQuietly("get", o.Key) {
-				at := v.at(o.Resource, o.Namespace, o.Name)
-				at.risk(fmt.Sprintf("has no room for another pod (%s of %s %s)", &used, &hard, name), "raise the quota, or request less", at.kubectl("describe"))
-			}
-		}
-	}
-}
-
-// firstPod returns the pod that a workload would create first, without its ephemeral volumes, which do not exist yet.
-func firstPod(app *fsm.Object) *corev1.Pod {
-	template := apps.Template(app.Value).DeepCopy()
-	pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
-	pod.Namespace = app.Namespace
-	pod.Spec.Volumes = slices.DeleteFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Ephemeral != nil })
-	set, isSet := app.Value.(*appsv1.StatefulSet)
-	if !isSet {
-		return pod
-	}
-	ordinal := ptr.Deref(set.Spec.Ordinals, appsv1.StatefulSetOrdinals{}).Start
-	for _, claim := range set.Spec.VolumeClaimTemplates {
-		source := &corev1.PersistentVolumeClaimVolumeSource{ClaimName: fmt.Sprintf("%s-%s-%d", claim.Name, set.Name, ordinal)}
-		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: claim.Name, VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: source}})
-	}
-	return pod
 }

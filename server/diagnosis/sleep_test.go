@@ -142,6 +142,13 @@ func TestADeletedImageWouldKeepAnAppFromWaking(t *testing.T) {
 	}
 }
 
+func TestADeletedImageVolumeWouldKeepAnAppFromWaking(t *testing.T) {
+	c := withSleeper(t, appsleep.Status{Phase: appsleep.Asleep, Since: time.Now()})
+	source := corev1.VolumeSource{Image: &corev1.ImageVolumeSource{Reference: "holt.local/default/assets:1"}}
+	ct.Edit(c, "mine", func(d *appsv1.Deployment) { d.Spec.Template.Spec.Volumes = []corev1.Volume{{Name: "assets", VolumeSource: source}} })
+	findingWith(t, c, nil, sleeping.Deployments, "assets:1 is not in the cluster's registry")
+}
+
 func TestFullServersWouldKeepAnAppFromWaking(t *testing.T) {
 	for _, phase := range []appsleep.Phase{appsleep.Awake, appsleep.Asleep} {
 		c := withSleeper(t, appsleep.Status{Phase: phase, Since: time.Now()})

@@ -1,0 +1,201 @@
+package diagnosis
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/objects/quota"
+	"github.com/holt-project/holt/server/registry"
+	"github.com/holt-project/holt/server/scheduler"
+)
+
+// needsToWake checks an app that is allowed to sleep more closely than other apps, because Holt itself will stop its pods.
+func (v visit) needsToWake(app *fsm.Object) {
+	v.imagesToWake(&apps.Template(app.Value).Spec)
+	v.diskToWake()
+	if set, isSet := app.Value.(*appsv1.StatefulSet); isSet {
+		v.claimsToWake(set)
+	}
+	if !v.hasProblem() { // admission would repeat some of the other findings
+		v.admissionToWake(app)
+	}
+}
+
+// claimsToWake warns about a StatefulSet's PVCs that someone has deleted. Its controller would replace them with empty ones.
+func (v visit) claimsToWake(set *appsv1.StatefulSet) {
+	const maxReplicas = 100 // a user can ask for billions
+	for replica := range min(ptr.Deref(set.Spec.Replicas, 1), maxReplicas) {
+		for _, template := range set.Spec.VolumeClaimTemplates {
+			key := v.keyOf(claims, claimName(set, template.Name, replica))
+			claim, exists := v.View.Get(key)
+			if !v.mayQuietly("get", key) {
+				continue
+			}
+			at := v.at(claims, key.Namespace, key.Name)
+			switch {
+			case exists && claim.Value.GetDeletionTimestamp() != nil:
+				at.warn("is being deleted, so the app would wake with an empty volume", "run holt why on the PVC to see how to keep its data",
+					whyapi.InNamespace("holt why pvc/"+key.Name, key.Namespace))
+			case !exists && v.isAsleep:
+				at.warn("does not exist, so the app would wake with an empty volume",
+					"look for its data in the trash, and bring it back with holt volume adopt before the next client comes", "holt volume list")
+			}
+		}
+	}
+}
+
+// admissionToWake warns about the rules that have been added since the app's pods were created, and would reject the next one.
+func (v visit) admissionToWake(app *fsm.Object) {
+	if v.TryPod == nil {
+		return
+	}
+	pod, rejection := v.TryPod(v.ctx, v.View, firstPod(app))
+	if rejection != nil {
+		v.risk(whyapi.Joined("admission would reject its pod", rejection.Error()), adviceFor(refusalAdvice, rejection.Error()), v.kubectl("edit"))
+		return
+	}
+	if pod == nil {
+		v.unchecked("whether admission would accept the pods of a wake")
+		return
+	}
+	for o := range v.View.List("resourcequotas", pod.Namespace) {
+		spec := &o.Value.(*corev1.ResourceQuota).Spec
+		if !quota.Selects(spec, pod) || !v.mayQuietly("get", o.Key) {
+			continue
+		}
+		if err := quota.Unnamed(pod, quota.Limits(spec, pods)); err != nil {
+			at := v.at(o.Resource, o.Namespace, o.Name)
+			at.risk("rejects the pod template ("+err.Error()+")", adviceFor(refusalAdvice, problem.TextQuotaFailed), at.kubectl("describe"))
+		}
+	}
+}
+
+// imagesToWake warns about the pushed images that have been deleted. A sleeping app has no pod, so its images look unused.
+func (v visit) imagesToWake(spec *corev1.PodSpec) {
+	if !v.mayQuietly("list", fsm.Key{Resource: images.TagStore, Namespace: v.key.Namespace}) {
+		return
+	}
+	users := slices.Concat(spec.InitContainers, spec.Containers)
+	for _, volume := range spec.Volumes {
+		if volume.Image != nil {
+			users = append(users, corev1.Container{Image: volume.Image.Reference, ImagePullPolicy: volume.Image.PullPolicy})
+		}
+	}
+	for _, c := range users {
+		ref, isPushed := images.Parse(c.Image)
+		if !isPushed || ref.Namespace != v.key.Namespace || registry.Resolve(v.View, ref) != nil {
+			continue
+		}
+		if c.ImagePullPolicy != corev1.PullAlways && v.isOnANode(ref) { // it may have been imported there
+			continue
+		}
+		v.risk("the image "+ref.String()+" is not in the cluster's registry", "push the image again, or change the pod template",
+			whyapi.InNamespace("kubectl get imagetags", v.key.Namespace))
+	}
+}
+
+// isOnANode reports whether some node lists the image.
+func (v visit) isOnANode(ref images.Reference) bool {
+	if ref.Digest != "" {
+		ref.Tag = "" // a node lists an image's tags and its digest as separate names
+	}
+	name := ref.String()
+	hasName := func(image corev1.ContainerImage) bool { return slices.Contains(image.Names, name) }
+	for o := range v.View.List(nodes, "") {
+		if slices.ContainsFunc(o.Value.(*corev1.Node).Status.Images, hasName) {
+			return true
+		}
+	}
+	return false
+}
+
+// diskToWake warns if the servers may have no space left to record a new pod.
+func (v visit) diskToWake() {
+	if v.ReserveIsLow != nil && v.ReserveIsLow() {
+		v.warn("a server's disk is full and its reserve is running out, so Holt may refuse to create the pods of a wake",
+			"free up space on the servers that holt status lists", "holt status")
+	}
+}
+
+// roomToWake warns about a sleeping app whose first pod would fit no quota or no node. Sleeping apps reserve no room, and a
+// drain does not see them.
+func (v visit) roomToWake(app *fsm.Object) {
+	isStopping := len(apps.Pods(v.View, app)) > 0 // these pods still hold their room
+	if isStopping || v.hasProblem() {
+		return
+	}
+	pod := firstPod(app)
+	v.quotaToWake(pod)
+	mayPreempt := pod.Spec.PriorityClassName != ""
+	if mayPreempt || pod.Spec.NodeName != "" || len(pod.Spec.ResourceClaims) > 0 || v.hasProblem() {
+		return
+	}
+	if v.placer == nil {
+		v.placer = scheduler.NewPlacer(v.View)
+	}
+	if obstacle := v.placer.Obstacle(pod); obstacle != "" {
+		v.warn("no node could run its pod, so it would not wake: "+obstacle,
+			"make room on a node, uncordon or start the node that has its volume, or add a node", "kubectl get nodes")
+	}
+}
+
+// quotaToWake warns about the quotas that have no room for a sleeping app's first pod.
+func (v visit) quotaToWake(pod *corev1.Pod) {
+	for o := range v.View.List("resourcequotas", pod.Namespace) {
+		q := o.Value.(*corev1.ResourceQuota)
+		charge := quota.Charge(v.View, &q.Spec, "pods", pod, v.Now)
+		for _, name := range slices.Sorted(maps.Keys(charge)) {
+			hard := q.Spec.Hard[name]
+			needed := charge[name]
+			used := q.Status.Used[name]
+			needed.Add(used)
+			if needed.Cmp(used) > 0 && needed.Cmp(hard) > 0 && v.mayQuietly("get", o.Key) {
+				at := v.at(o.Resource, o.Namespace, o.Name)
+				at.risk(fmt.Sprintf("has no room for another pod (%s of %s %s)", &used, &hard, name), "raise the quota, or request less", at.kubectl("describe"))
+			}
+		}
+	}
+}
+
+// firstPod returns the pod that a Deployment or a StatefulSet would create first, without its ephemeral volumes, which do not exist yet.
+func firstPod(app *fsm.Object) *corev1.Pod {
+	owner := ownerOfPods(app)
+	pod := controllers.PodFromTemplate(apps.Template(app.Value), owner, app.Namespace, owner.Name+"-0")
+	pod.Spec.Volumes = slices.DeleteFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Ephemeral != nil })
+	set, isSet := app.Value.(*appsv1.StatefulSet)
+	if !isSet {
+		return pod
+	}
+	for _, claim := range set.Spec.VolumeClaimTemplates {
+		source := &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claimName(set, claim.Name, 0)}
+		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: claim.Name, VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: source}})
+	}
+	return pod
+}
+
+// ownerOfPods returns the kind of owner that an admission policy would expect on the app's pods.
+func ownerOfPods(app *fsm.Object) metav1.OwnerReference {
+	kind := "ReplicaSet"
+	if _, isSet := app.Value.(*appsv1.StatefulSet); isSet {
+		kind = "StatefulSet"
+	}
+	return *metav1.NewControllerRef(app.Value, appsv1.SchemeGroupVersion.WithKind(kind))
+}
+
+// claimName returns the name of a replica's PVC. The first replica is 0, whatever its ordinal is.
+func claimName(set *appsv1.StatefulSet, template string, replica int32) string {
+	firstOrdinal := ptr.Deref(set.Spec.Ordinals, appsv1.StatefulSetOrdinals{}).Start
+	return fmt.Sprintf("%s-%s-%d", template, set.Name, firstOrdinal+replica)
+}
