@@ -85,7 +85,7 @@ func (r *run) members(ctx context.Context) (all []object, err error) {
 		}
 		// Only Forbidden gets here. The list is then empty, so nothing of this kind is pruned.
 		if err != nil && !slices.Contains(neverPruned, kind) {
-			r.say("Note: %s objects will not be pruned: %v", kind.Kind, err)
+			r.say("Note: you are not allowed to list %s objects, so any that belong to the project are neither shown nor pruned", kind.Kind)
 		}
 		all = append(all, slices.DeleteFunc(list, func(u object) bool { return !wasApplied(u) || u.GetDeletionTimestamp() != nil })...)
 	}
