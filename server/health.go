@@ -36,7 +36,7 @@ func newReports(cfg *Config, m *member, site sites.Sites, reporter *status.Repor
 		Kinds:        m.kinds,
 		ReserveIsLow: m.reserveIsLow,
 		TryPod: func(ctx context.Context, v fsm.View, pod *corev1.Pod) (*corev1.Pod, error) {
-			return chain.TryPod(ctx, v, m.kinds.Of(pod), pod)
+			return chain.TryPod(ctx, v, m.kinds, pod)
 		},
 	}
 	return status.Overview{Reporter: reporter, Sites: site.FeedSources(), Diagnoses: diagnoses, Webhooks: c.services, Peers: m.servers()}

@@ -17,7 +17,8 @@ import (
 // with which it would be rejected. Both are nil if the outcome is unknown, for example because it depends on a webhook.
 //
 // Any server may call TryPod. It skips quotas and limits, because the pod may replace one that counts against them now.
-func (c Chain) TryPod(ctx context.Context, v fsm.View, pods *kinds.Kind, pod *corev1.Pod) (*corev1.Pod, error) {
+func (c Chain) TryPod(ctx context.Context, v fsm.View, reg *kinds.Registry, pod *corev1.Pod) (*corev1.Pod, error) {
+	pods := reg.Of(pod)
 	if c.Dynamic != nil && c.Dynamic.MayCall(pods, Create, "") {
 		return nil, nil
 	}
@@ -27,7 +28,7 @@ func (c Chain) TryPod(ctx context.Context, v fsm.View, pods *kinds.Kind, pod *co
 	writepath.BeforeCreate(pods, pod, uuid.NewUUID(), time.Now(), nil)
 	a := &Attributes{User: ControllerManager, Operation: Create, Kind: pods, Namespace: pod.Namespace, Name: pod.Name, Object: pod, View: v,
 		DryRun: true, isTrial: true}
-	err := c.Run(ctx, a, nil)
+	err := c.Run(ctx, a, func() error { return writepath.ValidateDependent(reg, v, pods, a.Object) })
 	a.Decide(Abandoned)
 	switch {
 	case err == nil:

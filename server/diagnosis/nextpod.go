@@ -56,11 +56,7 @@ func (v visit) nextPod(app *fsm.Object) {
 	if appsleep.StatusOf(app.Value).Phase != "" {
 		v.needsToWake(app)
 	}
-	if !v.isAsleep {
-		return
-	}
-	v.roomToWake(app)
-	if !v.hasProblem() {
+	if v.isAsleep && !v.hasProblem() {
 		v.note("it is asleep, and wakes for the next client")
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/serviceproxy"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/objects/sleeping"
 )
@@ -33,6 +34,7 @@ func (v visit) sleep(workload fsm.Value, replicas *int32) (isAsleep bool) {
 	case appsleep.Asleep:
 		v.state("asleep for %s", duration.HumanDuration(v.Now.Sub(status.Since)))
 		v.wayToWake(workload)
+		v.podsThatDidNotStop(status)
 	case appsleep.CannotSleep:
 		cause, next, _ := strings.Cut(status.Detail, "; ")
 		v.warn("cannot sleep: "+cause, next+", or remove the annotation "+appsleep.Annotation, "")
@@ -47,6 +49,16 @@ func (v visit) sleep(workload fsm.Value, replicas *int32) (isAsleep bool) {
 	}
 	v.slowWake(status)
 	return status.Phase == appsleep.Asleep
+}
+
+// podsThatDidNotStop warns if the pods of a sleeping app are not even being deleted.
+func (v visit) podsThatDidNotStop(status appsleep.Status) {
+	const deletionTime = 30 * time.Second
+	app, exists := v.View.Get(v.key)
+	if exists && v.Now.Sub(status.Since) > deletionTime && slices.ContainsFunc(apps.Pods(v.View, app), podutil.Active) {
+		v.warn("its pods have not been deleted for the sleep", "look for an admission policy or a webhook that forbids deleting pods",
+			whyapi.InNamespace("kubectl get events --field-selector type=Warning", v.key.Namespace))
+	}
 }
 
 func (v visit) slowWake(status appsleep.Status) {

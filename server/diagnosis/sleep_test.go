@@ -1,6 +1,7 @@
 package diagnosis_test
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -145,8 +146,59 @@ func TestADeletedImageWouldKeepAnAppFromWaking(t *testing.T) {
 func TestADeletedImageVolumeWouldKeepAnAppFromWaking(t *testing.T) {
 	c := withSleeper(t, appsleep.Status{Phase: appsleep.Asleep, Since: time.Now()})
 	source := corev1.VolumeSource{Image: &corev1.ImageVolumeSource{Reference: "holt.local/default/assets:1"}}
-	ct.Edit(c, "mine", func(d *appsv1.Deployment) { d.Spec.Template.Spec.Volumes = []corev1.Volume{{Name: "assets", VolumeSource: source}} })
+	ct.Edit(c, "mine", func(d *appsv1.Deployment) {
+		d.Spec.Template.Spec.Volumes = []corev1.Volume{{Name: "assets", VolumeSource: source}}
+	})
 	findingWith(t, c, nil, sleeping.Deployments, "assets:1 is not in the cluster's registry")
+}
+
+func TestAnEphemeralVolumeNeedsItsClassToWake(t *testing.T) {
+	c := withSleeper(t, appsleep.Status{Phase: appsleep.Awake, Since: time.Now()})
+	claim := &corev1.PersistentVolumeClaimTemplate{Spec: corev1.PersistentVolumeClaimSpec{StorageClassName: new("gone")}}
+	source := corev1.VolumeSource{Ephemeral: &corev1.EphemeralVolumeSource{VolumeClaimTemplate: claim}}
+	ct.Edit(c, "mine", func(d *appsv1.Deployment) {
+		d.Spec.Template.Spec.Volumes = []corev1.Volume{{Name: "tmp", VolumeSource: source}}
+	})
+	if nextPodCouldStart(t, c, diagnosis.Config{}) {
+		t.Error("the next pod could start without the StorageClass")
+	}
+}
+
+func TestTheNextPodIsCheckedAsAdmissionCompletesIt(t *testing.T) {
+	for name, test := range map[string]struct {
+		complete   func(*corev1.PodSpec)
+		couldStart bool
+	}{
+		"unchanged": {func(*corev1.PodSpec) {}, true},
+		"a default above the quota": {func(spec *corev1.PodSpec) {
+			spec.Containers[0].Resources.Limits[corev1.ResourceMemory] = resource.MustParse("512Mi")
+		}, false},
+		"a selector": {func(spec *corev1.PodSpec) { spec.NodeSelector = map[string]string{"disk": "ssd"} }, false},
+	} {
+		c := withSleeper(t, appsleep.Status{Phase: appsleep.Awake, Since: time.Now()})
+		hard := corev1.ResourceList{corev1.ResourcePods: resource.MustParse("1"), corev1.ResourceLimitsMemory: resource.MustParse("256Mi")}
+		c.Put(&corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "full"}, Spec: corev1.ResourceQuotaSpec{Hard: hard},
+			Status: corev1.ResourceQuotaStatus{Hard: hard, Used: corev1.ResourceList{corev1.ResourcePods: resource.MustParse("1")}}})
+		tryPod := func(_ context.Context, _ fsm.View, pod *corev1.Pod) (*corev1.Pod, error) {
+			if pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey] == "" {
+				t.Errorf("%s: the pod lacks the label of its ReplicaSet", name)
+			}
+			pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("64Mi")}
+			test.complete(&pod.Spec)
+			return pod, nil
+		}
+		if got := nextPodCouldStart(t, c, diagnosis.Config{TryPod: tryPod}); got != test.couldStart {
+			t.Errorf("%s: the next pod could start: %v, want %v", name, got, test.couldStart)
+		}
+	}
+}
+
+func TestASleepingAppWhosePodsStillRun(t *testing.T) {
+	c := withSleeper(t, appsleep.Status{Phase: appsleep.Awake})
+	ct.EditStatus(c, "mine", func(d *appsv1.Deployment) {
+		appsleep.SetStatus(d, appsleep.Status{Phase: appsleep.Asleep, Since: time.Now().Add(-time.Minute)})
+	})
+	findingWith(t, c, nil, sleeping.Deployments, "its pods have not been deleted")
 }
 
 func TestFullServersWouldKeepAnAppFromWaking(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/statefulset"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/objects/quota"
 	"github.com/holt-project/holt/server/registry"
@@ -23,13 +25,40 @@ import (
 
 // needsToWake checks an app that is allowed to sleep more closely than other apps, because Holt itself will stop its pods.
 func (v visit) needsToWake(app *fsm.Object) {
-	v.imagesToWake(&apps.Template(app.Value).Spec)
+	spec := &apps.Template(app.Value).Spec
+	v.imagesToWake(spec)
+	v.classesToWake(spec)
 	v.diskToWake()
 	if set, isSet := app.Value.(*appsv1.StatefulSet); isSet {
 		v.claimsToWake(set)
 	}
-	if !v.hasProblem() { // admission would repeat some of the other findings
-		v.admissionToWake(app)
+	if v.hasProblem() { // the next checks would repeat the findings so far
+		return
+	}
+	pod := v.admissionToWake(firstPod(v.View, app))
+	if pod == nil {
+		return
+	}
+	v.matchingNode(&pod.Spec) // admission may have added a selector
+	ownPods := apps.Pods(v.View, app)
+	v.quotaToWake(pod, ownPods)
+	// Until the app's own pods are gone, they hold the room that the next one needs.
+	if len(ownPods) == 0 && !v.hasProblem() {
+		v.roomToWake(pod)
+	}
+}
+
+// classesToWake warns about the StorageClasses of ephemeral volumes that no longer exist. Each wake needs new volumes.
+func (v visit) classesToWake(spec *corev1.PodSpec) {
+	for _, volume := range spec.Volumes {
+		if volume.Ephemeral == nil || volume.Ephemeral.VolumeClaimTemplate == nil {
+			continue
+		}
+		key := fsm.Key{Resource: "storageclasses.storage.k8s.io", Name: ptr.Deref(volume.Ephemeral.VolumeClaimTemplate.Spec.StorageClassName, "")}
+		_, exists := v.View.Get(key)
+		if key.Name != "" && !exists && v.mayQuietly("get", key) {
+			v.at(key.Resource, "", key.Name).risk("does not exist", "create it again, or change the pod template", "")
+		}
 	}
 }
 
@@ -56,30 +85,32 @@ func (v visit) claimsToWake(set *appsv1.StatefulSet) {
 	}
 }
 
-// admissionToWake warns about the rules that have been added since the app's pods were created, and would reject the next one.
-func (v visit) admissionToWake(app *fsm.Object) {
+// admissionToWake returns the pod as admission would complete it. It warns and returns nil if a rule that has been added since the
+// app's pods were created would reject the pod.
+func (v visit) admissionToWake(pod *corev1.Pod) *corev1.Pod {
 	if v.TryPod == nil {
-		return
+		return pod
 	}
-	pod, rejection := v.TryPod(v.ctx, v.View, firstPod(app))
+	admitted, rejection := v.TryPod(v.ctx, v.View, pod)
 	if rejection != nil {
 		v.risk(whyapi.Joined("admission would reject its pod", rejection.Error()), adviceFor(refusalAdvice, rejection.Error()), v.kubectl("edit"))
-		return
+		return nil
 	}
-	if pod == nil {
+	if admitted == nil {
 		v.unchecked("whether admission would accept the pods of a wake")
-		return
+		return pod
 	}
 	for o := range v.View.List("resourcequotas", pod.Namespace) {
 		spec := &o.Value.(*corev1.ResourceQuota).Spec
-		if !quota.Selects(spec, pod) || !v.mayQuietly("get", o.Key) {
+		if !quota.Selects(spec, admitted) || !v.mayQuietly("get", o.Key) {
 			continue
 		}
-		if err := quota.Unnamed(pod, quota.Limits(spec, pods)); err != nil {
+		if err := quota.Unnamed(admitted, quota.Limits(spec, pods)); err != nil {
 			at := v.at(o.Resource, o.Namespace, o.Name)
 			at.risk("rejects the pod template ("+err.Error()+")", adviceFor(refusalAdvice, problem.TextQuotaFailed), at.kubectl("describe"))
 		}
 	}
+	return admitted
 }
 
 // imagesToWake warns about the pushed images that have been deleted. A sleeping app has no pod, so its images look unused.
@@ -129,19 +160,14 @@ func (v visit) diskToWake() {
 	}
 }
 
-// roomToWake warns about a sleeping app whose first pod would fit no quota or no node. Sleeping apps reserve no room, and a
-// drain does not see them.
-func (v visit) roomToWake(app *fsm.Object) {
-	isStopping := len(apps.Pods(v.View, app)) > 0 // these pods still hold their room
-	if isStopping || v.hasProblem() {
-		return
-	}
-	pod := firstPod(app)
-	v.quotaToWake(pod)
+// roomToWake warns about a sleeping app whose first pod would fit no node. Sleeping apps reserve no room, and a drain does not see them.
+func (v visit) roomToWake(pod *corev1.Pod) {
 	mayPreempt := pod.Spec.PriorityClassName != ""
-	if mayPreempt || pod.Spec.NodeName != "" || len(pod.Spec.ResourceClaims) > 0 || v.hasProblem() {
+	if !v.isAsleep || mayPreempt || pod.Spec.NodeName != "" || len(pod.Spec.ResourceClaims) > 0 {
 		return
 	}
+	// The PVCs of ephemeral volumes do not exist yet, which the scheduler would take for an obstacle.
+	pod.Spec.Volumes = slices.DeleteFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Ephemeral != nil })
 	if v.placer == nil {
 		v.placer = scheduler.NewPlacer(v.View)
 	}
@@ -151,15 +177,23 @@ func (v visit) roomToWake(app *fsm.Object) {
 	}
 }
 
-// quotaToWake warns about the quotas that have no room for a sleeping app's first pod.
-func (v visit) quotaToWake(pod *corev1.Pod) {
+// quotaToWake warns about the quotas that would have no room for an app's first pod once its own pods are gone.
+func (v visit) quotaToWake(pod *corev1.Pod, ownPods []*corev1.Pod) {
 	for o := range v.View.List("resourcequotas", pod.Namespace) {
 		q := o.Value.(*corev1.ResourceQuota)
-		charge := quota.Charge(v.View, &q.Spec, "pods", pod, v.Now)
+		usedByOthers := corev1.ResourceList{}
+		maps.Copy(usedByOthers, q.Status.Used)
+		for _, own := range ownPods {
+			quota.Sub(usedByOthers, quota.Charge(v.View, &q.Spec, pods, own, v.Now))
+		}
+		charge := quota.Charge(v.View, &q.Spec, pods, pod, v.Now)
 		for _, name := range slices.Sorted(maps.Keys(charge)) {
 			hard := q.Spec.Hard[name]
+			used := usedByOthers[name]
+			if used.Sign() < 0 { // the quota's status does not count the pods yet
+				used = resource.Quantity{}
+			}
 			needed := charge[name]
-			used := q.Status.Used[name]
 			needed.Add(used)
 			if needed.Cmp(used) > 0 && needed.Cmp(hard) > 0 && v.mayQuietly("get", o.Key) {
 				at := v.at(o.Resource, o.Namespace, o.Name)
@@ -169,29 +203,22 @@ func (v visit) quotaToWake(pod *corev1.Pod) {
 	}
 }
 
-// firstPod returns the pod that a Deployment or a StatefulSet would create first, without its ephemeral volumes, which do not exist yet.
-func firstPod(app *fsm.Object) *corev1.Pod {
-	owner := ownerOfPods(app)
-	pod := controllers.PodFromTemplate(apps.Template(app.Value), owner, app.Namespace, owner.Name+"-0")
-	pod.Spec.Volumes = slices.DeleteFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Ephemeral != nil })
-	set, isSet := app.Value.(*appsv1.StatefulSet)
-	if !isSet {
-		return pod
+// firstPod returns the pod that a Deployment or a StatefulSet would create first.
+func firstPod(v fsm.View, app *fsm.Object) *corev1.Pod {
+	if set, isSet := app.Value.(*appsv1.StatefulSet); isSet {
+		return statefulset.FirstPod(set)
 	}
-	for _, claim := range set.Spec.VolumeClaimTemplates {
-		source := &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claimName(set, claim.Name, 0)}
-		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: claim.Name, VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: source}})
+	// The Deployment stands in for its ReplicaSet until it has one that wants pods.
+	owner := app.Value
+	template := apps.Template(app.Value)
+	for _, o := range apps.Controlled(v, app) {
+		if set, isSet := o.Value.(*appsv1.ReplicaSet); isSet && ptr.Deref(set.Spec.Replicas, 1) > 0 {
+			owner = set
+			template = &set.Spec.Template
+		}
 	}
-	return pod
-}
-
-// ownerOfPods returns the kind of owner that an admission policy would expect on the app's pods.
-func ownerOfPods(app *fsm.Object) metav1.OwnerReference {
-	kind := "ReplicaSet"
-	if _, isSet := app.Value.(*appsv1.StatefulSet); isSet {
-		kind = "StatefulSet"
-	}
-	return *metav1.NewControllerRef(app.Value, appsv1.SchemeGroupVersion.WithKind(kind))
+	ref := *metav1.NewControllerRef(owner, appsv1.SchemeGroupVersion.WithKind("ReplicaSet"))
+	return controllers.PodFromTemplate(template, ref, app.Namespace, controllers.GeneratedName(ref, 0, 0))
 }
 
 // claimName returns the name of a replica's PVC. The first replica is 0, whatever its ordinal is.

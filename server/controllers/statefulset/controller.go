@@ -93,8 +93,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	if err != nil {
 		return p // validation rejects such a selector
 	}
-	s := &set{plan: &p, now: now, sts: sts,
-		ref: *metav1.NewControllerRef(sts, appsv1.SchemeGroupVersion.WithKind("StatefulSet"))}
+	s := &set{plan: &p, now: now, sts: sts, ref: ownerRef(sts)}
 	s.storage = storage{plan: &p, view: v, sts: sts, ref: s.ref}
 	claimed := controllers.ClaimMembers(v, &p, "pods", sts, s.ref, sel, s.member)
 	if len(p.Changes) > 0 {

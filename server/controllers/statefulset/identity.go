@@ -6,6 +6,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
@@ -83,6 +84,17 @@ func (s *set) newPod(n int) *corev1.Pod {
 	pod.Spec.Subdomain = s.sts.Spec.ServiceName
 	s.storage.mount(pod)
 	return pod
+}
+
+// FirstPod returns the pod that a StatefulSet would create first, if it had no pods and no rollout.
+func FirstPod(sts *appsv1.StatefulSet) *corev1.Pod {
+	latest := version{name: sts.Status.UpdateRevision, template: &sts.Spec.Template}
+	s := &set{sts: sts, ref: ownerRef(sts), storage: storage{sts: sts}, current: latest, update: latest}
+	return s.newPod(firstOrdinal(sts))
+}
+
+func ownerRef(sts *appsv1.StatefulSet) metav1.OwnerReference {
+	return *metav1.NewControllerRef(sts, appsv1.SchemeGroupVersion.WithKind("StatefulSet"))
 }
 
 // setIdentityLabels sets the labels with the pod's name and ordinal.
