@@ -162,8 +162,7 @@ func TestWhatNeverReachedTheDiskIsFetchedAgain(t *testing.T) {
 	r.pushed(t, "x:1", tarOf(t, file("a", "a")))
 	root := t.TempDir()
 	s := openStore(t, root, quick)
-	img, err := s.Pull(t.Context(), r.host+"/x:1", image.Auth{})
-	if err != nil {
+	if _, err := s.Pull(t.Context(), r.host+"/x:1", image.Auth{}); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Close(); err != nil {
@@ -176,7 +175,8 @@ func TestWhatNeverReachedTheDiskIsFetchedAgain(t *testing.T) {
 		t.Errorf("images that a power cut may have spoilt: %v", names(s))
 	}
 	onlyWhole(t, root, s)
-	if img, err = s.Pull(t.Context(), r.host+"/x:1", image.Auth{}); err != nil {
+	img, err := s.Pull(t.Context(), r.host+"/x:1", image.Auth{})
+	if err != nil {
 		t.Fatal(err)
 	}
 	if got := mustRead(t, filepath.Join(mount(t, s, img), "a")); got != "a" {
