@@ -67,6 +67,7 @@ func (t *terminator) removeLogs() error {
 		last := podlogs.Of(pod)
 		gone.Origin = last.Origin
 		gone.Deleted = last.Deleted
+		gone.Revision = last.Revision
 	}
 	if gone.Created.IsZero() { // a static pod, or an old record
 		gone.Created = rec.Facts.StartTime

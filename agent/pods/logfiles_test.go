@@ -43,6 +43,29 @@ func TestCollectorsFindALogByItsContainersID(t *testing.T) {
 	testkit.Must(t, os.Remove(foreign)) // no sweep has taken it
 }
 
+func TestTheKeptLogHasTheLastRevisionOfItsPod(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	n.stop()
+	store := logstore.Open(t.TempDir(), n.cfg.Paths, slog.New(slog.DiscardHandler))
+	defer store.Close()
+	n.retire = store.Retire
+	n.start()
+	pod := newPod("crash", container("main", "exit", "4"))
+	pod.Spec.RestartPolicy = corev1.RestartPolicyNever
+	n.api.create(pod)
+	n.waitPod("crash", "failed", func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodFailed })
+	n.api.remove("crash")
+	var found []podlogs.Pod
+	n.await("the log to be kept", func() bool {
+		found = store.Find(podlogs.Find{Namespace: "default", Name: "crash"}, nil)
+		return len(found) == 1
+	})
+	if found[0].Revision == 0 {
+		t.Errorf("%+v has no revision", found[0])
+	}
+}
+
 func TestAPodThatIsDeletedWithoutAnAgentKeepsItsLogAndOwner(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)

@@ -1,6 +1,7 @@
 package podlogs
 
 import (
+	"strconv"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -28,6 +29,8 @@ type Pod struct {
 	Origin
 	// Deleted is when the deletion was requested. If the node has not seen the request, it is when the pod was removed.
 	Deleted time.Time `json:"deleted,omitzero"`
+	// Revision is the last resource version of the pod that the node has seen. It is 0 if the node has seen none, or runs v0.3.0.
+	Revision uint64 `json:"revision,omitempty"`
 }
 
 // Origin lets a server find the app of a deleted pod, and tell its namespace from a later namespace of that name.
@@ -48,6 +51,7 @@ type Owner struct {
 func Of(pod *corev1.Pod) Pod {
 	p := Pod{ID: ID{pod.Namespace, pod.Name, string(pod.UID)},
 		Origin: Origin{Created: pod.CreationTimestamp.UTC(), TemplateHash: pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]}}
+	p.Revision, _ = strconv.ParseUint(pod.ResourceVersion, 10, 64) // a static pod has none
 	if uid := pod.Annotations[corev1.MirrorPodAnnotationKey]; uid != "" {
 		p.UID = uid
 	}

@@ -63,11 +63,15 @@ func (s *stream) nodesToAsk(v fsm.View) []string {
 	return sets.List(names)
 }
 
-// inNamespace rules out the pods of an earlier namespace with the same name. Timestamps in the API have whole seconds, so a
-// pod that was created in the namespace's first second counts only if it outlived that second.
+// inNamespace rules out the pods of an earlier namespace with the same name. Timestamps in the API have whole seconds, so they
+// cannot decide about a pod that was created and deleted in the namespace's first second. Its revision decides instead.
 func (s *stream) inNamespace(p podlogs.Pod) bool {
 	began := s.namespace.Value.GetCreationTimestamp().Truncate(time.Second)
-	return !p.Created.Before(began) && !cmp.Or(p.Deleted, p.Created).Before(began.Add(time.Second))
+	if p.Created.Before(began) {
+		return false
+	}
+	outlivedFirstSecond := !cmp.Or(p.Deleted, p.Created).Before(began.Add(time.Second))
+	return outlivedFirstSecond || p.Revision > s.namespace.Revision
 }
 
 // collect adds a node's pods to found, which keeps the pods that were deleted last.

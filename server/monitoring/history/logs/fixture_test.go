@@ -153,6 +153,7 @@ func (c *cluster) create(resource string, v fsm.Value) {
 	v.SetUID(types.UID(fmt.Sprint(c.cfg.Store.View().Index())))
 	v.SetCreationTimestamp(metav1.Now().Rfc3339Copy())
 	c.apply(fsm.Create, resource, v)
+	v.SetResourceVersion(fmt.Sprint(c.cfg.Store.View().Revision()))
 }
 
 func owned(name, apiVersion, kind, owner string) metav1.ObjectMeta {

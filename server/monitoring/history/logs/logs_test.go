@@ -185,6 +185,16 @@ func TestARecreatedNamespaceInheritsNothing(t *testing.T) {
 	})
 }
 
+func TestAPodThatLivedOnlyInTheFirstSecondOfItsNamespaceIsFound(t *testing.T) {
+	inCluster(t, 1, func(c *cluster) {
+		c.delete(c.pod("old", "n1"))
+		c.apply(fsm.Delete, "namespaces", namespace())
+		c.create("namespaces", namespace())
+		c.delete(c.pod("brief", "n1"))
+		c.open(shop).want("brief*")
+	})
+}
+
 func TestPodsAndNodesAreBounded(t *testing.T) {
 	inCluster(t, 120, func(c *cluster) {
 		var living []*corev1.Pod
