@@ -29,7 +29,7 @@ type controller struct {
 	waker   *Waker
 	support support
 	survey  *survey
-	// nextPodCouldStart is asked just before an app falls asleep.
+	// nextPodCouldStart is asked when an app begins to fall asleep, and again before its pods stop.
 	nextPodCouldStart NextPodCheck
 	// checkAt is the earliest time at which an app can have been idle for long enough, by the nodes' last answers.
 	checkAt map[fsm.Key]idleCheck

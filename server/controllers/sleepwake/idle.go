@@ -60,8 +60,7 @@ func (s *step) sleepIfIdle(after time.Duration) {
 		return
 	}
 	if risk := s.riskOfNotWaking(); risk != "" {
-		s.postpone(after, after)
-		s.enter(appsleep.Awake, risk)
+		s.stayAwakeBecause(risk, after)
 		return
 	}
 	s.enter(appsleep.FallingAsleep, "")
@@ -98,9 +97,7 @@ func (s *step) confirm(after time.Duration) {
 	case !use.isIdleFor(after):
 		s.stayAwake(use, after)
 	case use.isHeld:
-		s.enter(appsleep.Asleep, "")
-		s.plan.Report(s.app.Resource, s.app.Value, corev1.EventTypeNormal, "FellAsleep", "Stopping the pods after "+
-			s.app.Value.GetAnnotations()[appsleep.Annotation]+" without connections")
+		s.stopPods(after)
 	case s.now.Sub(s.app.Status.Since) > confirmTimeout:
 		s.postpone(silentRetry, after)
 		s.enter(appsleep.Awake, "a node has not confirmed that it would hold new clients")
@@ -109,21 +106,36 @@ func (s *step) confirm(after time.Duration) {
 	}
 }
 
+// stopPods looks for risks once more, because the nodes may have taken seconds to confirm.
+func (s *step) stopPods(after time.Duration) {
+	if risk := s.riskOfNotWaking(); risk != "" {
+		s.stayAwakeBecause(risk, after)
+		return
+	}
+	s.enter(appsleep.Asleep, "")
+	s.plan.Report(s.app.Resource, s.app.Value, corev1.EventTypeNormal, "FellAsleep", "Stopping the pods after "+
+		s.app.Value.GetAnnotations()[appsleep.Annotation]+" without connections")
+}
+
 func (s *step) stayAwake(use usage, after time.Duration) {
 	switch {
 	case use.silentNode != "":
 		s.postpone(min(after, silentRetry), after)
 		s.enter(appsleep.Awake, "node "+use.silentNode+" did not report its connections")
 	case use.busyService != "":
-		s.postpone(after, after)
-		s.enter(appsleep.Awake, "a connection to service/"+use.busyService+" was open")
+		s.stayAwakeBecause("a connection to service/"+use.busyService+" was open", after)
 	case use.refusingService != "":
-		s.postpone(after, after)
-		s.enter(appsleep.Awake, "its pods refused the last client of service/"+use.refusingService)
+		s.stayAwakeBecause("its pods refused the last client of service/"+use.refusingService, after)
 	default:
 		s.postpone(after-use.idle, after)
 		s.enter(appsleep.Awake, "")
 	}
+}
+
+// stayAwakeBecause records the reason, and waits for a whole idle time before the next check.
+func (s *step) stayAwakeBecause(reason string, after time.Duration) {
+	s.postpone(after, after)
+	s.enter(appsleep.Awake, reason)
 }
 
 func (s *step) postpone(delay, after time.Duration) {

@@ -183,6 +183,14 @@ func TestAnAppStaysAwakeWhileItMightNotWake(t *testing.T) {
 				w.reach(appsleep.Asleep)
 			})
 		})
+		t.Run(name+" while the app falls asleep", func(t *testing.T) {
+			forBothKinds(t, func(w *world) {
+				w.reach(appsleep.FallingAsleep)
+				c.set(w, true)
+				w.staysUp()
+				w.wantPhase(appsleep.Awake, c.detail)
+			})
+		})
 	}
 }
 
