@@ -2,6 +2,8 @@ package diagnosis_test
 
 import (
 	"context"
+	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -161,6 +163,42 @@ func TestAnEphemeralVolumeNeedsItsClassToWake(t *testing.T) {
 	})
 	if nextPodCouldStart(t, c, diagnosis.Config{}) {
 		t.Error("the next pod could start without the StorageClass")
+	}
+}
+
+func TestThePVCsOfAllReplicasAreChecked(t *testing.T) {
+	const firstOrdinal, existing = 5, 150
+	c := withSleeper(t, appsleep.Status{Phase: appsleep.Awake})
+	set := &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "db"}, Spec: appsv1.StatefulSetSpec{
+		Replicas: new(int32(existing)), Ordinals: &appsv1.StatefulSetOrdinals{Start: firstOrdinal}, Template: ct.Template(nil, "db"),
+		VolumeClaimTemplates: []corev1.PersistentVolumeClaim{{ObjectMeta: metav1.ObjectMeta{Name: "data"}}}}}
+	appsleep.SetStatus(set, appsleep.Status{Phase: appsleep.Asleep, Since: time.Now()})
+	c.Put(set)
+	var last *corev1.PersistentVolumeClaim
+	for replica := range existing {
+		last = &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: fmt.Sprint("data-db-", firstOrdinal+replica)}}
+		c.Put(last)
+	}
+	couldStart := func() bool {
+		x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now()}
+		app, _ := x.View.Get(fsm.Key{Resource: sleeping.StatefulSets, Namespace: "default", Name: "db"})
+		return x.NextPodCouldStart(t.Context(), app)
+	}
+	if !couldStart() {
+		t.Fatal("the next pod could not start, although no PVC is being deleted")
+	}
+	last.DeletionTimestamp = new(metav1.Now())
+	c.Put(last)
+	if couldStart() {
+		t.Errorf("the next pod could start, although %s is being deleted", last.Name)
+	}
+
+	last.DeletionTimestamp = nil
+	c.Put(last)
+	set.Spec.Replicas = new(int32(math.MaxInt32))
+	c.Put(set)
+	if couldStart() { // this must not take a step for each replica
+		t.Error("the next pod could start, although PVCs are missing")
 	}
 }
 

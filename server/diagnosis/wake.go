@@ -64,11 +64,17 @@ func (v visit) classesToWake(spec *corev1.PodSpec) {
 
 // claimsToWake warns about a StatefulSet's PVCs that someone has deleted. Its controller would replace them with empty ones.
 func (v visit) claimsToWake(set *appsv1.StatefulSet) {
-	const maxReplicas = 100 // a user can ask for billions
-	for replica := range min(ptr.Deref(set.Spec.Replicas, 1), maxReplicas) {
-		for _, template := range set.Spec.VolumeClaimTemplates {
-			key := v.keyOf(claims, claimName(set, template.Name, replica))
+	const maxMissing = 100 // a user can ask for billions of replicas, whose PVCs will never exist
+	first := statefulset.FirstOrdinal(set)
+	end := first + int(ptr.Deref(set.Spec.Replicas, 1))
+	for _, template := range set.Spec.VolumeClaimTemplates {
+		missing := 0
+		for ordinal := first; ordinal < end && missing < maxMissing; ordinal++ {
+			key := v.keyOf(claims, statefulset.ClaimName(set, template.Name, ordinal))
 			claim, exists := v.View.Get(key)
+			if !exists {
+				missing++
+			}
 			if !v.mayQuietly("get", key) {
 				continue
 			}
@@ -118,23 +124,26 @@ func (v visit) imagesToWake(spec *corev1.PodSpec) {
 	if !v.mayQuietly("list", fsm.Key{Resource: images.TagStore, Namespace: v.key.Namespace}) {
 		return
 	}
-	users := slices.Concat(spec.InitContainers, spec.Containers)
+	for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
+		v.imageToWake(c.Image, c.ImagePullPolicy)
+	}
 	for _, volume := range spec.Volumes {
 		if volume.Image != nil {
-			users = append(users, corev1.Container{Image: volume.Image.Reference, ImagePullPolicy: volume.Image.PullPolicy})
+			v.imageToWake(volume.Image.Reference, volume.Image.PullPolicy)
 		}
 	}
-	for _, c := range users {
-		ref, isPushed := images.Parse(c.Image)
-		if !isPushed || ref.Namespace != v.key.Namespace || registry.Resolve(v.View, ref) != nil {
-			continue
-		}
-		if c.ImagePullPolicy != corev1.PullAlways && v.isOnANode(ref) { // it may have been imported there
-			continue
-		}
-		v.risk("the image "+ref.String()+" is not in the cluster's registry", "push the image again, or change the pod template",
-			whyapi.InNamespace("kubectl get imagetags", v.key.Namespace))
+}
+
+func (v visit) imageToWake(image string, policy corev1.PullPolicy) {
+	ref, isPushed := images.Parse(image)
+	if !isPushed || ref.Namespace != v.key.Namespace || registry.Resolve(v.View, ref) != nil {
+		return
 	}
+	if policy != corev1.PullAlways && v.isOnANode(ref) { // it may have been imported there
+		return
+	}
+	v.risk("the image "+ref.String()+" is not in the cluster's registry", "push the image again, or change the pod template",
+		whyapi.InNamespace("kubectl get imagetags", v.key.Namespace))
 }
 
 // isOnANode reports whether some node lists the image.
@@ -219,10 +228,4 @@ func firstPod(v fsm.View, app *fsm.Object) *corev1.Pod {
 	}
 	ref := *metav1.NewControllerRef(owner, appsv1.SchemeGroupVersion.WithKind("ReplicaSet"))
 	return controllers.PodFromTemplate(template, ref, app.Namespace, controllers.GeneratedName(ref, 0, 0))
-}
-
-// claimName returns the name of a replica's PVC. The first replica is 0, whatever its ordinal is.
-func claimName(set *appsv1.StatefulSet, template string, replica int32) string {
-	firstOrdinal := ptr.Deref(set.Spec.Ordinals, appsv1.StatefulSetOrdinals{}).Start
-	return fmt.Sprintf("%s-%s-%d", template, set.Name, firstOrdinal+replica)
 }

@@ -30,7 +30,12 @@ type storage struct {
 }
 
 func (s storage) claimName(t *corev1.PersistentVolumeClaim, pod *corev1.Pod) string {
-	return t.Name + "-" + s.sts.Name + "-" + strconv.Itoa(ordinal(pod))
+	return ClaimName(s.sts, t.Name, ordinal(pod))
+}
+
+// ClaimName returns the name of the PVC that a claim template gives the pod with an ordinal.
+func ClaimName(sts *appsv1.StatefulSet, template string, ordinal int) string {
+	return template + "-" + sts.Name + "-" + strconv.Itoa(ordinal)
 }
 
 // mount adds the volumes of its claims to a new pod. They replace the template's volumes that have the same names.

@@ -149,7 +149,7 @@ func (s *set) revisions() bool {
 // split sorts the pods into replicas and condemned.
 func (s *set) split() {
 	slices.SortFunc(s.pods, func(a, b *corev1.Pod) int { return cmp.Compare(ordinal(a), ordinal(b)) })
-	next := firstOrdinal(s.sts)
+	next := FirstOrdinal(s.sts)
 	for _, pod := range s.pods {
 		if !inRange(s.sts, pod) {
 			s.condemned = append(s.condemned, pod)
@@ -159,7 +159,7 @@ func (s *set) split() {
 		s.replicas = append(s.replicas, pod)
 		next = ordinal(pod) + 1
 	}
-	s.addPlaceholders(next, firstOrdinal(s.sts)+int(*s.sts.Spec.Replicas))
+	s.addPlaceholders(next, FirstOrdinal(s.sts)+int(*s.sts.Spec.Replicas))
 	slices.Reverse(s.condemned)
 }
 

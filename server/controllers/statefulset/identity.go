@@ -37,7 +37,8 @@ func (s *set) member(obj fsm.Value) bool {
 	return n >= 0 && parent == s.sts.Name
 }
 
-func firstOrdinal(sts *appsv1.StatefulSet) int {
+// FirstOrdinal returns the ordinal of a StatefulSet's first replica.
+func FirstOrdinal(sts *appsv1.StatefulSet) int {
 	if sts.Spec.Ordinals != nil {
 		return int(sts.Spec.Ordinals.Start)
 	}
@@ -46,7 +47,7 @@ func firstOrdinal(sts *appsv1.StatefulSet) int {
 
 // inRange reports whether the pod's ordinal is one of the desired ordinals.
 func inRange(sts *appsv1.StatefulSet, pod *corev1.Pod) bool {
-	n := ordinal(pod) - firstOrdinal(sts)
+	n := ordinal(pod) - FirstOrdinal(sts)
 	return n >= 0 && n < int(*sts.Spec.Replicas)
 }
 
@@ -65,7 +66,7 @@ func (s *set) versionOf(n int) version {
 	if strategy.RollingUpdate == nil {
 		before = int(s.sts.Status.CurrentReplicas)
 	}
-	if strategy.Type == appsv1.RollingUpdateStatefulSetStrategyType && n < firstOrdinal(s.sts)+before {
+	if strategy.Type == appsv1.RollingUpdateStatefulSetStrategyType && n < FirstOrdinal(s.sts)+before {
 		return s.current
 	}
 	if s.wakesWithOldVersion(n) {
@@ -90,7 +91,7 @@ func (s *set) newPod(n int) *corev1.Pod {
 func FirstPod(sts *appsv1.StatefulSet) *corev1.Pod {
 	latest := version{name: sts.Status.UpdateRevision, template: &sts.Spec.Template}
 	s := &set{sts: sts, ref: ownerRef(sts), storage: storage{sts: sts}, current: latest, update: latest}
-	return s.newPod(firstOrdinal(sts))
+	return s.newPod(FirstOrdinal(sts))
 }
 
 func ownerRef(sts *appsv1.StatefulSet) metav1.OwnerReference {

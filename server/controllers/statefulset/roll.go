@@ -48,7 +48,7 @@ func (s *set) roll() {
 func (s *set) outdated() []*corev1.Pod {
 	var old []*corev1.Pod
 	for _, pod := range slices.Backward(s.replicas) {
-		if ordinal(pod) >= firstOrdinal(s.sts)+partition(s.sts) && created(pod) && podutil.Active(pod) && !hasRevision(pod, s.update.name) {
+		if ordinal(pod) >= FirstOrdinal(s.sts)+partition(s.sts) && created(pod) && podutil.Active(pod) && !hasRevision(pod, s.update.name) {
 			old = append(old, pod)
 		}
 	}

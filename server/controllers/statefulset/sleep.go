@@ -33,7 +33,7 @@ func (s *set) wakesWithOldVersion(n int) bool {
 	if !isRolling || s.now.Sub(wokenAt) > appsleep.MaxWait {
 		return false
 	}
-	isHighest := n == firstOrdinal(s.sts)+int(*s.sts.Spec.Replicas)-1
+	isHighest := n == FirstOrdinal(s.sts)+int(*s.sts.Spec.Replicas)-1
 	// If the update has replaced the next pod successfully, it is this pod's turn.
 	isItsTurn := slices.ContainsFunc(s.pods, func(pod *corev1.Pod) bool {
 		return ordinal(pod) == n+1 && !terminating(pod) && s.available(pod) && hasRevision(pod, s.update.name)
