@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/consensus/disk"
 )
 
@@ -23,7 +22,7 @@ var (
 	ErrTooLarge = errors.New("the write is too large")
 	// ErrDiskFull means that the servers' disks have room only for deletions and the writes that these need. Propose returns
 	// it in the result of the op, which was not applied.
-	ErrDiskFull = errors.New(problem.TextDiskFull)
+	ErrDiskFull = errors.New("the disk is full")
 	// ErrClosed means that the server is closed or about to close. Nothing was applied.
 	ErrClosed = errors.New("this server is shutting down")
 	// ErrNameTaken means that a live server with the same name exists at another address.

@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/consensus/disk"
@@ -77,6 +78,9 @@ func TestTheOnlyServerStartsAndDeletesOnAFullDisk(t *testing.T) {
 	var status *apierrors.StatusError
 	if !errors.As(results[0].Err, &status) || status.Status().Code != http.StatusInsufficientStorage {
 		t.Errorf("the API gets %#v, want status 507", results[0].Err)
+	}
+	if reason := problem.Of(results[0].Err); reason != problem.ServerDiskFull {
+		t.Errorf("the controllers get the reason %q", reason)
 	}
 	if _, err := only.ProposeCommand(c.ctx(), fsm.Stage{ID: "r", Data: []byte("x")}); !errors.Is(err, consensus.ErrDiskFull) {
 		t.Errorf("a restore returned %v, want ErrDiskFull", err)

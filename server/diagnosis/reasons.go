@@ -17,6 +17,8 @@ var reasonAdvice = map[problem.Reason]string{
 	problem.RegistryDeniedNode:    "for a static pod, use holt image import; otherwise wait for the agent's next attempt",
 	problem.RegistryUnavailable:   "make sure that the node can reach the servers; if holt status reports the image as missing, upload it again with holt push",
 
+	problem.ServerDiskFull: "free up space on the servers that holt status lists; the controller retries automatically",
+
 	problem.EnvKeyMissing: "add the key to that object, or fix the key in the container's env",
 
 	problem.VolumeKeyMissing:        "add the key to the object, or fix the volume's items",

@@ -2,10 +2,21 @@ package diagnosis_test
 
 import (
 	"regexp"
+	"strings"
 	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/problem"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/controllers/deployment"
+	"github.com/holt-project/holt/server/controllers/replicaset"
+	"github.com/holt-project/holt/server/diagnosis"
 )
 
 // misleading has phrases that would select other advice if the text counted.
@@ -65,6 +76,46 @@ func TestAWaitingContainersReasonGivesTheSameAdviceAsTheOldText(t *testing.T) {
 			wantFinding(t, noEvents, waitingPod("Failing", tagged), cause+pattern)
 			wantFinding(t, noEvents, waitingPod("Failing", c.oldText), pattern)
 		})
+	}
+}
+
+func TestAMissingImageIsNotBlamedOnTheContainerIfAVolumeHasAnImageToo(t *testing.T) {
+	all := waitingPod("ErrImagePull", problem.Tag(problem.Errorf(problem.ImageNotPushed, "assets:1 was not found")))
+	all[0] = strings.Replace(all[0], "nodeName: a,", "nodeName: a, volumes: [{name: v, image: {reference: holt.local/default/assets:1}}],", 1)
+	wantFinding(t, nil, all, "^container main: ErrImagePull: assets:1 was not found => upload the image")
+}
+
+func TestAPodThatFullServersReject(t *testing.T) {
+	const text = "no room on server-1"
+	rejection := problem.Wrap(problem.ServerDiskFull, apierrors.NewServiceUnavailable(text))
+	for _, hasEvent := range []bool{true, false} {
+		c := ct.New(t)
+		c.Reject = func(obj fsm.Value) error {
+			if _, isPod := obj.(*corev1.Pod); isPod {
+				return rejection
+			}
+			return nil
+		}
+		labels := map[string]string{"app": "mine"}
+		c.Create(&appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "mine"}, Spec: appsv1.DeploymentSpec{
+			Selector: &metav1.LabelSelector{MatchLabels: labels}, Template: ct.Template(labels, "v1")}})
+		deployments := c.Loop(deployment.New())
+		sets := c.Loop(replicaset.New())
+		for range 3 {
+			deployments.Step()
+			sets.Step()
+		}
+		if !hasEvent { // the Deployment's condition outlasts it
+			for _, e := range ct.List[*corev1.Event](c) {
+				c.Remove(e)
+			}
+		}
+		x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now()}
+		app, _ := x.View.Get(fsm.Key{Resource: "deployments.apps", Namespace: "default", Name: "mine"})
+		findings := x.Examine(t.Context(), app).Findings
+		if len(findings) != 1 || findings[0].Cause != text || !strings.HasPrefix(findings[0].Next, "free up space") {
+			t.Errorf("with an Event %v: got %+v", hasEvent, findings)
+		}
 	}
 }
 

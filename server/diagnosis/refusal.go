@@ -25,7 +25,6 @@ var (
 		{problem.TextQuotaExceeded, "raise the quota, request less, or delete other objects that count against it"},
 		{problem.TextQuotaFailed, "set those requests and limits in the template, or add a LimitRange with defaults"},
 		{problem.TextPodSecurity, "change the template's securityContext as the message says, or change the namespace's label pod-security.kubernetes.io/enforce"},
-		{problem.TextDiskFull, "free up space on the servers that holt status lists; the controller retries automatically"},
 		{"service account", "create the ServiceAccount, or fix serviceAccountName"},
 		{"PriorityClass", "create the PriorityClass, or fix priorityClassName"},
 		{"RuntimeClass", "create the RuntimeClass, or remove runtimeClassName"},
@@ -51,12 +50,12 @@ func (v visit) plans(c controllers.Controller, verb controllers.Verb) bool {
 // refusal adds a finding for an Event about a rejected object. It returns false if e is nil.
 func (v visit) refusal(e *corev1.Event) bool {
 	if e != nil {
-		v.refused(strings.TrimPrefix(e.Message, "Error creating: "))
+		v.refused(strings.TrimPrefix(e.Message, "Error creating: "), problem.OfEvent(e))
 	}
 	return e != nil
 }
 
-func (v visit) refused(message string) {
+func (v visit) refused(message string, reason problem.Reason) {
 	command := ""
 	if name := quotaName.FindStringSubmatch(message); name != nil {
 		v = v.at("resourcequotas", v.key.Namespace, name[1])
@@ -64,5 +63,5 @@ func (v visit) refused(message string) {
 			command = v.kubectl("describe")
 		}
 	}
-	v.fail(message, adviceFor(refusalAdvice, message), command)
+	v.fail(message, adviceForProblem(reason, message, refusalAdvice), command)
 }

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
@@ -101,7 +102,7 @@ func (v visit) deployment(d *appsv1.Deployment) {
 		}
 		for _, c := range s.Conditions { // the condition has the first rejection, so the Event with the latest is preferred
 			if !refused && isReplicaFailure(c) {
-				v.refused(c.Message)
+				v.refused(problem.CutTag(c.Message))
 			}
 		}
 		if d.Spec.Paused {

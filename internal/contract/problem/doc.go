@@ -5,8 +5,9 @@
 // of two ways:
 //
 //   - An Event has it in the annotation holt.dev/problem.
-//   - A container's waiting state has no field for it, so Tag appends it to the message. Unlike an Event, the status never
-//     expires, is not rate limited, and is visible to everyone who can read the pod. Only Holt's own messages get a tag.
+//   - A container's waiting state and the ReplicaFailure condition have no field for it, so Tag appends it to the message. Unlike an
+//     Event, a status never expires, is not rate limited, and is visible to everyone who can read the object. Only Holt's own
+//     messages get a tag.
 //
 // Messages that Kubernetes defines must stay word for word, so they need no Reason. Where a server produces such a message,
 // it shares a constant in this package with holt why.

@@ -19,6 +19,12 @@ const (
 	RegistryUnavailable Reason = "RegistryUnavailable"
 )
 
+// Creating an object.
+const (
+	// ServerDiskFull means that the servers have no disk space for it.
+	ServerDiskFull Reason = "ServerDiskFull"
+)
+
 // Configuring a container.
 const (
 	// EnvKeyMissing means that an environment variable refers to a key that does not exist.

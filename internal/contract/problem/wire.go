@@ -26,7 +26,7 @@ func Annotate(e *corev1.Event, reason Reason) {
 
 var tagPattern = regexp.MustCompile(` \[problem: ([A-Za-z0-9]+)\]$`)
 
-// Tag returns err's text for a container's waiting state. If err has a reason, the text ends with " [problem: REASON]".
+// Tag returns err's text for a message in a status. If err has a reason, the text ends with " [problem: REASON]".
 func Tag(err error) string {
 	reason := Of(err)
 	if reason == "" {
@@ -35,7 +35,7 @@ func Tag(err error) string {
 	return err.Error() + " [problem: " + string(reason) + "]"
 }
 
-// CutTag returns a waiting state's message without its tag, and the reason in that tag.
+// CutTag returns such a message without its tag, and the reason in that tag.
 func CutTag(message string) (string, Reason) {
 	match := tagPattern.FindStringSubmatch(message)
 	if match == nil {

@@ -13,9 +13,6 @@ const (
 	TextTooManyPods   = "Too many pods"
 )
 
-// TextDiskFull is part of the message of a write that the servers have no space for.
-const TextDiskFull = "the disk is full"
-
 // TextPostStartFailed is part of the message of a container that was stopped because of its postStart hook.
 const TextPostStartFailed = "failed its postStart hook"
 

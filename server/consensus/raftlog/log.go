@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/consensus"
 )
 
@@ -32,8 +33,9 @@ func asAPIError(opErr error) error {
 		return apierrors.NewServiceUnavailable(opErr.Error())
 	case errors.Is(opErr, consensus.ErrDiskFull):
 		// With a Retry-After header, kubectl would repeat the request ten times before it printed the error.
-		return &apierrors.StatusError{ErrStatus: metav1.Status{Status: metav1.StatusFailure,
-			Code: http.StatusInsufficientStorage, Reason: "InsufficientStorage", Message: opErr.Error()}}
+		status := metav1.Status{Status: metav1.StatusFailure, Code: http.StatusInsufficientStorage, Reason: "InsufficientStorage",
+			Message: opErr.Error()}
+		return problem.Wrap(problem.ServerDiskFull, &apierrors.StatusError{ErrStatus: status})
 	}
 	return opErr
 }

@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
 )
@@ -69,7 +70,7 @@ func (r *replicas) reportCreateFailure(v fsm.View, err error) controllers.Plan {
 	}
 	s.Conditions = append(s.Conditions, appsv1.ReplicaSetCondition{Type: appsv1.ReplicaSetReplicaFailure,
 		Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(r.now.Truncate(time.Second)),
-		Reason: "FailedCreate", Message: err.Error()})
+		Reason: "FailedCreate", Message: problem.Tag(err)})
 	p.UpdateStatus(r.resource, r.withStatus(stored.Value, &s))
 	return p
 }

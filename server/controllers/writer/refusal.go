@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/controllers"
 )
 
@@ -41,8 +42,8 @@ func (w *Writer) withRejectionEvents(changes []controllers.Change, errs []error)
 		}
 		if owner, ok := w.controllerOf(v, ch.Object); ok && !reported[owner.Value.GetUID()] {
 			reported[owner.Value.GetUID()] = true
-			withEvents = append(withEvents, controllers.Change{Verb: controllers.Record, Resource: owner.Resource, Object: owner.Value,
-				Event: controllers.Event{Type: corev1.EventTypeWarning, Reason: reason, Message: message + errs[i].Error()}})
+			event := controllers.Event{Type: corev1.EventTypeWarning, Reason: reason, Message: message + errs[i].Error(), Problem: problem.Of(errs[i])}
+			withEvents = append(withEvents, controllers.Change{Verb: controllers.Record, Resource: owner.Resource, Object: owner.Value, Event: event})
 		}
 	}
 	return withEvents
