@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -25,6 +26,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/jobutil"
 )
 
 const (
@@ -89,7 +91,7 @@ func (v visit) unusedService(s *corev1.Service) {
 	}
 	app := v.appBehind(s)
 	if app != nil && apps.StatusOf(v.View, app, v.Now).Ready == 0 {
-		return // the app reports that itself, unless it is scaled to zero on purpose
+		return // the app reports that itself, unless it has finished or is scaled to zero on purpose
 	}
 	hasNamesake := slices.ContainsFunc([]string{deployments, statefulSets, daemonSets}, func(resource string) bool {
 		_, exists := v.View.Get(v.keyOf(resource, s.Name))
@@ -282,6 +284,10 @@ func (v visit) lacksPods(s *corev1.Service, f whyapi.Finding) {
 // is none, it shows the labels that other pods have, because the selector may have a typo.
 func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
 	cause := fmt.Sprintf("%s: no pod has the labels %s", noEndpoint, labels.Set(s.Spec.Selector))
+	allPods, _ := list[*corev1.Pod](v, pods)
+	if slices.ContainsFunc(allPods, func(pod *corev1.Pod) bool { return selects(s, pod.Labels) }) {
+		cause = fmt.Sprintf("%s: no running pod has the labels %s", noEndpoint, labels.Set(s.Spec.Selector))
+	}
 	allDeployments, _ := list[*appsv1.Deployment](v, deployments)
 	allSets, _ := list[*appsv1.StatefulSet](v, statefulSets)
 	found := false
@@ -319,7 +325,7 @@ func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
 			follow(daemonSets, set, set.Spec.Template.Labels, nil)
 		}
 	}
-	if found {
+	if found || v.idleJobBehind(s) {
 		return
 	}
 	near := map[string]bool{}
@@ -337,4 +343,25 @@ func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
 		cause += fmt.Sprintf(" and %d more", len(near)-maxSampled)
 	}
 	v.fail(cause, "fix the Service's selector, or start pods with these labels in its namespace", "")
+}
+
+// idleJobBehind explains a Service without pods if it belongs to a Job that has finished or to a CronJob, and reports whether it does.
+func (v visit) idleJobBehind(s *corev1.Service) bool {
+	app := v.appBehind(s)
+	if app == nil || !v.mayQuietly("get", app.Key) {
+		return false
+	}
+	job, isJob := app.Value.(*batchv1.Job)
+	var state string
+	switch {
+	case app.Resource == cronJobs:
+		state = "has no running pod"
+	case isJob && jobutil.End(&job.Status) != nil:
+		state = "has finished"
+	default:
+		return false
+	}
+	v.at(app.Resource, app.Namespace, app.Name).fail(state+", so the Service "+noEndpoint,
+		"this is normal for a job; if clients need the Service all the time, make it select the pods of a Deployment", "")
+	return true
 }

@@ -167,7 +167,8 @@ func TestAnEphemeralVolumeNeedsItsClassToWake(t *testing.T) {
 }
 
 func TestThePVCsOfAllReplicasAreChecked(t *testing.T) {
-	const firstOrdinal, existing = 5, 150
+	const firstOrdinal = 5
+	const existing = 150
 	c := withSleeper(t, appsleep.Status{Phase: appsleep.Awake})
 	set := &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "db"}, Spec: appsv1.StatefulSetSpec{
 		Replicas: new(int32(existing)), Ordinals: &appsv1.StatefulSetOrdinals{Start: firstOrdinal}, Template: ct.Template(nil, "db"),

@@ -153,7 +153,7 @@ func (v visit) appBehind(s *corev1.Service) *fsm.Object {
 			return app
 		}
 	}
-	for _, resource := range []string{deployments, statefulSets, daemonSets} {
+	for _, resource := range []string{deployments, statefulSets, daemonSets, cronJobs, jobs} {
 		for app := range v.View.List(resource, s.Namespace) {
 			if selects(s, apps.Template(app.Value).Labels) {
 				return app

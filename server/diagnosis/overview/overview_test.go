@@ -172,6 +172,8 @@ func TestWhatIsNoProblem(t *testing.T) {
 		`jobs.batch paused spec: {suspend: true}`, `jobs.batch busy status: {active: 1}`, `pods p metadata: {deletionTimestamp: "2029-12-31T23:59:00Z"}`,
 		`cronjobs.batch c spec: {schedule: "0 0 1 2 *"}, status: {lastScheduleTime: "2029-02-01T00:00:00Z", lastSuccessfulTime: "2029-02-01T00:00:00Z"}`,
 		`jobs.batch j `+ownedBy("CronJob", "c")+hasFailed,
+		`jobs.batch migrate spec: {template: {metadata: {labels: {app: migrate}}}}, status: {succeeded: 1, conditions: [{type: Complete, status: "True"}]}`,
+		`services migrate spec: {clusterIP: None, selector: {app: migrate}}`,
 		site+", "+hasAddress, `services web spec: {type: LoadBalancer, ports: [{port: 80}]}, `+hasAddress,
 		`endpointslices.discovery.k8s.io e metadata: {labels: {kubernetes.io/service-name: web}}, ports: [{port: 8080}], endpoints: [{}]`)))
 }
