@@ -21,6 +21,9 @@ const TopicRoutes = "routes"
 // TopicNodes is the topic of the findings about the nodes that serve a site.
 const TopicNodes = "nodes"
 
+// TopicCertificate is the topic of the findings about the certificates of an Ingress.
+const TopicCertificate = "certificate"
+
 // IngressFinding is one cause, with the next thing to do.
 type IngressFinding struct {
 	Topic   string `json:"topic"`

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/gateway"
@@ -32,8 +33,15 @@ func LoadBalancers(v fsm.View) []*fsm.Object {
 
 func checkSites(r *Result, in Input) {
 	for _, o := range in.covered(Sites(in.View)) {
-		r.Sites.Add(r.examine(in, o))
+		d := r.examined(in, o)
+		r.Sites.Add(!slices.ContainsFunc(d.Findings, affectsServing))
 	}
+}
+
+// affectsServing reports whether a finding keeps a site from counting as served. An Ingress without a good certificate is still
+// served, if need be with a self-signed one.
+func affectsServing(f whyapi.Finding) bool {
+	return !f.Advisory && f.Topic != whyapi.TopicCertificate
 }
 
 // Sites returns the Ingresses, Gateways and routes that a report examines. It leaves out the Ingresses of other controllers.

@@ -3,6 +3,7 @@ package overview
 import (
 	"testing"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/external"
 )
 
@@ -25,4 +26,17 @@ func TestARefusedHostIsAnError(t *testing.T) {
 		`nodes n2 metadata: {annotations: {holt.dev/sites: '{"external":{"refused":[{"namespace":"default","kind":"ExternalName",`+
 			`"host":"lb.lan","port":80,"address":"192.0.2.50"}]}}'}}, status: {`+isReady+`}`)
 	wantProblems(t, input(c), "error ingress/web: the ExternalName lb.lan:80 is refused, because 192.0.2.50 belongs to the cluster")
+}
+
+func TestASiteWithoutItsCertificateIsServed(t *testing.T) {
+	c := cluster(t, secureSite)
+	for _, namespace := range []string{"", "default"} {
+		in := input(c)
+		in.Namespace = namespace
+		in.May = func(string, fsm.Key) bool { return true }
+		report := Build(t.Context(), in).Report
+		if report.Sites.Healthy != 1 || len(report.Problems) != 1 {
+			t.Errorf("for the namespace %q: got %+v and the problems %+v", namespace, report.Sites, report.Problems)
+		}
+	}
 }
