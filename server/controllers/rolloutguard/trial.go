@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/guard"
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -129,6 +130,7 @@ func (t trial) crash() string {
 	if t.pod == nil {
 		return ""
 	}
+	const maxStartError = 300
 	for _, s := range slices.Concat(t.pod.Status.InitContainerStatuses, t.pod.Status.ContainerStatuses) {
 		last := s.LastTerminationState.Terminated
 		exits := s.RestartCount
@@ -143,6 +145,8 @@ func (t trial) crash() string {
 		case last == nil:
 		case last.Reason == "OOMKilled":
 			return fmt.Sprintf("the new pod's container %s ran out of memory", s.Name)
+		case exits > maxCrashes && last.Reason == "StartError": // the program has not run, so no log shows the cause
+			return fmt.Sprintf("the new pod's container %s could not start: %s", s.Name, plaintext.ShortLine(last.Message, maxStartError))
 		case exits > maxCrashes:
 			return fmt.Sprintf("the new pod's container %s exited %d times (exit code %d)", s.Name, exits, last.ExitCode)
 		}

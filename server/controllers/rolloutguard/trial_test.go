@@ -116,7 +116,7 @@ func TestFishersTestMatchesTheTeaTasting(t *testing.T) {
 func TestVerdicts(t *testing.T) {
 	exited := func(restarts int32, reason string) func(*trial) {
 		return func(t *trial) {
-			last := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 3, Reason: reason}}
+			last := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 3, Reason: reason, Message: "no such file"}}
 			t.pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "web", RestartCount: restarts, LastTerminationState: last}}
 		}
 	}
@@ -134,6 +134,7 @@ func TestVerdicts(t *testing.T) {
 	}{
 		{exited(1, "Error"), measurement{}, ": "},
 		{exited(2, "Error"), measurement{}, "Rejected: the new pod's container web exited 2 times"},
+		{exited(2, "StartError"), measurement{}, "Rejected: the new pod's container web could not start: no such file"},
 		{exited(1, "OOMKilled"), measurement{}, "Rejected: the new pod's container web ran out of memory"},
 		{unready, measurement{unreadyFor: 9 * time.Minute, readyFor: time.Hour}, ": "},
 		{unready, measurement{unreadyFor: 10 * time.Minute}, "Rejected: the new pod was not ready"},
