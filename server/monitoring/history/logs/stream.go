@@ -203,7 +203,7 @@ func (s *stream) nothingFound() error {
 			"and the logs of deleted pods are not kept with --history=false", id)
 	case !s.hasPods:
 		return fmt.Errorf("found no logs for %s; check the name and the namespace. A pod has no logs until it is scheduled, "+
-			"and the logs of deleted pods are kept for at most 24 hours", id)
+			"and a deleted pod is found only if it wrote something, and for at most 24 hours", id)
 	case !s.hasLogs && s.container != "":
 		return fmt.Errorf("found no output from a container named %q in %s", s.container, id)
 	}
