@@ -19,6 +19,8 @@ type Kubelet struct {
 	Place string
 	// Sick is a set of images. A pod whose first container uses one of them runs but never becomes ready.
 	Sick map[string]bool
+	// Missing is a set of images. A pod whose first container uses one of them stays pending.
+	Missing map[string]bool
 	// Slow leaves deleted pods in the terminating state.
 	Slow bool
 	pods int
@@ -47,6 +49,7 @@ func (k *Kubelet) Turn(pod *corev1.Pod) {
 	case pod.Spec.NodeName == "" && k.Place != "":
 		pod.Spec.NodeName = k.Place
 		k.c.write(controllers.Bind, pod, false)
+	case k.Missing[pod.Spec.Containers[0].Image]:
 	case pod.Spec.NodeName != "" && pod.Status.PodIP == "":
 		k.pods++
 		pod.Status.Phase = corev1.PodRunning

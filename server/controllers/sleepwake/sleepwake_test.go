@@ -332,6 +332,21 @@ func TestABadUpdateOfASleepingStatefulSetLeavesTheOldVersionServing(t *testing.T
 	}
 }
 
+func TestAnUpdateOfASleepingStatefulSetWhoseOldVersionCannotStart(t *testing.T) {
+	for _, policy := range []appsv1.PodManagementPolicyType{appsv1.OrderedReadyPodManagement, appsv1.ParallelPodManagement} {
+		set := newStatefulSet()
+		set.Spec.Replicas = new(int32(3))
+		set.Spec.PodManagementPolicy = policy
+		inWorld(t, set, func(w *world) {
+			w.reach(appsleep.Asleep)
+			w.kubelet.Missing = map[string]bool{"v1": true}
+			w.setImage("v2")
+			w.runUntil(appsleep.Awake, appsleep.MaxWait+time.Second)
+			w.wantPods("v2 v2 v2")
+		})
+	}
+}
+
 func TestRecreateDoesNotStartTheOldVersion(t *testing.T) {
 	d := newDeployment()
 	d.Spec.Strategy.Type = appsv1.RecreateDeploymentStrategyType

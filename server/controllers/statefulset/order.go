@@ -39,12 +39,16 @@ func (s *set) step() {
 			return
 		}
 	}
-	if s.sts.Spec.UpdateStrategy.Type == appsv1.RollingUpdateStatefulSetStrategyType {
+	if s.isRolling() {
 		s.roll()
 	}
 }
 
 func (s *set) ordered() bool { return s.sts.Spec.PodManagementPolicy != appsv1.ParallelPodManagement }
+
+func (s *set) isRolling() bool {
+	return s.sts.Spec.UpdateStrategy.Type == appsv1.RollingUpdateStatefulSetStrategyType
+}
 
 // syncReplica plans the next step for a desired pod. It reports whether the pods with higher ordinals must wait.
 func (s *set) syncReplica(pod *corev1.Pod) bool {
@@ -59,6 +63,9 @@ func (s *set) syncReplica(pod *corev1.Pod) bool {
 			s.delete(pod)
 		}
 		return true // its name is free when the object is gone
+	case s.ordered() && s.isStuckInWake(pod): // in a Parallel set it blocks nothing, and roll replaces it
+		s.delete(pod)
+		return true
 	}
 	if pod.Status.Phase == corev1.PodPending && !terminating(pod) {
 		s.storage.createClaims(pod)

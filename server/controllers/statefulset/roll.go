@@ -48,9 +48,14 @@ func (s *set) roll() {
 func (s *set) outdated() []*corev1.Pod {
 	var old []*corev1.Pod
 	for _, pod := range slices.Backward(s.replicas) {
-		if ordinal(pod) >= FirstOrdinal(s.sts)+partition(s.sts) && created(pod) && podutil.Active(pod) && !hasRevision(pod, s.update.name) {
+		if s.isOutdated(pod) {
 			old = append(old, pod)
 		}
 	}
 	return old
+}
+
+func (s *set) isOutdated(pod *corev1.Pod) bool {
+	isAbovePartition := ordinal(pod) >= FirstOrdinal(s.sts)+partition(s.sts)
+	return isAbovePartition && created(pod) && podutil.Active(pod) && !hasRevision(pod, s.update.name)
 }

@@ -2,8 +2,8 @@ package statefulset
 
 import (
 	"slices"
+	"time"
 
-	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 
@@ -29,8 +29,7 @@ func (s *set) sleep() {
 // woken the set then begins with the highest ordinal, as it would have while the set was awake, so a bad one leaves the others serving.
 func (s *set) wakesWithOldVersion(n int) bool {
 	wokenAt := appsleep.StatusOf(s.sts).WokenAt
-	isRolling := s.sts.Spec.UpdateStrategy.Type == appsv1.RollingUpdateStatefulSetStrategyType
-	if !isRolling || s.now.Sub(wokenAt) > appsleep.MaxWait {
+	if !s.isRolling() || s.now.Sub(wokenAt) > appsleep.MaxWait {
 		return false
 	}
 	isHighest := n == FirstOrdinal(s.sts)+int(*s.sts.Spec.Replicas)-1
@@ -39,4 +38,20 @@ func (s *set) wakesWithOldVersion(n int) bool {
 		return ordinal(pod) == n+1 && !terminating(pod) && s.available(pod) && hasRevision(pod, s.update.name)
 	})
 	return !isHighest && !isItsTurn
+}
+
+// isStuckInWake reports whether a wake has created the pod with the old version, and the pod has not started in time. What that
+// version needs may have been deleted along with the update, and the pod would then block the update for good.
+// While the pod still has time, isStuckInWake schedules another plan.
+func (s *set) isStuckInWake(pod *corev1.Pod) bool {
+	wakeEnd := appsleep.StatusOf(s.sts).WokenAt.Add(appsleep.MaxWait)
+	isOfWake := !pod.CreationTimestamp.After(wakeEnd)
+	if !isOfWake || !s.isRolling() || !s.isOutdated(pod) || pod.Status.Phase != corev1.PodPending {
+		return false
+	}
+	if s.now.After(wakeEnd) {
+		return true
+	}
+	s.plan.At(wakeEnd.Add(time.Millisecond))
+	return false
 }
