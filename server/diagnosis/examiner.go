@@ -108,6 +108,8 @@ type visit struct {
 	closely bool
 	// isAsleep is set while the needs of a sleeping app's next pod are examined.
 	isAsleep bool
+	// isOfPreviousVersion is set while the visit checks a pod template that the spec no longer has.
+	isOfPreviousVersion bool
 }
 
 // Examine diagnoses an object. Of a kind that it does not know, it checks only the Events. ctx bounds the connections to pods

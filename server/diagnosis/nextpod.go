@@ -43,7 +43,24 @@ func (v visit) nextPod(app *fsm.Object) {
 	}
 	v.checked("what the next pod needs")
 	v.isAsleep = appsleep.IsAsleep(app.Value)
-	template := apps.Template(app.Value)
+	if maySleep(app) {
+		v.needsToWake(app)
+	}
+	for _, version := range nextVersions(v.View, app) {
+		v.nextPodOf(app, version)
+		if v.hasProblem() { // another version is likely to have the same problem
+			break
+		}
+	}
+	if v.isAsleep && !v.hasProblem() {
+		v.note("it is asleep, and wakes for the next client")
+	}
+}
+
+// nextPodOf checks what a pod of one version needs.
+func (v visit) nextPodOf(app *fsm.Object, version appVersion) {
+	v.isOfPreviousVersion = version.isPrevious
+	template := version.template
 	for _, need := range podrules.RequiredSources(&template.Spec) {
 		v.source(need)
 	}
@@ -53,13 +70,12 @@ func (v visit) nextPod(app *fsm.Object) {
 	v.otherReferences(&template.Spec)
 	v.admissionOf(template)
 	v.matchingNode(&template.Spec)
-	if appsleep.StatusOf(app.Value).Phase != "" {
-		v.needsToWake(app)
-	}
-	if v.isAsleep && !v.hasProblem() {
-		v.note("it is asleep, and wakes for the next client")
+	if maySleep(app) {
+		v.versionToWake(app, version)
 	}
 }
+
+func maySleep(app *fsm.Object) bool { return appsleep.StatusOf(app.Value).Phase != "" }
 
 // startsPodsAgain reports whether an app is in use, and will need to start a pod or a container sooner or later.
 func (v visit) startsPodsAgain(app *fsm.Object) bool {
@@ -74,11 +90,16 @@ func (v visit) startsPodsAgain(app *fsm.Object) bool {
 }
 
 func (v visit) risk(cause, next, command string) {
+	effect := nextPodFails
 	if v.isAsleep {
-		v.warn(cause+", so the app could not wake", next, command)
-		return
+		effect = ", so the app could not wake"
+	} else {
+		next += keepRunning
 	}
-	v.warn(cause+nextPodFails, next+keepRunning, command)
+	if v.isOfPreviousVersion {
+		effect += " with the previous version, which is still in use"
+	}
+	v.warn(cause+effect, next, command)
 }
 
 // source checks a Secret or a ConfigMap, and the key that the pod needs from it.

@@ -8,14 +8,12 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
-	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/statefulset"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/objects/quota"
@@ -25,17 +23,20 @@ import (
 
 // needsToWake checks an app that is allowed to sleep more closely than other apps, because Holt itself will stop its pods.
 func (v visit) needsToWake(app *fsm.Object) {
-	spec := &apps.Template(app.Value).Spec
-	v.imagesToWake(spec)
-	v.classesToWake(spec)
 	v.diskToWake()
 	if set, isSet := app.Value.(*appsv1.StatefulSet); isSet {
 		v.claimsToWake(set)
 	}
+}
+
+// versionToWake is the part of needsToWake that depends on the pod template.
+func (v visit) versionToWake(app *fsm.Object, version appVersion) {
+	v.imagesToWake(&version.template.Spec)
+	v.classesToWake(&version.template.Spec)
 	if v.hasProblem() { // the next checks would repeat the findings so far
 		return
 	}
-	pod := v.admissionToWake(firstPod(v.View, app))
+	pod := v.admissionToWake(version.firstPod())
 	if pod == nil {
 		return
 	}
@@ -210,22 +211,4 @@ func (v visit) quotaToWake(pod *corev1.Pod, ownPods []*corev1.Pod) {
 			}
 		}
 	}
-}
-
-// firstPod returns the pod that a Deployment or a StatefulSet would create first.
-func firstPod(v fsm.View, app *fsm.Object) *corev1.Pod {
-	if set, isSet := app.Value.(*appsv1.StatefulSet); isSet {
-		return statefulset.FirstPod(set)
-	}
-	// The Deployment stands in for its ReplicaSet until it has one that wants pods.
-	owner := app.Value
-	template := apps.Template(app.Value)
-	for _, o := range apps.Controlled(v, app) {
-		if set, isSet := o.Value.(*appsv1.ReplicaSet); isSet && ptr.Deref(set.Spec.Replicas, 1) > 0 {
-			owner = set
-			template = &set.Spec.Template
-		}
-	}
-	ref := *metav1.NewControllerRef(owner, appsv1.SchemeGroupVersion.WithKind("ReplicaSet"))
-	return controllers.PodFromTemplate(template, ref, app.Namespace, controllers.GeneratedName(ref, 0, 0))
 }

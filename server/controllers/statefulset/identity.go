@@ -8,9 +8,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/controllers/history"
 )
 
 // parse splits a pod's name into the name of its StatefulSet and its ordinal. The ordinal is -1 if the name has none.
@@ -66,7 +68,7 @@ func (s *set) versionOf(n int) version {
 	if strategy.RollingUpdate == nil {
 		before = int(s.sts.Status.CurrentReplicas)
 	}
-	if strategy.Type == appsv1.RollingUpdateStatefulSetStrategyType && n < FirstOrdinal(s.sts)+before {
+	if s.isRolling() && n < FirstOrdinal(s.sts)+before {
 		return s.current
 	}
 	if s.wakesWithOldVersion(n) {
@@ -87,11 +89,29 @@ func (s *set) newPod(n int) *corev1.Pod {
 	return pod
 }
 
-// FirstPod returns the pod that a StatefulSet would create first, if it had no pods and no rollout.
-func FirstPod(sts *appsv1.StatefulSet) *corev1.Pod {
-	latest := version{name: sts.Status.UpdateRevision, template: &sts.Spec.Template}
-	s := &set{sts: sts, ref: ownerRef(sts), storage: storage{sts: sts}, current: latest, update: latest}
+// FirstPod returns the pod that a StatefulSet would create first from a template, if it had no pods and no rollout.
+func FirstPod(sts *appsv1.StatefulSet, template *corev1.PodTemplateSpec) *corev1.Pod {
+	only := version{name: sts.Status.UpdateRevision, template: template}
+	s := &set{sts: sts, ref: ownerRef(sts), storage: storage{sts: sts}, current: only, update: only}
 	return s.newPod(FirstOrdinal(sts))
+}
+
+// HeldBack returns how many replicas a partition keeps at the version from before the rollout, and that version's template.
+// The count is 0 if there is no such rollout, or if its revision cannot be read.
+func HeldBack(v fsm.View, sts *appsv1.StatefulSet) (int, *corev1.PodTemplateSpec) {
+	count := min(partition(sts), int(ptr.Deref(sts.Spec.Replicas, 1)))
+	if count == 0 || sts.Status.CurrentRevision == sts.Status.UpdateRevision {
+		return 0, nil
+	}
+	current, exists := v.Get(fsm.Key{Resource: history.Resource, Namespace: sts.Namespace, Name: sts.Status.CurrentRevision})
+	if !exists {
+		return 0, nil
+	}
+	template, err := history.Template(current.Value.(*appsv1.ControllerRevision))
+	if err != nil {
+		return 0, nil
+	}
+	return count, template
 }
 
 func ownerRef(sts *appsv1.StatefulSet) metav1.OwnerReference {
