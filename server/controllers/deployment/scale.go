@@ -105,7 +105,7 @@ func (r *observed) target(current int32) int32 {
 // dropUnhealthy scales down the old ReplicaSets by up to limit unavailable pods, and returns how many it removed.
 func (r *rollout) dropUnhealthy(limit int32) int32 {
 	var dropped int32
-	for _, rs := range r.state.old {
+	for _, rs := range r.state.dropOrder() {
 		unavailable := *rs.Spec.Replicas - r.state.available(rs)
 		if n := min(unavailable, limit-dropped); n > 0 {
 			r.scaleTo(rs, *rs.Spec.Replicas-n)

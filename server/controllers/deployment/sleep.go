@@ -1,6 +1,9 @@
 package deployment
 
 import (
+	"cmp"
+	"slices"
+
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -41,4 +44,16 @@ func (r *statusPlanner) pauseForSleep() bool {
 		r.plan.UpdateStatus(resource, next)
 	}
 	return true
+}
+
+// dropOrder returns the old ReplicaSets in the order in which they lose their unavailable pods. That is normally the oldest first.
+// During a wake, however, the earliest revision is the one that is known to work, and it is unavailable only because it is starting.
+func (r *observed) dropOrder() []*appsv1.ReplicaSet {
+	sleep := appsleep.StatusOf(r.d)
+	isWaking := sleep.Phase == appsleep.Waking || r.now.Sub(sleep.WokenAt) <= appsleep.MaxWait
+	if !isWaking {
+		return r.old
+	}
+	latestFirst := func(a, b *appsv1.ReplicaSet) int { return cmp.Compare(revision(b), revision(a)) }
+	return slices.SortedStableFunc(slices.Values(r.old), latestFirst)
 }
