@@ -182,6 +182,9 @@ func (s *step) checkSleep() (time.Duration, error) {
 	if err := s.support.check(&s.plan, s.view, s.app.Status.Phase, s.now); err != nil {
 		return 0, err
 	}
+	if err := checkRestart(s.app); err != nil {
+		return 0, err
+	}
 	return after, checkTraffic(s.view, s.app)
 }
 

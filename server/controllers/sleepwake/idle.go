@@ -174,7 +174,6 @@ func hasRolledOut(workload fsm.Value) bool {
 		isUpdated := w.Status.UpdatedReplicas == *w.Spec.Replicas || isRejected(w)
 		return isUpdated && w.Status.Replicas == *w.Spec.Replicas && w.Status.AvailableReplicas == *w.Spec.Replicas
 	case *appsv1.StatefulSet:
-		// With OnDelete, a wake would bring an update that the user is holding back.
 		partition := ptr.Deref(ptr.Deref(w.Spec.UpdateStrategy.RollingUpdate, appsv1.RollingUpdateStatefulSetStrategy{}).Partition, 0)
 		isUpdated := w.Status.UpdatedReplicas+partition >= *w.Spec.Replicas
 		return isUpdated && w.Status.Replicas == *w.Spec.Replicas && w.Status.AvailableReplicas == *w.Spec.Replicas

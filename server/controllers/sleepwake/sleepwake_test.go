@@ -347,6 +347,21 @@ func TestAnUpdateOfASleepingStatefulSetWhoseOldVersionCannotStart(t *testing.T) 
 	}
 }
 
+func TestQuickBadUpdatesOfASleepingDeploymentLeaveTheOldVersionServing(t *testing.T) {
+	inWorld(t, newDeployment(), func(w *world) {
+		w.reach(appsleep.Asleep)
+		w.kubelet.Missing = map[string]bool{"v1": true} // it takes a while to start
+		for _, image := range []string{"x1", "x2", "x3"} {
+			w.kubelet.Sick[image] = true
+			w.setImage(image)
+			w.runUntil(appsleep.Awake, time.Second)
+		}
+		w.kubelet.Missing = nil
+		w.settle()
+		w.wantPods("v1 v1 x3")
+	})
+}
+
 func TestRecreateDoesNotStartTheOldVersion(t *testing.T) {
 	d := newDeployment()
 	d.Spec.Strategy.Type = appsv1.RecreateDeploymentStrategyType
@@ -435,6 +450,7 @@ func TestAnObstacleWakesAnApp(t *testing.T) {
 		"use hostNetwork": func(w *world) {
 			w.edit(func(_ *metav1.ObjectMeta, _ *int32, t *corev1.PodTemplateSpec) { t.Spec.HostNetwork = true })
 		},
+		"requires other pods nearby": func(w *world) { w.requireAffinityTo(map[string]string{"app": "cache"}) },
 		"is invalid": func(w *world) {
 			w.edit(func(meta *metav1.ObjectMeta, _ *int32, _ *corev1.PodTemplateSpec) {
 				meta.Annotations[appsleep.Annotation] = "soon"
@@ -455,6 +471,25 @@ func TestAnObstacleWakesAnApp(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnAffinityToItsOwnPodsLetsAnAppSleep(t *testing.T) {
+	inWorld(t, newDeployment(), func(w *world) {
+		w.requireAffinityTo(w.app().Template.Labels)
+		w.reach(appsleep.Asleep)
+	})
+}
+
+func TestOnDeleteHoldsBackTheUpdateOfASleepingStatefulSet(t *testing.T) {
+	inWorld(t, newStatefulSet(), func(w *world) {
+		w.reach(appsleep.Asleep)
+		ct.Edit(w.Cluster, "web", func(set *appsv1.StatefulSet) {
+			set.Spec.UpdateStrategy = appsv1.StatefulSetUpdateStrategy{Type: appsv1.OnDeleteStatefulSetStrategyType}
+			set.Spec.Template.Spec.Containers[0].Image = "v2"
+		})
+		w.staysUp()
+		w.wantPhase(appsleep.CannotSleep, "its update strategy is OnDelete")
+	})
 }
 
 func TestAnAppNeedsAServiceThatCanWakeIt(t *testing.T) {

@@ -221,6 +221,14 @@ func (w *world) setImage(image string) {
 	w.edit(func(_ *metav1.ObjectMeta, _ *int32, t *corev1.PodTemplateSpec) { t.Spec.Containers[0].Image = image })
 }
 
+func (w *world) requireAffinityTo(podLabels map[string]string) {
+	term := corev1.PodAffinityTerm{TopologyKey: corev1.LabelHostname, LabelSelector: &metav1.LabelSelector{MatchLabels: podLabels}}
+	w.edit(func(_ *metav1.ObjectMeta, _ *int32, template *corev1.PodTemplateSpec) {
+		template.Spec.Affinity = &corev1.Affinity{PodAffinity: &corev1.PodAffinity{
+			RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{term}}}
+	})
+}
+
 func (w *world) requestWake() {
 	w.t.Helper()
 	testkit.Must(w.t, w.waker.Wake(w.t.Context(), appsleep.WakeRequest{Namespace: "default", Service: "web"}, time.Now()))

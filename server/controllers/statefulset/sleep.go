@@ -29,8 +29,11 @@ func (s *set) sleep() {
 // woken the set then begins with the highest ordinal, as it would have while the set was awake, so a bad one leaves the others serving.
 func (s *set) wakesWithOldVersion(n int) bool {
 	wokenAt := appsleep.StatusOf(s.sts).WokenAt
-	if !s.isRolling() || s.now.Sub(wokenAt) > appsleep.MaxWait {
+	if s.now.Sub(wokenAt) > appsleep.MaxWait {
 		return false
+	}
+	if !s.isRolling() { // the change that has woken the set has switched it to OnDelete
+		return true
 	}
 	isHighest := n == FirstOrdinal(s.sts)+int(*s.sts.Spec.Replicas)-1
 	// If the update has replaced the next pod successfully, it is this pod's turn.
