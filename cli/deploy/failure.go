@@ -74,6 +74,10 @@ func (r *run) printLog(ctx context.Context, pod *corev1.Pod, s corev1.ContainerS
 // may have failed too.
 func (r *run) printRollback(w workload, broken []*corev1.Pod) {
 	name := apply.Name(w.live)
+	if isAsleep(w.live) {
+		r.say("The last version of %s that was ready is asleep, and wakes for the next client.", name)
+		return
+	}
 	if slices.ContainsFunc(w.oldPods, podutil.Ready) {
 		r.say("The old version of %s keeps running.", name)
 		if is(w.live, deploymentKind) {

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/holt-project/holt/internal/client"
@@ -43,6 +44,17 @@ func TestADeployOfASleepingApp(t *testing.T) {
 		if o.state != c.want || o.ready != (c.want != "") || isRemembered != o.ready {
 			t.Errorf("%s: got %+v, and the record has %v", name, o, r.record.ready)
 		}
+	}
+}
+
+func TestARejectedAppThatSleepsNeedsNoRollback(t *testing.T) {
+	live := parseWorkload(t, "Deployment", "spec: {replicas: 1}, status: {conditions: ["+asleep+"]}")
+	revisions := []object{newObject(replicaSetKind, "shop", "web-2"), newObject(replicaSetKind, "shop", "web-1")}
+	var out strings.Builder
+	r := &run{Options: Options{Out: &out}, record: &record{ready: map[string]string{keyOf(live).String(): "web-1"}}}
+	r.printRollback(workload{live: live, revisions: revisions}, nil)
+	if got := out.String(); !strings.Contains(got, "is asleep, and wakes for the next client") || strings.Contains(got, "rollout undo") {
+		t.Error(got)
 	}
 }
 
