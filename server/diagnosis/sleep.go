@@ -39,7 +39,7 @@ func (v visit) sleep(workload fsm.Value, replicas *int32) (isAsleep bool) {
 		cause, next, _ := strings.Cut(status.Detail, "; ")
 		v.warn("cannot sleep: "+cause, next+", or remove the annotation "+appsleep.Annotation, "")
 	case appsleep.Awake, appsleep.FallingAsleep:
-		v.note("it falls asleep after %s without connections, if all its pods are ready", after)
+		v.note("it falls asleep after %s without connections, if all its pods are ready and no rollout is pending", after)
 		if status.Detail != "" {
 			v.note("it stayed awake at the last check, because %s", status.Detail)
 		}
