@@ -13,7 +13,9 @@ import (
 // guardedRollout reports a rollout that its guard holds back, and returns the state of the trial. It returns "" for any other.
 func (v visit) guardedRollout(d *appsv1.Deployment, sets []*appsv1.ReplicaSet) guard.State {
 	at := slices.IndexFunc(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool { return c.Type == guard.Condition })
-	newest := slices.IndexFunc(sets, func(set *appsv1.ReplicaSet) bool { return set.Annotations[revisionAnnotation] == d.Annotations[revisionAnnotation] })
+	newest := slices.IndexFunc(sets, func(set *appsv1.ReplicaSet) bool {
+		return set.Annotations[revisionAnnotation] == d.Annotations[revisionAnnotation]
+	})
 	if at < 0 || newest < 0 {
 		return ""
 	}
