@@ -173,7 +173,7 @@ export interface Finding {
   cause: string;
   next: string;
   command?: string;
-  problem?: "ImageNotImported" | "ImageInOtherNamespace" | "ImageNotPushed" | "RegistryUnsupported" | "RegistryDeniedNode" | "RegistryUnavailable" | "EnvKeyMissing" | "VolumeKeyMissing" | "CSIDriverNotRegistered" | "NFSClientMissing" | "NFSAccessDenied" | "NFSMountFailed" | "VolumeAttachedElsewhere" | "AttacherTimedOut" | "AccessModeUnsupported" | "NoNodeForVolume" | "PodNetworkBroken" | "NoPublishedBackend" | "NotEnoughDevices" | "ResourceClaimNotReserved" | "CertificatePending" | "ACMEOff" | "ListenerCertificateMissing";
+  problem?: "ImageNotImported" | "ImageInOtherNamespace" | "ImageNotPushed" | "RegistryUnsupported" | "RegistryDeniedNode" | "RegistryUnavailable" | "ServerDiskFull" | "EnvKeyMissing" | "VolumeKeyMissing" | "CSIDriverNotRegistered" | "NFSClientMissing" | "NFSAccessDenied" | "NFSMountFailed" | "VolumeAttachedElsewhere" | "AttacherTimedOut" | "AccessModeUnsupported" | "NoNodeForVolume" | "PodNetworkBroken" | "NoPublishedBackend" | "NotEnoughDevices" | "ResourceClaimNotReserved" | "CertificatePending" | "ACMEOff" | "ListenerCertificateMissing";
   resolvesItself?: boolean;
   log?: Log;
   advisory?: boolean;
