@@ -11,10 +11,11 @@ import (
 
 // Only one node of each pair has --mtu, and the other must obey it too.
 func TestPodsLearnTheSmallerMTUOfAPeer(t *testing.T) {
-	for way, want := range map[string]string{"direct": "mtu 1300", "overlay": "mtu 1250", "wireguard": "mtu 1220"} {
+	// The values are above 1280, because some kernels do not learn a smaller path MTU, and allow fragments instead.
+	for way, want := range map[string]string{"direct": "mtu 1400", "overlay": "mtu 1350", "wireguard": "mtu 1320"} {
 		t.Run(way, func(t *testing.T) {
 			a, b := twoNodes(t)
-			b.cfg.MTU = 1300
+			b.cfg.MTU = 1400
 			var peers []network.Peer
 			for _, n := range []*node{a, b} {
 				if way == "overlay" {
@@ -35,7 +36,7 @@ func TestPodsLearnTheSmallerMTUOfAPeer(t *testing.T) {
 			conn, err := client.Dial(t.Context(), "udp", netip.AddrPortFrom(target, 9).String())
 			testkit.Must(t, err)
 			defer conn.Close()
-			_, err = conn.Write(make([]byte, 1350))
+			_, err = conn.Write(make([]byte, 1380))
 			testkit.Must(t, err)
 			if route := client.Shell(t, "ip route get "+target.String()); !strings.Contains(route, want) {
 				t.Errorf("after a large packet, the pod's route is %q, want %s", route, want)
