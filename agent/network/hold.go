@@ -3,6 +3,7 @@ package network
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -43,16 +44,22 @@ func (n *Network) Hold(add, remove []netip.AddrPort) error {
 	})
 }
 
-// addHold adds the rules that hold back SYN-ACKs. out must run before connection tracking, so that only the packets that
-// reach the client are tracked.
-func (l *layout) addHold(out *chain) {
+// addHold adds the rules that hold back SYN-ACKs. in and out must run before connection tracking, so that only the
+// packets that reach the client are tracked, and out must be a route chain.
+//
+// A held packet is rerouted to the loopback interface and dropped when it comes back. A drop on the way out would be
+// reported to the listener, which forgets a handshake if it cannot repeat the SYN-ACK after a second.
+func (l *layout) addHold(in, out *chain) {
 	if l.holdGroup == 0 {
 		return
 	}
+	synAck := slices.Concat(matchProtocol(is, unix.IPPROTO_TCP), matchFlags(is, syn|ack))
+	toLoopback := slices.Concat([]expr.Any{&expr.Notrack{}}, setMark(bothMarks, bothMarks))
 	for _, s := range l.stacks {
-		out.add(fmt.Sprint("handshakes wait for a backend in log group ", l.holdGroup), matchProtocol(is, unix.IPPROTO_TCP), matchFlags(is, syn|ack),
-			firewall.MatchFamily(s.nodeIP), matchSet(is, heldSet, s.nodeIP), matchTransparent(1), logTo(l.holdGroup), verdict(expr.VerdictDrop, ""))
+		held := slices.Concat(firewall.MatchFamily(s.nodeIP), matchSet(is, heldSet, s.nodeIP), matchTransparent(1))
+		out.add(fmt.Sprint("handshakes wait for a backend in log group ", l.holdGroup), synAck, held, logTo(l.holdGroup), toLoopback)
 	}
+	in.add("held handshakes", firewall.MatchMark(bothMarks, bothMarks), synAck, verdict(expr.VerdictDrop, ""))
 }
 
 func logTo(group uint16) []expr.Any {

@@ -103,7 +103,7 @@ func (l *layout) addRaw(rs *ruleset) {
 	}
 	overlayGuard := rs.chain("from_overlay")
 	in := rs.base("raw_prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw)
-	out := rs.base("raw_output", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw)
+	out := rs.base("raw_output", nftables.ChainTypeRoute, nftables.ChainHookOutput, *nftables.ChainPriorityRaw)
 	fromPod := firewall.MatchInterface(expr.MetaKeyIIFNAME, linkPrefix+"*")
 	in.add("IPv6 of pods", firewall.MatchFamily(netip.IPv6Unspecified()), fromPod, ipv6.jump())
 	in.add("forged sources", fromPod, dropWithoutReversePath())
@@ -116,7 +116,7 @@ func (l *layout) addRaw(rs *ruleset) {
 		out.add("no NAT to "+r.String(), matchTo(r), notrack)
 		out.add("no NAT from "+r.String(), firewall.MatchFamily(r.Addr()), firewall.MatchSource(is, r), notrack)
 	}
-	l.addHold(out)
+	l.addHold(in, out)
 }
 
 // addInterception adds the rules that give packets to the proxy.

@@ -2,6 +2,7 @@ package proxy_test
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -134,6 +135,30 @@ func TestManyFirstClientsAtOnce(t *testing.T) {
 	server.serveNames(t)
 	all(func() { wantAnswer(t, client.NS, webAddr, server.saw(client.addr)) })
 	h.awaitMetric(t, "active_connections shop web", 0)
+}
+
+// After a second, the listener repeats its SYN-ACK. The handshake must survive that without the help of a repeated SYN.
+func TestHeldHandshakeOutlastsASlowDial(t *testing.T) {
+	const dropSYNs = `nft 'table inet t { chain in { type filter hook %s priority 0; tcp flags syn numgen inc mod 100 %s drop; }; }'`
+	for family, addr := range map[string]string{"IPv4": webAddr, "IPv6": "[fd43::10]:80"} {
+		t.Run(family, func(t *testing.T) {
+			t.Parallel()
+			h, _ := oneHost(t, nil)
+			client := h.pod(t, "client")
+			server := h.pod(t, "server")
+			client.Shell(t, fmt.Sprintf(dropSYNs, "output", "> 0"))
+			server.Shell(t, fmt.Sprintf(dropSYNs, "input", "< 2"))
+			serverIPs := h.net.Addresses()["server"]
+			for _, ip := range serverIPs {
+				serveText(t, server.NS, netip.AddrPortFrom(ip, 8080).String(), "hello")
+			}
+			s := service(nil)
+			s.Spec.ClusterIPs = append(s.Spec.ClusterIPs, "fd43::10")
+			ipv6 := slice(discoveryv1.Endpoint{Addresses: []string{serverIPs[1].String()}})
+			h.set(s, slice(ready(server)), ipv6)
+			wantAnswer(t, client.NS, addr, "hello")
+		})
+	}
 }
 
 func TestBackendOfAVanishedClientIsReset(t *testing.T) {
