@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/guard"
+	"github.com/holt-project/holt/internal/contract/revisions"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 )
@@ -335,6 +336,6 @@ func (r *run) revisions(ctx context.Context, live object, selector string) ([]ob
 }
 
 func revisionNumber(u object) int64 {
-	n, _ := strconv.ParseInt(u.GetAnnotations()["deployment.kubernetes.io/revision"], 10, 64) // a ControllerRevision has a field instead
+	n, _ := strconv.ParseInt(u.GetAnnotations()[revisions.Annotation], 10, 64) // a ControllerRevision has a field instead
 	return cmp.Or(field[int64](u, "revision"), n)
 }

@@ -7,15 +7,14 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 
 	"github.com/holt-project/holt/internal/contract/guard"
+	"github.com/holt-project/holt/internal/contract/revisions"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
 // guardedRollout reports a rollout that its guard holds back, and returns the state of the trial. It returns "" for any other.
 func (v visit) guardedRollout(d *appsv1.Deployment, sets []*appsv1.ReplicaSet) guard.State {
 	at := slices.IndexFunc(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool { return c.Type == guard.Condition })
-	newest := slices.IndexFunc(sets, func(set *appsv1.ReplicaSet) bool {
-		return set.Annotations[revisionAnnotation] == d.Annotations[revisionAnnotation]
-	})
+	newest := slices.IndexFunc(sets, func(set *appsv1.ReplicaSet) bool { return revisions.IsCurrent(set, d) })
 	if at < 0 || newest < 0 {
 		return ""
 	}
@@ -23,7 +22,7 @@ func (v visit) guardedRollout(d *appsv1.Deployment, sets []*appsv1.ReplicaSet) g
 	set := sets[newest]
 	state := guard.State(condition.Reason)
 	if state == guard.Trying {
-		v.wait(fmt.Sprintf("its guard is trying revision %s on one pod", d.Annotations[revisionAnnotation]), "wait for the verdict", "")
+		v.wait(fmt.Sprintf("its guard is trying revision %s on one pod", d.Annotations[revisions.Annotation]), "wait for the verdict", "")
 		return state
 	}
 	f := whyapi.Finding{
@@ -31,7 +30,7 @@ func (v visit) guardedRollout(d *appsv1.Deployment, sets []*appsv1.ReplicaSet) g
 		Harm:      whyapi.Failed,
 		OfRelease: true,
 		Since:     condition.LastTransitionTime.Time,
-		Cause:     fmt.Sprintf("its guard rejected revision %s and kept the old version: %s", d.Annotations[revisionAnnotation], set.Annotations[guard.EvidenceAnnotation]),
+		Cause:     fmt.Sprintf("its guard rejected revision %s and kept the old version: %s", d.Annotations[revisions.Annotation], set.Annotations[guard.EvidenceAnnotation]),
 		Next: fmt.Sprintf("deploy a fixed version or the previous one; to try this one again, set the annotation %s of replicaset/%s to %s",
 			guard.StateAnnotation, set.Name, guard.Trying),
 	}

@@ -1,8 +1,6 @@
 package diagnosis
 
 import (
-	"slices"
-
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -10,12 +8,11 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/guard"
+	"github.com/holt-project/holt/internal/contract/revisions"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/statefulset"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
-
-const revisionAnnotation = "deployment.kubernetes.io/revision"
 
 // appVersion is a template from which an app's next pods would be created.
 type appVersion struct {
@@ -55,16 +52,13 @@ func deploymentVersions(d *appsv1.Deployment, children []*fsm.Object) (versions 
 	if d.Status.ObservedGeneration < d.Generation {
 		return nil
 	}
-	isRejected := slices.ContainsFunc(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool {
-		return c.Type == guard.Condition && guard.State(c.Reason) == guard.Rejected
-	})
 	for _, child := range children {
 		set, isSet := child.Value.(*appsv1.ReplicaSet)
 		if !isSet || ptr.Deref(set.Spec.Replicas, 1) == 0 {
 			continue
 		}
-		isPrevious := set.Annotations[revisionAnnotation] != d.Annotations[revisionAnnotation]
-		if !isPrevious || isRejected || d.Spec.Paused {
+		isPrevious := !revisions.IsCurrent(set, d)
+		if !isPrevious || guard.HasRejected(d) || d.Spec.Paused {
 			versions = append(versions, appVersion{owner: set, template: &set.Spec.Template, isPrevious: isPrevious})
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/revisions"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds/podspec"
 	"github.com/holt-project/holt/server/kinds/warnings"
@@ -167,7 +168,7 @@ func intOrPercentValue(value *intstr.IntOrString) int {
 // ReplicaSets copy. The revision annotation is left out, because the controller sets it.
 func deploymentGenerationFields(d *appsv1.Deployment) any {
 	annotations := maps.Clone(d.Annotations)
-	delete(annotations, "deployment.kubernetes.io/revision")
+	delete(annotations, revisions.Annotation)
 	return []any{&d.Spec, annotations}
 }
 

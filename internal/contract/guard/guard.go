@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"slices"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -46,6 +47,13 @@ func StateOf(annotations map[string]string) State { return State(annotations[Sta
 
 // IsUnproven reports whether a ReplicaSet in this state must not take over from the others.
 func (s State) IsUnproven() bool { return s == Trying || s == Rejected }
+
+// HasRejected reports whether a guard keeps the Deployment at its old version.
+func HasRejected(d *appsv1.Deployment) bool {
+	return slices.ContainsFunc(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool {
+		return c.Type == Condition && State(c.Reason) == Rejected
+	})
+}
 
 // IsRequested reports whether a workload's annotations ask for a guard.
 func IsRequested(annotations map[string]string) bool {

@@ -18,17 +18,17 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/guard"
+	"github.com/holt-project/holt/internal/contract/revisions"
 	"github.com/holt-project/holt/server/controllers"
 )
 
 // The annotations and the label that Kubernetes' clients read.
 const (
-	revisionAnnotation = "deployment.kubernetes.io/revision"
-	historyAnnotation  = "deployment.kubernetes.io/revision-history"
-	desiredAnnotation  = "deployment.kubernetes.io/desired-replicas"
-	maxAnnotation      = "deployment.kubernetes.io/max-replicas"
-	hashLabel          = appsv1.DefaultDeploymentUniqueLabelKey
-	lastApplied        = corev1.LastAppliedConfigAnnotation
+	historyAnnotation = "deployment.kubernetes.io/revision-history"
+	desiredAnnotation = "deployment.kubernetes.io/desired-replicas"
+	maxAnnotation     = "deployment.kubernetes.io/max-replicas"
+	hashLabel         = appsv1.DefaultDeploymentUniqueLabelKey
+	lastApplied       = corev1.LastAppliedConfigAnnotation
 )
 
 // maxHistory is how many characters of past revisions a ReplicaSet keeps, as in Kubernetes.
@@ -63,7 +63,7 @@ func newReplicaSetName(d *appsv1.Deployment) string {
 
 // revision returns the ReplicaSet's revision, or 0 if the annotation is missing or invalid.
 func revision(rs *appsv1.ReplicaSet) int64 {
-	n, err := strconv.ParseInt(rs.Annotations[revisionAnnotation], 10, 64)
+	n, err := strconv.ParseInt(rs.Annotations[revisions.Annotation], 10, 64)
 	if err != nil {
 		return 0
 	}
@@ -145,13 +145,13 @@ func (r *rollout) annotations(existing map[string]string, rev int64) map[string]
 			a[k] = v
 		}
 	}
-	if a[revisionAnnotation] != strconv.FormatInt(rev, 10) || !guard.Applies(r.d) {
+	if a[revisions.Annotation] != strconv.FormatInt(rev, 10) || !guard.Applies(r.d) {
 		r.state.resetTrial(a)
 	}
-	if previous := a[revisionAnnotation]; previous != "" && previous != strconv.FormatInt(rev, 10) {
+	if previous := a[revisions.Annotation]; previous != "" && previous != strconv.FormatInt(rev, 10) {
 		a[historyAnnotation] = appendRevision(a[historyAnnotation], previous)
 	}
-	a[revisionAnnotation] = strconv.FormatInt(rev, 10)
+	a[revisions.Annotation] = strconv.FormatInt(rev, 10)
 	r.setSizes(a)
 	return a
 }
@@ -191,9 +191,9 @@ func (r *rollout) syncRevision() bool {
 		r.plan.Update(replicaSets, rs)
 		changed = true
 	}
-	if text := strconv.FormatInt(rev, 10); r.d.Annotations[revisionAnnotation] != text {
+	if text := strconv.FormatInt(rev, 10); r.d.Annotations[revisions.Annotation] != text {
 		d := r.d.DeepCopy()
-		d.Annotations = withEntry(d.Annotations, revisionAnnotation, text)
+		d.Annotations = withEntry(d.Annotations, revisions.Annotation, text)
 		r.plan.Update(resource, d)
 		changed = true
 	}

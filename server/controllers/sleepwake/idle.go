@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/guard"
 	"github.com/holt-project/holt/internal/contract/serviceproxy"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -171,7 +172,8 @@ func (s *step) steadySince() (since time.Time, isSteady bool) {
 func hasRolledOut(workload fsm.Value) bool {
 	switch w := workload.(type) {
 	case *appsv1.Deployment:
-		isUpdated := w.Status.UpdatedReplicas == *w.Spec.Replicas || isRejected(w)
+		// A rejection is a lasting state, so the Deployment may sleep with its old version.
+		isUpdated := w.Status.UpdatedReplicas == *w.Spec.Replicas || guard.HasRejected(w)
 		return isUpdated && w.Status.Replicas == *w.Spec.Replicas && w.Status.AvailableReplicas == *w.Spec.Replicas
 	case *appsv1.StatefulSet:
 		partition := ptr.Deref(ptr.Deref(w.Spec.UpdateStrategy.RollingUpdate, appsv1.RollingUpdateStatefulSetStrategy{}).Partition, 0)

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/revisions"
 	"github.com/holt-project/holt/internal/holtapi/fielddiff"
 	"github.com/holt-project/holt/server/controllers/history"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -22,16 +23,15 @@ import (
 )
 
 const (
-	maxRevisions       = 10
-	replicaSets        = "replicasets.apps"
-	revisionAnnotation = "deployment.kubernetes.io/revision"
+	maxRevisions = 10
+	replicaSets  = "replicasets.apps"
 )
 
 // revisionResources has the resource that stores the revisions of a workload.
 var revisionResources = map[string]string{"deployments.apps": replicaSets, "statefulsets.apps": history.Resource, "daemonsets.apps": history.Resource}
 
 // keptAnnotations are the annotations of a Deployment that kubectl rollout undo does not take from the ReplicaSet.
-var keptAnnotations = []string{corev1.LastAppliedConfigAnnotation, appsv1.DeprecatedRollbackTo, revisionAnnotation,
+var keptAnnotations = []string{corev1.LastAppliedConfigAnnotation, appsv1.DeprecatedRollbackTo, revisions.Annotation,
 	"deployment.kubernetes.io/revision-history", "deployment.kubernetes.io/desired-replicas", "deployment.kubernetes.io/max-replicas"}
 
 // addRevisions returns the numbers of all revisions by the hashes of their pods.
@@ -64,7 +64,7 @@ func numberOf(stored fsm.Value) int64 {
 	if r, ok := stored.(*appsv1.ControllerRevision); ok {
 		return r.Revision
 	}
-	n, _ := strconv.ParseInt(stored.GetAnnotations()[revisionAnnotation], 10, 64) // an adopted ReplicaSet has no number
+	n, _ := strconv.ParseInt(stored.GetAnnotations()[revisions.Annotation], 10, 64) // an adopted ReplicaSet has no number
 	return n
 }
 
