@@ -47,7 +47,8 @@ func (r *statusPlanner) pauseForSleep() bool {
 }
 
 // dropOrder returns the old ReplicaSets in the order in which they lose their unavailable pods. That is normally the oldest first.
-// During a wake, however, the earliest revision is the one that is known to work, and it is unavailable only because it is starting.
+// During a wake, however, the version that has slept is known to work, and it is unavailable only because it is starting. So it
+// comes last. It existed before the wake, and has the earliest revision unless a rollback has given it a new one.
 func (r *observed) dropOrder() []*appsv1.ReplicaSet {
 	sleep := appsleep.StatusOf(r.d)
 	isWaking := sleep.Phase == appsleep.Waking || r.now.Sub(sleep.WokenAt) <= appsleep.MaxWait
@@ -55,5 +56,13 @@ func (r *observed) dropOrder() []*appsv1.ReplicaSet {
 		return r.old
 	}
 	latestFirst := func(a, b *appsv1.ReplicaSet) int { return cmp.Compare(revision(b), revision(a)) }
-	return slices.SortedStableFunc(slices.Values(r.old), latestFirst)
+	var createdSinceWake, existedBefore []*appsv1.ReplicaSet
+	for _, rs := range slices.SortedStableFunc(slices.Values(r.old), latestFirst) {
+		if rs.CreationTimestamp.Time.Before(sleep.Since) {
+			existedBefore = append(existedBefore, rs)
+		} else {
+			createdSinceWake = append(createdSinceWake, rs)
+		}
+	}
+	return slices.Concat(createdSinceWake, existedBefore)
 }

@@ -348,18 +348,25 @@ func TestAnUpdateOfASleepingStatefulSetWhoseOldVersionCannotStart(t *testing.T) 
 }
 
 func TestQuickBadUpdatesOfASleepingDeploymentLeaveTheOldVersionServing(t *testing.T) {
-	inWorld(t, newDeployment(), func(w *world) {
-		w.reach(appsleep.Asleep)
-		w.kubelet.Missing = map[string]bool{"v1": true} // it takes a while to start
-		for _, image := range []string{"x1", "x2", "x3"} {
-			w.kubelet.Sick[image] = true
-			w.setImage(image)
-			w.runUntil(appsleep.Awake, time.Second)
-		}
-		w.kubelet.Missing = nil
-		w.settle()
-		w.wantPods("v1 v1 x3")
-	})
+	for name, images := range map[string][]string{
+		"in a row":          {"x1", "x2", "x3"},
+		"around a rollback": {"x1", "v1", "x2", "x3"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, newDeployment(), func(w *world) {
+				w.reach(appsleep.Asleep)
+				w.kubelet.Missing = map[string]bool{"v1": true} // it takes a while to start
+				for _, image := range images {
+					w.kubelet.Sick[image] = image != "v1"
+					w.setImage(image)
+					w.runUntil(appsleep.Awake, time.Second)
+				}
+				w.kubelet.Missing = nil
+				w.settle()
+				w.wantPods("v1 v1 x3")
+			})
+		})
+	}
 }
 
 func TestRecreateDoesNotStartTheOldVersion(t *testing.T) {
