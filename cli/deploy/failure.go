@@ -75,7 +75,7 @@ func (r *run) printLog(ctx context.Context, pod *corev1.Pod, s corev1.ContainerS
 func (r *run) printRollback(w workload, broken []*corev1.Pod) {
 	name := apply.Name(w.live)
 	if isAsleep(w.live) {
-		r.say("The last version of %s that was ready is asleep, and wakes for the next client.", name)
+		r.say("The last version of %s that was ready is asleep, and has not been replaced.", name)
 		return
 	}
 	if slices.ContainsFunc(w.oldPods, podutil.Ready) {

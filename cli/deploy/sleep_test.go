@@ -53,7 +53,7 @@ func TestARejectedAppThatSleepsNeedsNoRollback(t *testing.T) {
 	var out strings.Builder
 	r := &run{Options: Options{Out: &out}, record: &record{ready: map[string]string{keyOf(live).String(): "web-1"}}}
 	r.printRollback(workload{live: live, revisions: revisions}, nil)
-	if got := out.String(); !strings.Contains(got, "is asleep, and wakes for the next client") || strings.Contains(got, "rollout undo") {
+	if got := out.String(); !strings.Contains(got, "is asleep, and has not been replaced") || strings.Contains(got, "rollout undo") {
 		t.Error(got)
 	}
 }
