@@ -60,7 +60,7 @@ define install
 	[ -n "$$missing" ] || exit 0; \
 	echo "installing$$missing"; \
 	export DEBIAN_FRONTEND=noninteractive; \
-	if ! { apt-get update -qq || true; apt-get install -y -qq --no-install-recommends $$missing; } </dev/null; then \
+	if ! { apt-get update -qq || true; apt-get install -y -qq -o DPkg::Lock::Timeout=300 --no-install-recommends $$missing; } </dev/null; then \
 		echo "make: could not install$$missing; install them as root (on another distribution: their equivalents) and run make again" >&2; \
 		exit 1; \
 	fi
