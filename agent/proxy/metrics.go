@@ -41,6 +41,8 @@ type stats struct {
 	// waiters counts the active connections that are waiting for an app to start. lastUsed is the uptime at which the last
 	// connection ended.
 	waiters, lastUsed atomic.Int64
+	// nextTurn is the uptime at which the next of the waiters may dial.
+	nextTurn atomic.Int64
 	// refused is set while the last client that was dialed for has found no pod that accepts it.
 	refused atomic.Bool
 	// missed counts the connections that never reached the proxy. Proxy.updating guards it.

@@ -13,8 +13,13 @@ import (
 	"github.com/holt-project/holt/internal/contract/appsleep"
 )
 
-// policyLag is how long the NetworkPolicies may lack a pod that a Service already lists.
-const policyLag = 2 * time.Second
+const (
+	// policyLag is how long the NetworkPolicies may lack a pod that a Service already lists.
+	policyLag = 2 * time.Second
+	// longestTurn is how long an unanswered dial holds up the other parked clients. A listener whose queue is full drops SYNs,
+	// and this pause keeps their repetitions from arriving all at once.
+	longestTurn = 20 * time.Millisecond
+)
 
 // sleepState is what the routes of a Service know about its sleep. It is zero unless an app behind the Service may sleep.
 type sleepState struct {
@@ -63,6 +68,7 @@ func (l *loop) currentRoute(r *route) *route {
 // park makes a client that has got no backend wait for one, and asks for a wake if the app is asleep. It returns false if the client
 // must be rejected instead. The client's bytes stay in the kernel meanwhile.
 func (l *loop) park(c *conn) bool {
+	c.endTurn()
 	a := c.attempt
 	r := l.table.find(destination{tcp, a.to})
 	if !r.holdsClients() || r.stats != c.stats || a.synAck != nil {
@@ -100,6 +106,7 @@ func (l *loop) keepWaiting(c *conn) bool {
 
 // endAttempt ends the search for a backend, and frees the client's place among the waiters if it has one.
 func (c *conn) endAttempt() {
+	c.endTurn()
 	if c.attempt != nil && c.attempt.giveUpAt != 0 {
 		c.stats.waiters.Add(-1)
 	}
@@ -133,13 +140,34 @@ func (l *loop) retryParked() {
 			l.nextRetry = min(l.nextRetry, c.deadline)
 			continue
 		}
+		isSameService := r != nil && r.stats == c.stats
+		wouldDial := isSameService && len(r.backends)+len(r.inside) > 0
+		if wouldDial && !c.takeTurn(l.now) {
+			l.nextRetry = min(l.nextRetry, l.now+appsleep.DialInterval)
+			continue
+		}
 		delete(l.parked, c)
-		if r == nil || r.stats != c.stats || wasReset(c.client.fd) {
+		if !isSameService || wasReset(c.client.fd) {
 			l.finish(c, true)
 			continue
 		}
 		c.attempt = &attempt{flow: a.flow, picker: newPicker(&l.cfg, r, a.picker.client), began: l.now, giveUpAt: a.giveUpAt}
 		l.dialNext(c)
+	}
+}
+
+// takeTurn reports whether a parked client may dial now. The clients of a Service take turns, whichever loop they belong to.
+func (c *conn) takeTurn(now time.Duration) bool {
+	next := c.stats.nextTurn.Load()
+	c.hasTurn = now >= time.Duration(next) && c.stats.nextTurn.CompareAndSwap(next, int64(now+longestTurn))
+	return c.hasTurn
+}
+
+// endTurn lets the next parked client dial, if this one has had the turn.
+func (c *conn) endTurn() {
+	if c.hasTurn {
+		c.hasTurn = false
+		c.stats.nextTurn.Store(int64(uptime() + appsleep.DialInterval))
 	}
 }
 

@@ -186,3 +186,30 @@ func TestWaitersSurviveAHandover(t *testing.T) {
 	h.proxy.Close()
 	wantReadReset(t, c)
 }
+
+// A listener with more half-open connections than its backlog uses SYN cookies. If it then has no room for a client's first
+// packet, it answers the second with a reset.
+func TestWaitersDoNotOverrunASmallBacklog(t *testing.T) {
+	const clients = 50
+	h, _ := oneHost(t, func(c *proxy.Config) { c.Wake = func(appsleep.WakeRequest) {} })
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
+	h.mark(asleep)
+	var waiting []*net.TCPConn
+	for range clients {
+		c := mustDial(t, client.NS, webAddr)
+		_, _ = io.WriteString(c, "early")
+		_ = c.CloseWrite()
+		waiting = append(waiting, c)
+	}
+	h.awaitWaiters(t, clients)
+
+	server.Shell(t, "echo 8 >/proc/sys/net/core/somaxconn")
+	server.serveEcho(t)
+	h.mark(appsleep.MarkAwake, ready(server))
+	for i, c := range waiting {
+		if got, err := io.ReadAll(c); err != nil || string(got) != "early" {
+			t.Errorf("client %d got %q, %v; want the early bytes", i, got, err)
+		}
+	}
+}

@@ -43,6 +43,7 @@ type conn struct {
 	deadline        time.Duration
 	state           connState
 	queued          bool // in loop.unfinished
+	hasTurn         bool // see takeTurn
 }
 
 // attempt is the search for a backend. The client's bytes stay in the kernel meanwhile.

@@ -116,7 +116,7 @@ func (c *ruleCompiler) values(values ...string) {
 func (c *ruleCompiler) backend(spec *routing.Backend) *backend {
 	b := &backend{spec: spec, source: c.source, filters: c.filters(&spec.Filters)}
 	if spec.Invalid {
-		b.activity = new(activity) // the route may not use the Service, so it must neither wake its app nor keep it awake
+		b.activity = newActivity() // the route may not use the Service, so it must neither wake its app nor keep it awake
 	} else {
 		b.activity = c.activities.of(serviceOf(spec.Endpoints))
 	}

@@ -36,6 +36,8 @@ type activity struct {
 	lastUsed, lastWake atomic.Int64
 	refused            atomic.Bool                // the last attempt found no pod that accepted its connection
 	sleep              atomic.Pointer[sleepState] // nil without a mark
+	// turn is full for appsleep.DialInterval after a request that has waited begins to dial.
+	turn chan struct{}
 }
 
 // sleepState is immutable. It is replaced whenever the Service's mark or its endpoints change.
@@ -45,6 +47,8 @@ type sleepState struct {
 	readySince time.Time
 	replaced   chan struct{}
 }
+
+func newActivity() *activity { return &activity{turn: make(chan struct{}, 1)} }
 
 func (a *activity) begin() { a.open.Add(1) }
 
@@ -83,7 +87,7 @@ type activities struct {
 }
 
 func (s *activities) of(service types.NamespacedName) *activity {
-	return s.byService.get(service, func() *activity { return new(activity) })
+	return s.byService.get(service, newActivity)
 }
 
 func serviceOf(key routing.EndpointsKey) types.NamespacedName {
@@ -149,6 +153,12 @@ func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr
 			}
 			continue
 		}
+		if w.needsTurn {
+			if err := w.takeTurn(ctx); err != nil {
+				return err
+			}
+			continue // the state may have changed meanwhile
+		}
 
 		repeatable, err := try()
 		wasRefused := errors.Is(err, syscall.ECONNREFUSED)
@@ -181,8 +191,9 @@ func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr
 // waiter is a request's place among those that wait for a Service. The request keeps its place while it dials, because otherwise
 // a flood of new requests would push out those that have waited longest.
 type waiter struct {
-	activity *activity
-	giveUpAt time.Time // zero while the request has no place
+	activity  *activity
+	giveUpAt  time.Time // zero while the request has no place
+	needsTurn bool
 }
 
 // wait returns when the state is replaced or the delay has passed.
@@ -199,7 +210,21 @@ func (w *waiter) wait(ctx context.Context, state *sleepState, delay time.Duratio
 		return errWakeTimeout
 	}
 	sleep.OrWake(ctx, min(delay, left), state.replaced)
+	w.needsTurn = true
 	return ctx.Err()
+}
+
+// takeTurn returns when the request may dial.
+func (w *waiter) takeTurn(ctx context.Context) error {
+	turn := w.activity.turn
+	select {
+	case turn <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	time.AfterFunc(appsleep.DialInterval, func() { <-turn })
+	w.needsTurn = false
+	return nil
 }
 
 func (w *waiter) leave() {

@@ -107,6 +107,32 @@ func (s *site) getThroughPipe() (net.Conn, func() reply) {
 	})
 }
 
+func TestWaitingRequestsDialOneAfterTheOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const requests = 10
+		s := newPipeSite(t, new(atomic.Int32))
+		dials := make(chan time.Time, requests)
+		s.proxy.config.Dial = func(context.Context, string, string) (net.Conn, error) {
+			dials <- time.Now()
+			return nil, syscall.EPERM
+		}
+		var answers []func() reply
+		for range requests {
+			_, answer := s.getThroughPipe()
+			answers = append(answers, answer)
+		}
+		s.endpoints("web", netip.MustParseAddrPort("127.0.0.1:1"))
+		woken := time.Now()
+		s.proxy.SetMark(webService, appsleep.MarkAwake)
+		for i := range requests {
+			equal(t, "the time of a dial", (<-dials).Sub(woken), time.Duration(i)*appsleep.DialInterval)
+		}
+		for _, answer := range answers {
+			answer().want(502)
+		}
+	})
+}
+
 func TestHowAWaitEnds(t *testing.T) {
 	for name, c := range map[string]struct {
 		change     func(*site)

@@ -49,6 +49,9 @@ const (
 	MaxWait    = time.Minute
 	// WakeInterval is how often a waiting client repeats its WakeRequest.
 	WakeInterval = time.Second
+	// DialInterval is the least time between the dials of two clients that have waited. If they all dialed at once, a listener
+	// with a small backlog would fall back to SYN cookies, and reset those whose first packet it has had no room for.
+	DialInterval = time.Millisecond
 )
 
 // RedialDelay is the pause before a client dials again, after it has found that a new pod does not listen yet.
