@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -117,6 +118,10 @@ If you name a single service, the output includes its deleted pods. See holt tai
 		source, err := project.Logs(cmd.Context(), services)
 		if err != nil {
 			return err
+		}
+		if len(source.Asleep) > 0 {
+			fmt.Fprintf(cmd.ErrOrStderr(), "Note: these services are asleep: %s. Name one of them to read the logs of its last pods.\n",
+				strings.Join(source.Asleep, ", "))
 		}
 		logs.cluster = o.cluster
 		logs.namespace = source.Namespace

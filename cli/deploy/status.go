@@ -206,7 +206,11 @@ func (s Status) Print(out io.Writer) error {
 }
 
 // LogSource says where the logs of a project's services are. It has either a single workload, as KIND/NAME, or a selector.
-type LogSource struct{ Namespace, Workload, Selector string }
+type LogSource struct {
+	Namespace, Workload, Selector string
+	// Asleep has the names of the services for which the selector finds no pods until they wake.
+	Asleep []string
+}
 
 // Logs finds the logs of the named services, or of all of them.
 func (d Deployed) Logs(ctx context.Context, services []string) (LogSource, error) {
@@ -222,8 +226,12 @@ func (d Deployed) Logs(ctx context.Context, services []string) (LogSource, error
 		source.Workload = apply.Name(workloads[0])
 		return source, nil
 	}
-	isAwake := func(u object) bool { return !isAsleep(u) }
-	if len(workloads) > 0 && !slices.ContainsFunc(workloads, isAwake) {
+	for _, u := range workloads {
+		if isAsleep(u) {
+			source.Asleep = append(source.Asleep, serviceName(u))
+		}
+	}
+	if len(source.Asleep) == len(workloads) {
 		return source, errors.New("all these services are asleep: name one of them to read the logs of its last pods")
 	}
 	for _, label := range []string{compose.ServiceLabel, "app"} {
