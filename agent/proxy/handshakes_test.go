@@ -21,6 +21,9 @@ import (
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
+// dropSYNs is a command that takes a hook, and a comparison that selects SYNs by their number.
+const dropSYNs = `nft 'table inet t { chain in { type filter hook %s priority 0; tcp flags syn numgen inc mod 100 %s drop; }; }'`
+
 // holds reports whether the kernel holds the handshakes of a destination.
 func (h *host) holds(t *testing.T, addr string) bool {
 	t.Helper()
@@ -139,7 +142,6 @@ func TestManyFirstClientsAtOnce(t *testing.T) {
 
 // After a second, the listener repeats its SYN-ACK. The handshake must survive that without the help of a repeated SYN.
 func TestHeldHandshakeOutlastsASlowDial(t *testing.T) {
-	const dropSYNs = `nft 'table inet t { chain in { type filter hook %s priority 0; tcp flags syn numgen inc mod 100 %s drop; }; }'`
 	for family, addr := range map[string]string{"IPv4": webAddr, "IPv6": "[fd43::10]:80"} {
 		t.Run(family, func(t *testing.T) {
 			t.Parallel()

@@ -55,9 +55,10 @@ type attempt struct {
 	exit        *exit       // nil for a direct dial
 	header      []byte
 	began       time.Duration
+	askedExitAt time.Duration
 	giveUpAt    time.Duration // zero until the client is first parked
 	secondRound bool
-	timedOut    bool
+	timedOut    bool // in this round
 }
 
 // admit handles a newly accepted socket, whose local address is the address that the client dialed. If the connection
@@ -171,17 +172,15 @@ func (l *loop) dialNext(c *conn) {
 			l.noteFailure(c.stats, a.backend)
 			continue
 		}
-		// All backends have been tried. A second round helps if one of them was merely slow, or if the route has changed.
+		// All backends have been tried.
 		r := l.table.find(destination{tcp, a.to})
 		sameService := r != nil && r.stats == c.stats
-		if a.secondRound || !sameService || r.kind == tunnelRoute {
-			break
-		}
-		if r == a.picker.route && !a.timedOut {
+		if !sameService || r.kind == tunnelRoute || !a.deservesAnotherRound(r, l.now) {
 			break
 		}
 		a.picker = newPicker(&l.cfg, r, a.picker.client)
 		a.secondRound = true
+		a.timedOut = false
 	}
 
 	if l.park(c) {
@@ -200,6 +199,15 @@ func (l *loop) dialNext(c *conn) {
 		_, _ = send(c.client.fd, []byte{backendRefused}) // best effort; the connection is closed either way
 	}
 	l.finish(c, !isExit)
+}
+
+// deservesAnotherRound reports whether to try the backends again. That helps if one of them was merely slow, or if the route has
+// changed. The exit of a tunnel always gives up after firstDialTimeout, so it is asked until a direct dial would have ended too.
+func (a *attempt) deservesAnotherRound(current *route, now time.Duration) bool {
+	if !a.secondRound {
+		return a.timedOut || current != a.picker.route
+	}
+	return a.timedOut && now-a.began < firstDialTimeout+secondDialTimeout
 }
 
 // dial starts to connect to the attempt's backend, through the exit unless that is nil. It reports whether the dial is
@@ -243,6 +251,9 @@ func (l *loop) continueDial(c *conn) {
 			l.establish(c)
 		default:
 			a.exit = nil // the backend failed, not the tunnel
+			if l.now-a.askedExitAt >= firstDialTimeout {
+				a.timedOut = true
+			}
 			l.redial(c)
 		}
 	case s.broken && (a.exit != nil || !hasInput(s.fd)): // relay what a backend sent before it reset, such as an error message
@@ -251,6 +262,7 @@ func (l *loop) continueDial(c *conn) {
 		l.establish(c)
 	default:
 		c.state = awaitingExit
+		a.askedExitAt = l.now
 		c.deadline = l.now + tunnelTimeout
 		// A failed send shows as a short count, and is treated as a failed tunnel.
 		if n, _ := send(s.fd, a.header); n < headerSize {

@@ -1,6 +1,7 @@
 package proxy_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -54,6 +55,16 @@ func TestTunnelFallsBack(t *testing.T) {
 			awaitDatagramFrom(outsideIP)
 		})
 	}
+}
+
+// A listener whose queue is full drops SYNs. The exit gives up after a second, but the client gets as long as without a tunnel.
+func TestTunnelWaitsForABusyBackend(t *testing.T) {
+	a, b, outside := twoHosts(t, nil)
+	far := b.pod(t, "far")
+	far.serveNames(t)
+	far.Shell(t, fmt.Sprintf(dropSYNs, "input", "< 3"))
+	a.update(service(nil), far)
+	wantAnswer(t, outside, nodePortAddr, far.saw(outsideIP))
 }
 
 func TestTunnelFollowsARotation(t *testing.T) {
