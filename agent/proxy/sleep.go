@@ -13,13 +13,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/appsleep"
 )
 
-const (
-	// policyLag is how long the NetworkPolicies may lack a pod that a Service already lists.
-	policyLag = 2 * time.Second
-	// longestTurn is how long an unanswered dial holds up the other parked clients. A listener whose queue is full drops SYNs,
-	// and this pause keeps their repetitions from arriving all at once.
-	longestTurn = 20 * time.Millisecond
-)
+// policyLag is how long the NetworkPolicies may lack a pod that a Service already lists.
+const policyLag = 2 * time.Second
 
 // sleepState is what the routes of a Service know about its sleep. It is zero unless an app behind the Service may sleep.
 type sleepState struct {
@@ -159,7 +154,7 @@ func (l *loop) retryParked() {
 // takeTurn reports whether a parked client may dial now. The clients of a Service take turns, whichever loop they belong to.
 func (c *conn) takeTurn(now time.Duration) bool {
 	next := c.stats.nextTurn.Load()
-	c.hasTurn = now >= time.Duration(next) && c.stats.nextTurn.CompareAndSwap(next, int64(now+longestTurn))
+	c.hasTurn = now >= time.Duration(next) && c.stats.nextTurn.CompareAndSwap(next, int64(now+appsleep.LongestTurn))
 	return c.hasTurn
 }
 

@@ -109,6 +109,7 @@ func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) 
 // roundTrip sends a request and reads the head of its response. If it fails, the caller must call release, which closes the
 // connection and so stops any upload.
 func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.Response, err error) {
+	o.turn.end()
 	c.ctx = ctx
 	c.readTimeout = o.timeouts.Read
 	c.received = 0

@@ -32,6 +32,7 @@ type outbound struct {
 	body                 *requestBody // nil without a body
 	timeouts             routing.Timeouts
 	retry                *routing.Retry
+	turn                 *dialTurn // nil unless the request has waited for its app
 }
 
 func (o *outbound) add(name, value string) { o.header = append(o.header, field{name, value}) }

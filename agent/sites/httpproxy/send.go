@@ -24,7 +24,8 @@ func isTimeout(err error) bool {
 func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, preferred *endpoint) (answer *http.Response, e *endpoint, err error) {
 	b.activity.begin()
 	defer b.activity.end()
-	err = s.whenAwake(ctx, b, o.client, func() (repeatable bool, err error) {
+	err = s.whenAwake(ctx, b, o.client, func(t *dialTurn) (repeatable bool, err error) {
+		o.turn = t
 		if preferred != nil && b.activity.maySleep() && preferred.listed.Err() != nil {
 			preferred = nil // its pod has stopped while the request was waiting
 		}
@@ -109,6 +110,7 @@ func (e *endpoint) attempt(ctx context.Context, b *backend, o *outbound) (*http.
 // for a while. Once ctx is done, its error replaces any other.
 func (e *endpoint) roundTrip(ctx context.Context, b *backend, o *outbound) (answer *http.Response, err error) {
 	if b.spec.HTTP2 && o.upgrade == "" {
+		o.turn.end() // the requests share a connection
 		answer, err = e.roundTripHTTP2(ctx, b, o)
 	} else {
 		answer, err = e.roundTripHTTP1(ctx, b, o)

@@ -36,8 +36,7 @@ type activity struct {
 	lastUsed, lastWake atomic.Int64
 	refused            atomic.Bool                // the last attempt found no pod that accepted its connection
 	sleep              atomic.Pointer[sleepState] // nil without a mark
-	// turn is full for appsleep.DialInterval after a request that has waited begins to dial.
-	turn chan struct{}
+	turns              dialTurns
 }
 
 // sleepState is immutable. It is replaced whenever the Service's mark or its endpoints change.
@@ -48,7 +47,7 @@ type sleepState struct {
 	replaced   chan struct{}
 }
 
-func newActivity() *activity { return &activity{turn: make(chan struct{}, 1)} }
+func newActivity() *activity { return &activity{turns: make(dialTurns, 1)} }
 
 func (a *activity) begin() { a.open.Add(1) }
 
@@ -140,8 +139,9 @@ func (p *Proxy) Activity(services []types.NamespacedName) []*appsleep.Activity {
 }
 
 // whenAwake calls try, and returns its error. If the backend's app may sleep, it wakes the app, and calls try again until an
-// endpoint has accepted a connection. try reports whether it may be called again. The caller has counted the request.
-func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr, try func() (repeatable bool, err error)) error {
+// endpoint has accepted a connection. try reports whether it may be called again. It should end its turn, which may be nil, as
+// soon as it has a connection. The caller has counted the request.
+func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr, try func(*dialTurn) (repeatable bool, err error)) error {
 	w := waiter{activity: b.activity}
 	defer w.leave()
 	for {
@@ -160,7 +160,8 @@ func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr
 			continue // the state may have changed meanwhile
 		}
 
-		repeatable, err := try()
+		repeatable, err := try(w.turn)
+		w.turn.end()
 		wasRefused := errors.Is(err, syscall.ECONNREFUSED)
 		if state != nil {
 			b.activity.refused.Store(wasRefused)
@@ -194,6 +195,7 @@ type waiter struct {
 	activity  *activity
 	giveUpAt  time.Time // zero while the request has no place
 	needsTurn bool
+	turn      *dialTurn
 }
 
 // wait returns when the state is replaced or the delay has passed.
@@ -215,16 +217,10 @@ func (w *waiter) wait(ctx context.Context, state *sleepState, delay time.Duratio
 }
 
 // takeTurn returns when the request may dial.
-func (w *waiter) takeTurn(ctx context.Context) error {
-	turn := w.activity.turn
-	select {
-	case turn <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	time.AfterFunc(appsleep.DialInterval, func() { <-turn })
+func (w *waiter) takeTurn(ctx context.Context) (err error) {
 	w.needsTurn = false
-	return nil
+	w.turn, err = w.activity.turns.take(ctx)
+	return err
 }
 
 func (w *waiter) leave() {

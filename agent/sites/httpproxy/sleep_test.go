@@ -107,30 +107,49 @@ func (s *site) getThroughPipe() (net.Conn, func() reply) {
 	})
 }
 
-func TestWaitingRequestsDialOneAfterTheOther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const requests = 10
-		s := newPipeSite(t, new(atomic.Int32))
-		dials := make(chan time.Time, requests)
-		s.proxy.config.Dial = func(context.Context, string, string) (net.Conn, error) {
-			dials <- time.Now()
-			return nil, syscall.EPERM
-		}
-		var answers []func() reply
-		for range requests {
-			_, answer := s.getThroughPipe()
-			answers = append(answers, answer)
-		}
-		s.endpoints("web", netip.MustParseAddrPort("127.0.0.1:1"))
-		woken := time.Now()
-		s.proxy.SetMark(webService, appsleep.MarkAwake)
-		for i := range requests {
-			equal(t, "the time of a dial", (<-dials).Sub(woken), time.Duration(i)*appsleep.DialInterval)
-		}
-		for _, answer := range answers {
-			answer().want(502)
-		}
-	})
+func TestWaitingRequestsTakeTurnsToDial(t *testing.T) {
+	const requests = 10
+	for name, c := range map[string]struct{ dialTakes, wantInterval time.Duration }{
+		"quick dials":      {3 * time.Millisecond, 3*time.Millisecond + appsleep.DialInterval},
+		"unanswered dials": {time.Second, appsleep.LongestTurn},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newPipeSite(t, new(atomic.Int32))
+				dials := make(chan time.Time, requests)
+				s.proxy.config.Dial = func(context.Context, string, string) (net.Conn, error) {
+					dials <- time.Now()
+					time.Sleep(c.dialTakes)
+					proxyEnd, podEnd := net.Pipe()
+					go answerSlowly(podEnd)
+					return proxyEnd, nil
+				}
+				var answers []func() reply
+				for range requests {
+					_, answer := s.getThroughPipe()
+					answers = append(answers, answer)
+				}
+				s.endpoints("web", netip.MustParseAddrPort("127.0.0.1:1"))
+				woken := time.Now()
+				s.proxy.SetMark(webService, appsleep.MarkAwake)
+				for i := range requests {
+					equal(t, "the time of a dial", (<-dials).Sub(woken), time.Duration(i)*c.wantInterval)
+				}
+				for _, answer := range answers {
+					answer().want(204)
+				}
+			})
+		})
+	}
+}
+
+// answerSlowly serves one request, and takes a second for it.
+func answerSlowly(c net.Conn) {
+	defer c.Close()
+	if _, err := http.ReadRequest(bufio.NewReader(c)); err == nil {
+		time.Sleep(time.Second)
+		io.WriteString(c, "HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
+	}
 }
 
 func TestHowAWaitEnds(t *testing.T) {

@@ -37,7 +37,7 @@ func (p *Proxy) serveStream(c *clientConn, stream net.Conn) error {
 	b.activity.begin()
 	defer b.activity.end()
 	var conn net.Conn
-	err := p.endpoints.whenAwake(p.background, b, c.peer, func() (repeatable bool, err error) {
+	err := p.endpoints.whenAwake(p.background, b, c.peer, func(*dialTurn) (repeatable bool, err error) {
 		conn, err = p.endpoints.connectAny(p.background, b, spec.Timeouts.Connect, config)
 		return true, err
 	})

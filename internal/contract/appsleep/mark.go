@@ -49,9 +49,15 @@ const (
 	MaxWait    = time.Minute
 	// WakeInterval is how often a waiting client repeats its WakeRequest.
 	WakeInterval = time.Second
-	// DialInterval is the least time between the dials of two clients that have waited. If they all dialed at once, a listener
-	// with a small backlog would fall back to SYN cookies, and reset those whose first packet it has had no room for.
+
+	// The clients that have waited take turns to dial. If they all dialed at once, a listener with a small backlog would fall
+	// back to SYN cookies, and reset those whose first packet it has had no room for.
+
+	// DialInterval is the pause between the end of one such dial and the next.
 	DialInterval = time.Millisecond
+	// LongestTurn is how long an unanswered dial holds up the next. A listener whose queue is full drops SYNs, and this pause
+	// keeps their repetitions from arriving all at once.
+	LongestTurn = 20 * time.Millisecond
 )
 
 // RedialDelay is the pause before a client dials again, after it has found that a new pod does not listen yet.
