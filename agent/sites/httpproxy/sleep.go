@@ -47,7 +47,7 @@ type sleepState struct {
 	replaced   chan struct{}
 }
 
-func newActivity() *activity { return &activity{turns: make(dialTurns, 1)} }
+func newActivity() *activity { return &activity{turns: newDialTurns()} }
 
 func (a *activity) begin() { a.open.Add(1) }
 
@@ -161,7 +161,6 @@ func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr
 		}
 
 		repeatable, err := try(w.turn)
-		w.turn.end()
 		wasRefused := errors.Is(err, syscall.ECONNREFUSED)
 		if state != nil {
 			b.activity.refused.Store(wasRefused)
@@ -178,6 +177,8 @@ func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr
 			return err
 		case wasRefused && time.Since(state.readySince) < appsleep.MaxWait: // a pod without a readiness probe is ready before it listens
 			delay = appsleep.RedialDelay(time.Since(state.readySince))
+		case isConnectTimeout(err) && time.Since(state.readySince) < appsleep.MaxWait: // the waiters have filled the listener's queue
+			delay = appsleep.DialInterval
 		case errors.Is(err, errNoEndpoints):
 			delay = appsleep.WakeInterval
 		default:
@@ -187,6 +188,11 @@ func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr
 			return err
 		}
 	}
+}
+
+func isConnectTimeout(err error) bool {
+	_, wasNotSent := errors.AsType[connectError](err)
+	return wasNotSent && isTimeout(err)
 }
 
 // waiter is a request's place among those that wait for a Service. The request keeps its place while it dials, because otherwise
@@ -200,6 +206,7 @@ type waiter struct {
 
 // wait returns when the state is replaced or the delay has passed.
 func (w *waiter) wait(ctx context.Context, state *sleepState, delay time.Duration) error {
+	w.turn.end()
 	if w.giveUpAt.IsZero() {
 		if w.activity.waiting.Add(1) > appsleep.MaxWaiters {
 			w.activity.waiting.Add(-1)
@@ -219,11 +226,14 @@ func (w *waiter) wait(ctx context.Context, state *sleepState, delay time.Duratio
 // takeTurn returns when the request may dial.
 func (w *waiter) takeTurn(ctx context.Context) (err error) {
 	w.needsTurn = false
+	ctx, cancel := context.WithDeadlineCause(ctx, w.giveUpAt, errWakeTimeout)
+	defer cancel()
 	w.turn, err = w.activity.turns.take(ctx)
 	return err
 }
 
 func (w *waiter) leave() {
+	w.turn.end()
 	if !w.giveUpAt.IsZero() {
 		w.activity.waiting.Add(-1)
 	}

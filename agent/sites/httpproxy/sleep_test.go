@@ -108,13 +108,16 @@ func (s *site) getThroughPipe() (net.Conn, func() reply) {
 }
 
 func TestWaitingRequestsTakeTurnsToDial(t *testing.T) {
-	const requests = 10
-	for name, c := range map[string]struct{ dialTakes, wantInterval time.Duration }{
-		"quick dials":      {3 * time.Millisecond, 3*time.Millisecond + appsleep.DialInterval},
-		"unanswered dials": {time.Second, appsleep.LongestTurn},
+	for name, c := range map[string]struct {
+		dialTakes        time.Duration
+		wantMilliseconds []int64
+	}{
+		"quick dials":      {3 * time.Millisecond, []int64{0, 4, 8, 12, 16, 20}},
+		"unanswered dials": {time.Second, []int64{0, 20, 40, 60, 80, 100, 120, 140, 160, 180, 200, 220, 1000}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				requests := len(c.wantMilliseconds)
 				s := newPipeSite(t, new(atomic.Int32))
 				dials := make(chan time.Time, requests)
 				s.proxy.config.Dial = func(context.Context, string, string) (net.Conn, error) {
@@ -132,13 +135,44 @@ func TestWaitingRequestsTakeTurnsToDial(t *testing.T) {
 				s.endpoints("web", netip.MustParseAddrPort("127.0.0.1:1"))
 				woken := time.Now()
 				s.proxy.SetMark(webService, appsleep.MarkAwake)
-				for i := range requests {
-					equal(t, "the time of a dial", (<-dials).Sub(woken), time.Duration(i)*c.wantInterval)
+				for _, want := range c.wantMilliseconds {
+					equal(t, "the time of a dial", (<-dials).Sub(woken).Milliseconds(), want)
 				}
 				for _, answer := range answers {
 					answer().want(204)
 				}
 			})
+		})
+	}
+}
+
+func TestWaitingRequestsOutlastAFullListenQueue(t *testing.T) {
+	for fullFor, wantStatus := range map[time.Duration]int{20 * time.Second: 204, time.Hour: 503} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newPipeSite(t, new(atomic.Int32))
+			began := time.Now()
+			s.proxy.config.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
+				if time.Since(began) < fullFor {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
+				proxyEnd, podEnd := net.Pipe()
+				go answerSlowly(podEnd)
+				return proxyEnd, nil
+			}
+			var answers []func() reply
+			for range 100 {
+				_, answer := s.getThroughPipe()
+				answers = append(answers, answer)
+			}
+			time.Sleep(10 * time.Second)
+			s.endpoints("web", netip.MustParseAddrPort("127.0.0.1:1"))
+			s.proxy.SetMark(webService, appsleep.MarkAwake)
+			for _, answer := range answers {
+				answer().want(wantStatus)
+			}
+			equal(t, "the wait was bounded", time.Since(began) <= appsleep.MaxWait+connectTimeout, true)
+			equal(t, "unanswered dials", len(s.proxy.endpoints.activities.of(webService).turns.unanswered), 0)
 		})
 	}
 }
