@@ -90,6 +90,17 @@ func TestEachRuleOfTheLedgerCanFail(t *testing.T) {
 	}
 }
 
+func TestOnlyANewVolumeIsHealthyWithoutFiles(t *testing.T) {
+	var nothingOwed Ledger
+	view := View{Rows: []Row{rowOn("a", Healthy)}}
+	checkKinds(t, nothingOwed.Violations(view), FalselyHealthy)
+	view.NeverMounted = []string{"v"}
+	checkKinds(t, nothingOwed.Violations(view))
+	checkKinds(t, newLedger().Violations(view), Lost)
+	view.Disks = []Copy{copyOn("b", "t1")}
+	checkKinds(t, newLedger().Violations(view), Hidden, FalselyHealthy)
+}
+
 func TestBackupsMustOpenAndTheTokenMustWork(t *testing.T) {
 	var l Ledger
 	checkKinds(t, l.Violations(View{Backups: map[string]string{"a": "ring"}}))

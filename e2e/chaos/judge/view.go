@@ -101,6 +101,8 @@ func (c Copy) SameTokens(other Copy) bool {
 type View struct {
 	Disks []Copy
 	Rows  []Row
+	// NeverMounted has the local volumes whose directory their first pod has yet to create.
+	NeverMounted []string
 	// Backups has the files that the servers retain, each with the key ring that opens it, or "" if no ring does.
 	Backups map[string]string
 	// TokenError says why the token in a service account's Secret does not work. It is empty if the token works.
@@ -131,6 +133,12 @@ func (v View) deadEnd(volume string) bool {
 	return slices.ContainsFunc(v.Rows, unavailable) && !slices.ContainsFunc(v.Rows, adoptable)
 }
 
+// isNew reports whether a volume rightly has no files yet. If it once had some, the ledger reports them as lost.
+func (v View) isNew(volume string) bool {
+	hasCopy := slices.ContainsFunc(v.Disks, func(c Copy) bool { return c.Volume == volume })
+	return slices.Contains(v.NeverMounted, volume) && !hasCopy
+}
+
 // violations applies the rules that need no ledger.
 func (v View) violations() (out []Violation) {
 	for _, row := range v.Rows {
@@ -139,7 +147,7 @@ func (v View) violations() (out []Violation) {
 		}
 		for _, node := range row.Nodes {
 			_, exists := v.Find(row.Volume, node)
-			if row.Intact() && !exists {
+			if row.Intact() && !exists && !v.isNew(row.Volume) {
 				out = append(out, Violation{FalselyHealthy, row.Volume, node + " does not have its files; " + v.describe(row.Volume)})
 			}
 		}

@@ -215,7 +215,7 @@ func (r *run) check(ctx context.Context) {
 
 // look returns what holt volume list shows, and what the disks have.
 func (r *run) look(ctx context.Context) judge.View {
-	return judge.View{Rows: r.rows(ctx), Disks: r.disks(ctx)}
+	return judge.View{Rows: r.rows(ctx), Disks: r.disks(ctx), NeverMounted: r.neverMounted(ctx)}
 }
 
 func (r *run) oneIn(n int) bool { return r.random.IntN(n) == 0 }

@@ -300,3 +300,20 @@ func (r *run) emptyTrash(ctx context.Context) {
 	r.insist(ctx, "volume", "trash", "empty", "--yes")
 	harness.Sleep(ctx, calm) // and then that it is gone, so that no advice refers to it
 }
+
+// neverMounted returns the local volumes whose directory has not been created yet.
+func (r *run) neverMounted(ctx context.Context) (names []string) {
+	r.retry(ctx, "the volumes are listed", func(ctx context.Context) error {
+		list, err := harness.List[corev1.PersistentVolumeList](ctx, r.cluster.FailoverAPI, harness.Volumes, "", "")
+		if err != nil {
+			return err
+		}
+		for _, pv := range list.Items {
+			if localvolume.NodeOf(&pv) != "" && pv.Annotations[localvolume.MadeAnnotation] == "" {
+				names = append(names, pv.Name)
+			}
+		}
+		return nil
+	})
+	return names
+}
