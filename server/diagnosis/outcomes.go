@@ -24,7 +24,8 @@ type outcomeText struct {
 
 const (
 	nginxAnnotation = "nginx.ingress.kubernetes.io/"
-	nextProtocol    = "make the route use the program's protocol, with the annotation " + nginxAnnotation + "backend-protocol or the Service's appProtocol"
+	nextProtocol    = "make the route use the program's protocol, with the annotation " + nginxAnnotation +
+		"backend-protocol on an Ingress, or the Service's appProtocol for a Gateway"
 )
 
 var outcomeTexts = map[nodestats.Outcome]outcomeText{
