@@ -2,6 +2,7 @@ package replicaset
 
 import (
 	"slices"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -13,6 +14,9 @@ import (
 	"github.com/holt-project/holt/server/objects/sleeping"
 )
 
+// killMargin is how long after its grace period a pod is taken to be on a lost node, where it would stay until the node returns.
+const killMargin = 10 * time.Second
+
 // ownerAllowsPods applies the sleep of the Deployment that controls the ReplicaSet. A sleeping Deployment keeps the sizes of its
 // ReplicaSets, so that a wake needs no write between the Deployment's status and the new pods.
 func (r *replicas) ownerAllowsPods() (keep, create bool) {
@@ -20,7 +24,8 @@ func (r *replicas) ownerAllowsPods() (keep, create bool) {
 	if d == nil {
 		return true, true
 	}
-	switch appsleep.StatusOf(d).Phase {
+	sleep := appsleep.StatusOf(d)
+	switch sleep.Phase {
 	case appsleep.Asleep:
 		return false, false
 	case appsleep.Waking:
@@ -29,10 +34,22 @@ func (r *replicas) ownerAllowsPods() (keep, create bool) {
 		mayBeOutdated := recreates && d.Status.ObservedGeneration < d.Generation
 		// The pods from before the sleep may still be writing their data.
 		mustNotOverlap := recreates || slices.ContainsFunc(r.rs.Spec.Template.Spec.Volumes, outlivesPod)
-		mustWait := mayBeOutdated || mustNotOverlap && len(r.terminating) > 0
+		mustWait := mayBeOutdated || mustNotOverlap && r.awaitPodsFromBefore(sleep.Since)
 		return true, !mustWait
 	}
 	return true, true
+}
+
+// awaitPodsFromBefore reports whether a pod from before the wake is still stopping, and schedules another plan if so.
+func (r *replicas) awaitPodsFromBefore(wake time.Time) bool {
+	for _, pod := range r.terminating {
+		giveUpAt := pod.DeletionTimestamp.Add(killMargin)
+		if pod.CreationTimestamp.Time.Before(wake) && r.now.Before(giveUpAt) {
+			r.plan.At(giveUpAt)
+			return true
+		}
+	}
+	return false
 }
 
 func outlivesPod(v corev1.Volume) bool {

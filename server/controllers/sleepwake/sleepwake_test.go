@@ -224,11 +224,15 @@ func TestAWakeDoesNotOvertakeTheDeletionOfThePods(t *testing.T) {
 	})
 }
 
-func TestNewPodsWaitForTheOldOnesOnlyIfTheyShareData(t *testing.T) {
-	withClaim := newDeployment()
+func newDeploymentWithClaim() *appsv1.Deployment {
+	d := newDeployment()
 	source := corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}
-	withClaim.Spec.Template.Spec.Volumes = []corev1.Volume{{Name: "data", VolumeSource: source}}
-	for d, want := range map[*appsv1.Deployment]string{newDeployment(): "v1 v1", withClaim: ""} {
+	d.Spec.Template.Spec.Volumes = []corev1.Volume{{Name: "data", VolumeSource: source}}
+	return d
+}
+
+func TestNewPodsWaitForTheOldOnesOnlyIfTheyShareData(t *testing.T) {
+	for d, want := range map[*appsv1.Deployment]string{newDeployment(): "v1 v1", newDeploymentWithClaim(): ""} {
 		inWorld(t, d, func(w *world) {
 			w.kubelet.Slow = true
 			w.reach(appsleep.Asleep)
@@ -240,6 +244,36 @@ func TestNewPodsWaitForTheOldOnesOnlyIfTheyShareData(t *testing.T) {
 			w.wantPods("v1 v1")
 		})
 	}
+}
+
+// A deleted pod of a lost node stays until the node returns.
+func TestALostNodeDoesNotBlockAWake(t *testing.T) {
+	t.Run("lost during the wake", func(t *testing.T) {
+		inWorld(t, newDeploymentWithClaim(), func(w *world) {
+			w.reach(appsleep.Asleep)
+			w.kubelet.Missing = map[string]bool{"v1": true}
+			w.requestWake()
+			w.settle()
+			w.kubelet.Slow = true
+			for _, pod := range w.activePods() {
+				w.Delete(pod)
+			}
+			w.kubelet.Missing = nil
+			w.settle()
+			w.wantPods("v1 v1")
+		})
+	})
+	t.Run("lost while the pods stop", func(t *testing.T) {
+		inWorld(t, newDeploymentWithClaim(), func(w *world) {
+			w.kubelet.Slow = true
+			w.reach(appsleep.Asleep)
+			w.requestWake()
+			w.runUntil(appsleep.Awake, corev1.DefaultTerminationGracePeriodSeconds*time.Second)
+			w.wantPods("")
+			w.runUntil(appsleep.Awake, 15*time.Second)
+			w.wantPods("v1 v1")
+		})
+	})
 }
 
 func TestANewLeaderContinuesInEachPhase(t *testing.T) {
