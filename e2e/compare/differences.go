@@ -11,6 +11,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/revisions"
 )
 
 // difference is one way in which two answers differ.
@@ -166,7 +169,8 @@ func leavesOf(r request, a answer) map[string]string {
 
 // dropControllersWork removes what Holt's controllers add to a stored example outside its status.
 func dropControllersWork(obj object) {
-	unstructured.RemoveNestedField(obj, "metadata", "annotations", "deployment.kubernetes.io/revision")
+	unstructured.RemoveNestedField(obj, "metadata", "annotations", revisions.Annotation)
+	unstructured.RemoveNestedField(obj, "metadata", "annotations", nodenet.EncryptionAnnotation)
 	unstructured.RemoveNestedField(obj, "metadata", "annotations", "autoscaling.alpha.kubernetes.io/conditions")
 	if obj["kind"] == "ServiceCIDR" {
 		unstructured.RemoveNestedField(obj, "metadata", "finalizers")
