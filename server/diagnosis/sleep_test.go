@@ -19,6 +19,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/endpointslice"
@@ -83,6 +85,18 @@ func TestWhatWouldKeepAnAppFromWaking(t *testing.T) {
 		"no client can wake it": func(c *ct.Cluster) { c.Remove(ct.Get[*corev1.Service](c, "mine")) },
 		"no node could run its pod, so it would not wake": func(c *ct.Cluster) {
 			ct.Edit(c, "n1", func(n *corev1.Node) { n.Spec.Unschedulable = true })
+		},
+		"it would not wake: ": func(c *ct.Cluster) { // its node was lost while the pod was stopping
+			set := ct.List[*appsv1.ReplicaSet](c)[0]
+			ref := *metav1.NewControllerRef(set, appsv1.SchemeGroupVersion.WithKind("ReplicaSet"))
+			pod := controllers.PodFromTemplate(&set.Spec.Template, ref, set.Namespace, "stopping")
+			pod.Spec.NodeName = "n1"
+			c.Create(pod)
+			c.Delete(pod)
+			ct.EditStatus(c, "n1", func(n *corev1.Node) { podrules.NodeReadyCondition(n).Status = corev1.ConditionUnknown })
+			ct.Edit(c, "n1", func(n *corev1.Node) {
+				n.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoSchedule}}
+			})
 		},
 		"so the app could not wake": func(c *ct.Cluster) {
 			secret := &corev1.SecretEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: "gone"}}

@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/statefulset"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/objects/quota"
@@ -44,9 +45,16 @@ func (v visit) versionToWake(app *fsm.Object, version appVersion) {
 	ownPods := apps.Pods(v.View, app)
 	v.quotaToWake(pod, ownPods)
 	// Until the app's own pods are gone, they hold the room that the next one needs.
-	if len(ownPods) == 0 && !v.hasProblem() {
+	if !slices.ContainsFunc(ownPods, v.holdsUsableRoom) && !v.hasProblem() {
 		v.roomToWake(pod)
 	}
+}
+
+// holdsUsableRoom reports whether the pod's node could run another pod in its place. A deleted pod stays on a lost node until that
+// node returns.
+func (v visit) holdsUsableRoom(pod *corev1.Pod) bool {
+	node, exists := v.View.Get(fsm.Key{Resource: nodes, Name: pod.Spec.NodeName})
+	return exists && podrules.NodeReady(node.Value.(*corev1.Node))
 }
 
 // classesToWake warns about the StorageClasses of ephemeral volumes that no longer exist. Each wake needs new volumes.
