@@ -183,8 +183,10 @@ func (e *Enforcer) Run(ctx context.Context) {
 	const (
 		batchDelay = 5 * time.Millisecond
 		retryDelay = time.Second
+		sweepDelay = time.Second
 	)
 	var sweep <-chan time.Time
+	var expected lateReplies
 	for {
 		select {
 		case <-ctx.Done():
@@ -192,7 +194,10 @@ func (e *Enforcer) Run(ctx context.Context) {
 		case <-sweep:
 			sweep = nil
 			// A failure is logged, and is not retried.
-			e.forgetRemotePods()
+			expected = e.forgetRemotePods(expected)
+			if len(expected) > 0 {
+				sweep = time.After(sweepDelay)
+			}
 			continue
 		case <-e.wake:
 		}
@@ -203,7 +208,7 @@ func (e *Enforcer) Run(ctx context.Context) {
 			e.PodsChanged()
 		}
 		if sweep == nil && e.mode.Load() == enforcing {
-			sweep = time.After(time.Second)
+			sweep = time.After(sweepDelay)
 		}
 		sleep.For(ctx, delay)
 	}
@@ -224,7 +229,9 @@ func (e *Enforcer) Sync() error {
 	if e.ruleset != nil {
 		err = e.ruleset.table.commit(e.cfg.Transact)
 		excess = e.ruleset.excess()
-		e.forget(e.ruleset.staleLocal) // even after an error, because pods without policies still start
+		// This runs even after an error, because pods without policies still start. The new pod has not started yet, so it
+		// cannot have asked for a reply that arrives late.
+		e.forget(e.ruleset.staleLocal, nil)
 	}
 	if err != nil {
 		err = fmt.Errorf("write the nftables table %s: %w", TableName, err)
@@ -332,8 +339,8 @@ func (e *Enforcer) stop() error {
 }
 
 // forgetRemotePods deletes the tracked connections of other nodes' former pods. It is separate from Sync because it is
-// slow: it reads all of the node's tracked connections.
-func (e *Enforcer) forgetRemotePods() {
+// slow: it reads all of the node's tracked connections. It returns the argument for the next call.
+func (e *Enforcer) forgetRemotePods(expected lateReplies) lateReplies {
 	var stale addrSet
 	e.mu.Lock()
 	if e.ruleset != nil {
@@ -341,15 +348,18 @@ func (e *Enforcer) forgetRemotePods() {
 		e.ruleset.staleRemote = addrSet{}
 	}
 	e.mu.Unlock()
-	e.forget(stale)
+	return e.forget(stale, expected)
 }
 
-// forget deletes the tracked connections of the addresses and empties the set. A failure is logged and not retried.
-func (e *Enforcer) forget(stale addrSet) {
-	if err := e.cfg.Enter(stale.forgetConnections); err != nil {
+// forget deletes the tracked connections of the addresses and empties the set. It also deletes the connections that the
+// expected replies have opened, and returns the replies that may still come. A failure is logged and not retried.
+func (e *Enforcer) forget(stale addrSet, expected lateReplies) lateReplies {
+	sweep := conntrackSweep{stale: stale, expected: expected}
+	if err := e.cfg.Enter(sweep.run); err != nil {
 		e.log.Warn("cannot delete the tracked connections of former pods; check that the kernel has nf_conntrack_netlink", "error", err)
 	}
 	clear(stale)
+	return sweep.next
 }
 
 // knows reports whether the model has exactly these policies of the namespace.

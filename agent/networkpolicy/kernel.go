@@ -5,13 +5,10 @@ package networkpolicy
 import (
 	"errors"
 	"maps"
-	"net"
-	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
-	"github.com/vishvananda/netlink"
 )
 
 // elementsPerMessage keeps a list of the longest elements below the 64 KiB of a netlink attribute.
@@ -141,28 +138,4 @@ func (t *table) intact(c *nftables.Conn) bool {
 		}
 	}
 	return true
-}
-
-type addrSet map[netip.Addr]bool
-
-// MatchConntrackFlow implements netlink.CustomConntrackFilter.
-func (s addrSet) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool {
-	return slices.ContainsFunc([]net.IP{flow.Forward.SrcIP, flow.Reverse.SrcIP}, func(ip net.IP) bool {
-		addr, _ := netip.AddrFromSlice(ip)
-		return s[addr.Unmap()]
-	})
-}
-
-// forgetConnections deletes the tracked connections of the addresses, in the calling thread's namespace. If one IP family
-// fails, it still tries the other.
-func (s addrSet) forgetConnections() (err error) {
-	families := map[*family]bool{}
-	for addr := range s {
-		families[familyOf(addr)] = true
-	}
-	for f := range families {
-		_, familyErr := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, netlink.InetFamily(f.number), s)
-		err = errors.Join(err, familyErr)
-	}
-	return err
 }

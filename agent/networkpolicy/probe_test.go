@@ -32,6 +32,8 @@ type host struct {
 	addrs dualstack.Addrs
 	node  *node // of a pod
 	pod   *corev1.Pod
+
+	udpSockets map[netip.AddrPort]net.PacketConn
 }
 
 var (
@@ -55,11 +57,13 @@ func newHost(t *testing.T, name string, ns *nstest.NS, addrs dualstack.Addrs) *h
 			}
 		})
 	}
+	udpSockets := map[netip.AddrPort]net.PacketConn{}
 	for family, addr := range addrs {
 		for _, port := range []uint16{80, 81} {
-			at := netip.AddrPortFrom(addr, port).String()
-			listener := ns.Listen(t, at)
-			socket := ns.ListenPacket(t, at)
+			at := netip.AddrPortFrom(addr, port)
+			listener := ns.Listen(t, at.String())
+			socket := ns.ListenPacket(t, at.String())
+			udpSockets[at] = socket
 			receive(socket, func(_ string, from net.Addr) { _, _ = socket.WriteTo([]byte(name), from) })
 			tasks.Go(func() {
 				for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
@@ -77,7 +81,22 @@ func newHost(t *testing.T, name string, ns *nstest.NS, addrs dualstack.Addrs) *h
 			return err
 		}))
 	}
-	return &host{name: name, ns: ns, addrs: addrs}
+	return &host{name: name, ns: ns, addrs: addrs, udpSockets: udpSockets}
+}
+
+// replyAgain sends one more answer to a UDP probe, as a slow server would.
+func (h *host) replyAgain(t *testing.T, p *probe) {
+	source, err := unix.Getsockname(p.fd)
+	testkit.Must(t, err)
+	var client net.UDPAddr
+	switch source := source.(type) {
+	case *unix.SockaddrInet4:
+		client = net.UDPAddr{IP: source.Addr[:], Port: source.Port}
+	case *unix.SockaddrInet6:
+		client = net.UDPAddr{IP: source.Addr[:], Port: source.Port}
+	}
+	_, err = h.udpSockets[p.to].WriteTo([]byte(h.name), &client)
+	testkit.Must(t, err)
 }
 
 // probe is one attempt to connect. It must be dropped, unless want names the hosts that may answer.

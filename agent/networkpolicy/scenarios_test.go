@@ -211,6 +211,10 @@ func TestConnectionsStayWithTheirPod(t *testing.T) {
 		<-ended
 	}()
 	await(false)
+
+	// The other node tracks a reply that comes after the deletion as a new connection, which the stranger must not keep.
+	c.pods[1].replyAgain(t, flows[1])
+	await(false)
 }
 
 func TestLargeSetsChangeByElements(t *testing.T) {
