@@ -11,7 +11,6 @@ import (
 	"time"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/contract/appsleep"
@@ -51,7 +50,8 @@ func TestPoliciesHoldAfterAWake(t *testing.T) {
 		served = append(served, dial(permitted, ip))
 		rejected = append(rejected, dial(denied, ip))
 	}
-	testkit.Await(t, "all clients are waiting", func() bool { return xa.node.proxy.Activity([]types.NamespacedName{unmarked.Name})[0].Open == 4 })
+	targets := []appsleep.Target{{NamespacedName: unmarked.Name}}
+	testkit.Await(t, "all clients are waiting", func() bool { return xa.node.proxy.Activity(targets)[0].Open == 4 })
 	mark(appsleep.MarkAwake)
 	for _, conn := range served {
 		if got, err := io.ReadAll(conn); string(got) != "xa" {

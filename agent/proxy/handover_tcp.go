@@ -82,6 +82,11 @@ func adoptConn(l *loop, handed handedConn, counted *stats) {
 	c.client = adopt(handed.Client)
 	c.backend = adopt(handed.Backend)
 	l.limiter.add(counted)
+	// At the entry of a tunnel, the peer is the exit, which counts the connection too. A broken socket has no peer.
+	if peer, err := peerAddr(c.backend.fd); err == nil {
+		c.pod = peer.Addr()
+	}
+	l.podConns.add(c.pod, 1)
 	l.timed[c] = struct{}{} // its keep-alive may not be set yet
 	if l.watch(&c.client) != nil || l.watch(&c.backend) != nil {
 		l.finish(c, true)

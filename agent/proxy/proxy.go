@@ -145,6 +145,7 @@ type dataPath struct {
 	handshakes handshakes
 	failures   failures
 	limiter    limiter
+	podConns   podConns
 	warnings   throttledLog
 
 	resumed    chan struct{}

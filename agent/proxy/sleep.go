@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/appsleep"
 )
@@ -180,20 +179,4 @@ func (p *Proxy) announceRoutes(old []*route) {
 	for _, l := range p.loops {
 		l.interrupt()
 	}
-}
-
-// Activity returns how much the Services are in use on this node.
-func (p *Proxy) Activity(names []types.NamespacedName) []appsleep.Activity {
-	p.updating.Lock()
-	defer p.updating.Unlock()
-	all := make([]appsleep.Activity, len(names))
-	for i, name := range names {
-		if s := p.services[name]; s != nil {
-			// In this order, a connection that ends in between counts twice instead of not at all.
-			open := s.stats.active.Load()
-			idle := uptime() - time.Duration(s.stats.lastUsed.Load())
-			all[i] = appsleep.Activity{Open: open, Idle: idle, Refused: s.stats.refused.Load(), Mark: s.sleep.mark}
-		}
-	}
-	return all
 }

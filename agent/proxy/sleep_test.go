@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/internal/contract/appsleep"
@@ -28,7 +28,7 @@ func (h *host) mark(mark appsleep.Mark, endpoints ...discoveryv1.Endpoint) {
 }
 
 func (h *host) activity() appsleep.Activity {
-	return h.proxy.Activity([]types.NamespacedName{entry(service(nil)).Name})[0]
+	return h.proxy.Activity([]appsleep.Target{{NamespacedName: entry(service(nil)).Name}})[0]
 }
 
 func (h *host) awaitWaiters(t *testing.T, want int64) {
@@ -104,6 +104,34 @@ func TestActivityCountsOpenConnections(t *testing.T) {
 	if a := h.activity(); a.Idle <= 0 || a.Idle > time.Since(beforeClose) {
 		t.Errorf("the Service has been idle for %v, want at most %v", a.Idle, time.Since(beforeClose))
 	}
+}
+
+func TestAPodsConnectionsOutliveTheirService(t *testing.T) {
+	h, outside := oneHost(t, nil)
+	server := h.pod(t, "server")
+	other := h.pod(t, "other")
+	server.serveEcho(t)
+	h.update(service(nil), server)
+	c := mustDial(t, outside, nodePortAddr)
+	_, _ = io.WriteString(c, "a")
+	wantRead(t, c, "a")
+	openTo := func(addr netip.Addr) int64 { return h.proxy.Activity([]appsleep.Target{{Pod: addr}})[0].Open }
+	wantOneConnection := func(after string) {
+		t.Helper()
+		if toServer, toOther := openTo(server.addr), openTo(other.addr); toServer != 1 || toOther != 0 {
+			t.Errorf("after %s, the pods have %d and %d connections, want 1 and 0", after, toServer, toOther)
+		}
+	}
+
+	h.update(service(nil), other)
+	wantOneConnection("a change of the endpoints")
+	h.remove(service(nil))
+	wantOneConnection("the deletion of the Service")
+	h.succeed(t, h.proxy.HandOver(), 1)
+	h.proxy.Resume()
+	wantOneConnection("a handover")
+	_ = c.Close()
+	testkit.Await(t, "nothing is open", func() bool { return openTo(server.addr) == 0 })
 }
 
 func TestWaitersAreRejectedWhenNoAppWillStart(t *testing.T) {

@@ -68,10 +68,14 @@ func accept(listener int) (int, netip.AddrPort, error) {
 	return fd, s.addrPort(), err
 }
 
-func localAddr(fd int) (netip.AddrPort, error) {
+func localAddr(fd int) (netip.AddrPort, error) { return socketAddr(unix.SYS_GETSOCKNAME, fd) }
+
+func peerAddr(fd int) (netip.AddrPort, error) { return socketAddr(unix.SYS_GETPEERNAME, fd) }
+
+func socketAddr(call uintptr, fd int) (netip.AddrPort, error) {
 	var s sockaddr
 	size := uint32(len(s))
-	_, err := result(unix.RawSyscall(unix.SYS_GETSOCKNAME, uintptr(fd), uintptr(unsafe.Pointer(&s)), uintptr(unsafe.Pointer(&size))))
+	_, err := result(unix.RawSyscall(call, uintptr(fd), uintptr(unsafe.Pointer(&s)), uintptr(unsafe.Pointer(&size))))
 	return s.addrPort(), err
 }
 

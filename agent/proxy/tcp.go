@@ -39,7 +39,8 @@ const (
 type conn struct {
 	client, backend socket
 	stats           *stats
-	attempt         *attempt // nil once the connection is relayed or closed
+	attempt         *attempt   // nil once the connection is relayed or closed
+	pod             netip.Addr // the backend's address, once the connection is relayed
 	deadline        time.Duration
 	state           connState
 	queued          bool // in loop.unfinished
@@ -311,6 +312,8 @@ func (l *loop) establish(c *conn) {
 
 func (l *loop) beginRelay(c *conn) {
 	c.state = relaying
+	c.pod = c.attempt.backend.addr.Addr()
+	l.podConns.add(c.pod, 1)
 	c.endAttempt()
 	if c.stats.refused.Load() { // a store for every connection would make the loops contend
 		c.stats.refused.Store(false)
@@ -361,6 +364,9 @@ func (l *loop) relay(c *conn) {
 }
 
 func (l *loop) finish(c *conn, reset bool) {
+	if c.state == relaying {
+		l.podConns.add(c.pod, -1)
+	}
 	c.state = closed
 	c.endAttempt()
 	delete(l.timed, c)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/agent/sites/siteprocess"
@@ -268,10 +267,10 @@ func (s *Sites) EndpointCounters(namespace string) ([]nodestats.Counter, error) 
 	return nil, nil
 }
 
-// Activity returns how much the sites use each Service. An entry is nil if they do not use the Service at all.
-func (s *Sites) Activity(services []types.NamespacedName) ([]*appsleep.Activity, error) {
+// Activity returns how much the sites use each target. An entry is nil if they do not use the target at all.
+func (s *Sites) Activity(targets []appsleep.Target) ([]*appsleep.Activity, error) {
 	if p := s.process.Load(); p != nil {
-		return p.Activity(services)
+		return p.Activity(targets)
 	}
 	return nil, nil
 }

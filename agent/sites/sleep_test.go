@@ -34,12 +34,14 @@ func (f *fixture) mark(mark appsleep.Mark, endpoints ...discoveryv1.Endpoint) {
 func (f *fixture) awaitActivity(mark appsleep.Mark, inUse bool) {
 	f.t.Helper()
 	f.await(func() string {
-		all, err := f.sites.Activity([]types.NamespacedName{serviceA, {Namespace: "default", Name: "unused"}})
+		unused := types.NamespacedName{Namespace: "default", Name: "unused"}
+		pod := netip.MustParseAddr(podA.Addresses[0])
+		all, err := f.sites.Activity([]appsleep.Target{{NamespacedName: serviceA}, {NamespacedName: unused}, {Pod: pod}})
 		if err != nil {
 			return err.Error()
 		}
-		if a := all[0]; a == nil || a.Mark != mark || (a.Open > 0) != inUse || all[1] != nil {
-			return fmt.Sprintf("the activities are %+v and %+v", all[0], all[1])
+		if a := all[0]; a == nil || a.Mark != mark || (a.Open > 0) != inUse || all[1] != nil || all[2] == nil {
+			return fmt.Sprintf("the activities are %+v, %+v and %+v", all[0], all[1], all[2])
 		}
 		return ""
 	})

@@ -8,21 +8,19 @@ import (
 	"strings"
 	"testing"
 
-	"k8s.io/apimachinery/pkg/types"
-
 	"github.com/holt-project/holt/agent/stats"
 	"github.com/holt-project/holt/internal/contract/appsleep"
 )
 
 func TestActivity(t *testing.T) {
-	ofProxy := func(services []types.NamespacedName) []appsleep.Activity {
+	ofProxy := func(services []appsleep.Target) []appsleep.Activity {
 		all := make([]appsleep.Activity, len(services))
 		for i := range all {
 			all[i] = appsleep.Activity{Open: 1, Idle: 9, Mark: "asleep-1"}
 		}
 		return all
 	}
-	ofSites := func(services []types.NamespacedName) (all []*appsleep.Activity, err error) {
+	ofSites := func(services []appsleep.Target) (all []*appsleep.Activity, err error) {
 		known := map[string]*appsleep.Activity{"held": {Open: 2, Idle: 5, Mark: "asleep-1"}, "behind": {Idle: 20, Mark: appsleep.MarkAwake}}
 		for _, service := range services {
 			if service.Name == "broken" {
@@ -43,9 +41,9 @@ func TestActivity(t *testing.T) {
 		{`[{"Name":"held"},{"Name":"behind"},{"Name":"no-site"}]`, 200,
 			`[{"open":3,"idle":5,"mark":"asleep-1"},{"open":1,"idle":9},{"open":1,"idle":9,"mark":"asleep-1"}]`},
 		{`[]`, 200, `[]`},
-		{listOf(appsleep.MaxServices), 200, `"idle":9`},
+		{listOf(appsleep.MaxTargets), 200, `"idle":9`},
 		{`[{"Name":"broken"}]`, 503, "no answer"},
-		{listOf(appsleep.MaxServices + 1), 400, "at most 1000"},
+		{listOf(appsleep.MaxTargets + 1), 400, "at most 1000"},
 		{`[{"Name":"` + strings.Repeat("x", 1<<20) + `"}]`, 400, "JSON list"},
 		{``, 400, "JSON list"},
 		{`{"Name":"held"}`, 400, "JSON list"},

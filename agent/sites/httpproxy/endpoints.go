@@ -56,6 +56,7 @@ type endpoint struct {
 	unlist  context.CancelFunc
 	retryAt atomic.Int64 // in Unix nanoseconds; zero while the endpoint is reachable
 	pool    pool
+	open    *atomic.Int64 // see activities.ofPod
 	// These count the attempts to send a request. counterID tells them from those of an earlier pod with the same address.
 	started, attempts, failures atomic.Uint64
 	counterID                   uint64
@@ -68,6 +69,7 @@ func (s *endpoints) newEndpoint(address string, addr netip.AddrPort, key routing
 	id := sha256.Sum256([]byte(key.Namespace + "/" + key.Service + "/" + address))
 	e := &endpoint{config: s.config, address: address, addr: addr, id: hex.EncodeToString(id[:12]), seed: binary.BigEndian.Uint64(id[:])}
 	e.counterID = rand.Uint64()
+	e.open = s.activities.ofPod(addr.Addr())
 	e.pool.share = s.shares.of(key.Namespace)
 	e.listed, e.unlist = context.WithCancel(context.Background())
 	return e

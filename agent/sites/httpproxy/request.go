@@ -353,6 +353,8 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 		return
 	}
 	defer answer.Body.Close()
+	e.open.Add(1) // the leader asks twice before a sleep, so the moment since the attempt's count does no harm
+	defer e.open.Add(-1)
 	if rule.spec.Sticky != nil && e != pinned {
 		r.session = newSession(rule.spec.Sticky, e)
 	}

@@ -93,6 +93,8 @@ func (s *endpoints) sendNow(ctx context.Context, b *backend, o *outbound, e *end
 // attempt sends the request once, within the timeout for one backend request. After a success, that timeout runs until the
 // caller closes the body.
 func (e *endpoint) attempt(ctx context.Context, b *backend, o *outbound) (*http.Response, error) {
+	e.open.Add(1)
+	defer e.open.Add(-1)
 	if o.timeouts.BackendRequest <= 0 || o.upgrade != "" {
 		return e.roundTrip(ctx, b, o)
 	}

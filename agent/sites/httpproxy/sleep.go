@@ -82,11 +82,17 @@ func (a *activity) replaceState(mark appsleep.Mark, becameReady bool) {
 // activities holds the activity of each Service for as long as it has a route, a request or a mark.
 type activities struct {
 	byService weakCache[types.NamespacedName, activity]
+	byPod     weakCache[netip.Addr, atomic.Int64]
 	marked    map[types.NamespacedName]*activity // guarded by Proxy.tableMu
 }
 
 func (s *activities) of(service types.NamespacedName) *activity {
 	return s.byService.get(service, newActivity)
+}
+
+// ofPod returns the count of a pod's open requests and streams. All endpoints with that address share it.
+func (s *activities) ofPod(addr netip.Addr) *atomic.Int64 {
+	return s.byPod.get(addr, func() *atomic.Int64 { return new(atomic.Int64) })
 }
 
 func serviceOf(key routing.EndpointsKey) types.NamespacedName {
@@ -113,29 +119,38 @@ func (s *activities) announceEndpoints(key routing.EndpointsKey, becameReady boo
 	}
 }
 
-// Activity returns how much the sites use each Service. An entry is nil if no request can reach the Service's pods.
-func (p *Proxy) Activity(services []types.NamespacedName) []*appsleep.Activity {
+// Activity returns how much the sites use each target. A Service's entry is nil if no request can reach its pods.
+func (p *Proxy) Activity(targets []appsleep.Target) []*appsleep.Activity {
 	p.tableMu.Lock()
 	defer p.tableMu.Unlock()
 	hasEndpoints := map[types.NamespacedName]bool{}
 	for key := range p.endpoints.services.all() {
 		hasEndpoints[serviceOf(key)] = true
 	}
-	all := make([]*appsleep.Activity, len(services))
-	for i, service := range services {
-		a := p.endpoints.activities.of(service)
-		// A request counts itself before it reads the mark. So in this order, either it is counted here, or it sees this mark.
-		state := a.sleep.Load()
-		open := a.open.Load()
-		switch {
-		case state != nil:
-			idle := time.Since(processStart) - time.Duration(a.lastUsed.Load())
-			all[i] = &appsleep.Activity{Open: open, Idle: idle, Refused: a.refused.Load(), Mark: state.mark}
-		case open > 0 || hasEndpoints[service]: // the mark has not arrived yet, so the pods must keep running
-			all[i] = &appsleep.Activity{Open: open}
+	all := make([]*appsleep.Activity, len(targets))
+	for i, target := range targets {
+		if target.IsPod() {
+			all[i] = &appsleep.Activity{Open: p.endpoints.activities.ofPod(target.Pod).Load()}
+		} else {
+			service := target.NamespacedName
+			all[i] = p.endpoints.activities.of(service).report(hasEndpoints[service])
 		}
 	}
 	return all
+}
+
+func (a *activity) report(hasEndpoints bool) *appsleep.Activity {
+	// A request counts itself before it reads the mark. So in this order, either it is counted here, or it sees this mark.
+	state := a.sleep.Load()
+	open := a.open.Load()
+	switch {
+	case state != nil:
+		idle := time.Since(processStart) - time.Duration(a.lastUsed.Load())
+		return &appsleep.Activity{Open: open, Idle: idle, Refused: a.refused.Load(), Mark: state.mark}
+	case open > 0 || hasEndpoints: // the mark has not arrived yet, so the pods must keep running
+		return &appsleep.Activity{Open: open}
+	}
+	return nil
 }
 
 // whenAwake calls try, and returns its error. If the backend's app may sleep, it wakes the app, and calls try again until an

@@ -28,7 +28,12 @@ var (
 )
 
 func (s *site) activity() *appsleep.Activity {
-	return s.proxy.Activity([]types.NamespacedName{webService})[0]
+	return s.proxy.Activity([]appsleep.Target{{NamespacedName: webService}})[0]
+}
+
+// openToPods counts the requests and streams to the test's pods, which all listen on one address.
+func (s *site) openToPods() int64 {
+	return s.proxy.Activity([]appsleep.Target{{Pod: netip.MustParseAddr("127.0.0.1")}})[0].Open
 }
 
 func (s *site) waiters() int64 { return s.proxy.endpoints.activities.of(webService).waiting.Load() }
@@ -79,6 +84,7 @@ func TestATLSStreamWaitsForTheApp(t *testing.T) {
 	s.proxy.SetMark(webService, appsleep.MarkAwake)
 	answer().want(200, "Pod: tls")
 	equal(t, "open streams", s.activity().Open, 1)
+	equal(t, "open streams to the pod", s.openToPods(), 1)
 }
 
 // newPipeSite returns a site without sockets, for synctest. Its Service is asleep, and its pods refuse all connections.
@@ -296,4 +302,32 @@ func TestActivityCountsStreamsAndWebSockets(t *testing.T) {
 	socket.Close()
 	eventually(t, "nothing is open", func() bool { return s.activity().Open == 0 })
 	equal(t, "the idle time began with the last close", s.activity().Idle <= time.Since(beforeClose), true)
+}
+
+func TestAPodsRequestsOutliveTheirService(t *testing.T) {
+	s := newSite(t, Config{})
+	s.route(&routing.Rule{Backends: to("web")})
+	arrived := make(chan struct{})
+	mayAnswer := make(chan struct{})
+	s.pods("web", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/slow" {
+			echoTunnel(w, r)
+			return
+		}
+		close(arrived)
+		<-mayAnswer
+	})
+	socket := s.dial("80")
+	io.WriteString(socket, upgradeRequest+"websocket\r\n\r\n")
+	s.read("upgrade", must(http.ReadResponse(bufio.NewReader(socket), nil)), nil).want(101)
+	slowReply := inBackground(func() reply { return s.get("/slow") })
+	<-arrived
+
+	s.endpoints("web")
+	equal(t, "open without endpoints", s.openToPods(), 2)
+	close(mayAnswer)
+	slowReply().want(200)
+	eventually(t, "only the WebSocket is open", func() bool { return s.openToPods() == 1 })
+	socket.Close()
+	eventually(t, "nothing is open", func() bool { return s.openToPods() == 0 })
 }

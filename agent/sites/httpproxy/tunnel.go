@@ -37,31 +37,38 @@ func (p *Proxy) serveStream(c *clientConn, stream net.Conn) error {
 	b.activity.begin()
 	defer b.activity.end()
 	var conn net.Conn
+	var e *endpoint
 	err := p.endpoints.whenAwake(p.background, b, c.peer, func(*dialTurn) (repeatable bool, err error) {
-		conn, err = p.endpoints.connectAny(p.background, b, spec.Timeouts.Connect, config)
+		conn, e, err = p.endpoints.connectAny(p.background, b, spec.Timeouts.Connect, config)
 		return true, err
 	})
 	if err != nil {
 		p.warn("cannot connect a TLS stream to any backend", spec.Source, err)
 		return err
 	}
+	e.open.Add(1)
+	defer e.open.Add(-1)
 	tunnel(p.background, tunnelEnd{stream, stream}, tunnelEnd{conn, conn}, spec.Timeouts.Read)
 	return nil
 }
 
 // connectAny tries one endpoint after the other. If none works, it returns the last error.
-func (s *endpoints) connectAny(ctx context.Context, b *backend, timeout time.Duration, config *tls.Config) (conn net.Conn, err error) {
+func (s *endpoints) connectAny(ctx context.Context, b *backend, timeout time.Duration, config *tls.Config) (net.Conn, *endpoint, error) {
 	var tried []*endpoint
-	err = errNoEndpoints
-	for err != nil && len(tried) < maxTries {
+	lastErr := errNoEndpoints
+	for len(tried) < maxTries {
 		e := s.pick(b, tried)
 		if e == nil {
 			break
 		}
-		conn, err = e.connect(ctx, timeout, config)
+		conn, err := e.connect(ctx, timeout, config)
+		if err == nil {
+			return conn, e, nil
+		}
+		lastErr = err
 		tried = append(tried, e)
 	}
-	return conn, err
+	return nil, nil, lastErr
 }
 
 // tunnelEnd is a connection with the reader that may hold its first bytes.

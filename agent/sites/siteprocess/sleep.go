@@ -36,16 +36,16 @@ func (s *Supervisor) SetMark(service types.NamespacedName, mark appsleep.Mark) {
 }
 
 // Activity returns the result of httpproxy.Proxy.Activity.
-func (s *Supervisor) Activity(services []types.NamespacedName) ([]*appsleep.Activity, error) {
-	if len(services) == 0 {
+func (s *Supervisor) Activity(targets []appsleep.Target) ([]*appsleep.Activity, error) {
+	if len(targets) == 0 {
 		return nil, nil
 	}
-	conn, err := s.ask(order{ActivityOf: services}, activityTimeout)
+	conn, err := s.ask(order{ActivityOf: targets}, activityTimeout)
 	if err != nil {
 		return nil, fmt.Errorf("ask the site process: %w", err)
 	}
 	defer conn.Close()
-	return readActivity(conn, len(services))
+	return readActivity(conn, len(targets))
 }
 
 func readActivity(child io.Reader, count int) ([]*appsleep.Activity, error) {
@@ -63,8 +63,8 @@ func readActivity(child io.Reader, count int) ([]*appsleep.Activity, error) {
 	return all, nil
 }
 
-func (c *child) writeActivity(encoder *cbor.Encoder, services []types.NamespacedName) {
-	for _, activity := range c.proxy.Activity(services) {
+func (c *child) writeActivity(encoder *cbor.Encoder, targets []appsleep.Target) {
+	for _, activity := range c.proxy.Activity(targets) {
 		if encoder.Encode(activity) != nil {
 			return // the agent notices the missing entries
 		}

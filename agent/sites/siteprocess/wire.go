@@ -32,8 +32,8 @@ type order struct {
 	Drain    bool        `cbor:",omitempty"`
 	// EndpointsOf makes Counters ask for the counters of the endpoints in that namespace, instead of those of the routes.
 	EndpointsOf string `cbor:",omitempty"`
-	// ActivityOf asks for the activity of these Services. A socket for the answer comes with the message.
-	ActivityOf []types.NamespacedName `cbor:",omitempty"`
+	// ActivityOf asks for the activity of these targets. A socket for the answer comes with the message.
+	ActivityOf []appsleep.Target `cbor:",omitempty"`
 }
 
 // update has the changes since the last update. An entry without data removes its key.

@@ -4,6 +4,6 @@
 //	Annotation   on a Deployment or StatefulSet, set by its user
 //	Status       two conditions of that workload, written by the leader and obeyed by the workload's controller
 //	Mark         a label on the EndpointSlices of its Services, which the agents' proxies obey
-//	Activity     an agent's answer when the leader asks whether a Service is in use
+//	Activity     an agent's answer when the leader asks whether a Service or a pod is in use
 //	WakeRequest  an agent's request when a client is waiting
 package appsleep

@@ -3,15 +3,27 @@ package appsleep
 import (
 	"net/netip"
 	"time"
+
+	"k8s.io/apimachinery/pkg/types"
 )
 
-// ActivityPath is a route of agents. It answers a POST of a list of Services, as types.NamespacedName, with one Activity for each.
+// ActivityPath is a route of agents. It answers a POST of a list of Targets with one Activity for each.
 const ActivityPath = "/stats/activity"
 
-// MaxServices bounds that list.
-const MaxServices = 1000
+// MaxTargets bounds that list.
+const MaxTargets = 1000
 
-// Activity says how much a Service is in use.
+// Target is either the name of a Service or the address of a pod.
+type Target struct {
+	types.NamespacedName
+	Pod netip.Addr `json:"pod,omitzero"`
+}
+
+// IsPod reports whether the target is the address of a pod.
+func (t Target) IsPod() bool { return t.Pod.IsValid() }
+
+// Activity says how much a Target is in use. That of a pod has only Open, which counts the clients of all Services, including
+// Services that have since been deleted or given other pods.
 type Activity struct {
 	// Open counts the connections and requests, including those that are waiting.
 	Open int64 `json:"open,omitempty"`

@@ -1,22 +1,17 @@
 package sleepwake
 
 import (
-	"math"
-	"slices"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/guard"
-	"github.com/holt-project/holt/internal/contract/serviceproxy"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 	"github.com/holt-project/holt/internal/podrules/podutil"
-	"github.com/holt-project/holt/server/objects/sleeping"
 )
 
 const (
@@ -125,6 +120,8 @@ func (s *step) stayAwake(use usage, after time.Duration) {
 		s.enter(appsleep.Awake, "node "+use.silentNode+" did not report its connections")
 	case use.busyService != "":
 		s.stayAwakeBecause("a connection to service/"+use.busyService+" was open", after)
+	case use.busyPod != "":
+		s.stayAwakeBecause("a connection to pod/"+use.busyPod+" was open", after)
 	case use.refusingService != "":
 		s.stayAwakeBecause("its pods refused the last client of service/"+use.refusingService, after)
 	default:
@@ -181,49 +178,4 @@ func hasRolledOut(workload fsm.Value) bool {
 		return isUpdated && w.Status.Replicas == *w.Spec.Replicas && w.Status.AvailableReplicas == *w.Spec.Replicas
 	}
 	return false
-}
-
-// usage sums up the nodes' answers about all Services of an app.
-type usage struct {
-	idle                    time.Duration
-	busyService, silentNode string
-	// refusingService has failed its last client. Its app stays awake, because only running pods can show what is wrong.
-	refusingService string
-	// isHeld is set if all nodes have applied the marks that the Services have now.
-	isHeld bool
-}
-
-func (u usage) isIdleFor(after time.Duration) bool {
-	return u.silentNode == "" && u.busyService == "" && u.refusingService == "" && u.idle >= after
-}
-
-// use returns the nodes' answers about the app, once. Without an answer it asks, and schedules another plan.
-func (s *step) use() (usage, bool) {
-	services := s.app.Services(s.view)
-	var names []types.NamespacedName
-	for _, service := range services {
-		names = append(names, types.NamespacedName{Namespace: service.Namespace, Name: service.Name})
-	}
-	answer := s.survey.take(s.view, s.app.Key, names)
-	if answer == nil {
-		s.awaitsAnswer = true
-		s.plan.At(s.now.Add(answerPoll))
-		return usage{}, false
-	}
-	use := usage{idle: math.MaxInt64, silentNode: answer.silentNode, isHeld: slices.ContainsFunc(services, serviceproxy.HasClusterIP)}
-	for i, service := range services {
-		activity := answer.activity[names[i]]
-		if activity.Open > 0 {
-			use.busyService = service.Name
-		}
-		if !serviceproxy.HasClusterIP(service) {
-			continue // a Gateway's route may lead to a headless Service, but the nodes report only its open requests
-		}
-		if activity.Refused {
-			use.refusingService = service.Name
-		}
-		use.idle = min(use.idle, activity.Idle)
-		use.isHeld = use.isHeld && activity.Mark.IsAsleep() && activity.Mark == sleeping.MarkOf(s.view, service)
-	}
-	return use, true
 }

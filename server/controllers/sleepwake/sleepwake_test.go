@@ -84,6 +84,7 @@ func TestWhatKeepsAnAppAwake(t *testing.T) {
 	for detail, change := range map[string]func(*proxy){
 		"a connection to service/web was open":      func(p *proxy) { p.open = 1 },
 		"a connection to service/headless was open": func(p *proxy) { p.openToHeadless = 1 },
+		"a connection to pod/web-":                  func(p *proxy) { p.openToPods = 1 },
 		"refused the last client of service/web":    func(p *proxy) { *p = proxy{refused: true, lastUsed: time.Now().Add(time.Second)} },
 		"node n2 did not report its connections":    func(p *proxy) { p.isSilent = true },
 		"a node has not confirmed":                  func(p *proxy) { p.isStuck = true },

@@ -26,10 +26,10 @@ const (
 	nodeDelay = 5 * time.Millisecond
 )
 
-// AskNode returns the activity of each Service on a node, in the same order.
-type AskNode func(ctx context.Context, node *corev1.Node, services []types.NamespacedName) ([]appsleep.Activity, error)
+// AskNode returns the activity of each target on a node, in the same order.
+type AskNode func(ctx context.Context, node *corev1.Node, targets []appsleep.Target) ([]appsleep.Activity, error)
 
-// survey asks all ready nodes about the Services of the apps that are due. One round at a time runs in the background, and covers
+// survey asks all ready nodes about the Services and pods of the apps that are due. One round at a time runs in the background, and covers
 // all the questions that came before it.
 type survey struct {
 	ctx context.Context
@@ -41,14 +41,14 @@ type survey struct {
 }
 
 type question struct {
-	services []types.NamespacedName
-	answer   *answer
+	targets []appsleep.Target
+	answer  *answer
 }
 
 // answer is the result of one round. It is immutable.
 type answer struct {
 	// activity is merged over the nodes. It is empty if there is no ready node, which then counts as busy.
-	activity   map[types.NamespacedName]appsleep.Activity
+	activity   map[appsleep.Target]appsleep.Activity
 	silentNode string
 	// nodes are those that were asked.
 	nodes sets.Set[types.UID]
@@ -65,13 +65,13 @@ func newSurvey(ctx context.Context, ask AskNode) *survey {
 
 // take returns the answer to the app's question and forgets the question, or returns nil. The caller must keep calling until it
 // has the answer, or else call forget.
-func (s *survey) take(v fsm.View, app fsm.Key, services []types.NamespacedName) *answer {
+func (s *survey) take(v fsm.View, app fsm.Key, targets []appsleep.Target) *answer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q := s.questions[app]
 	lacksNode := q != nil && q.answer != nil && !q.answer.covers(v)
-	if q == nil || lacksNode || !slices.Equal(q.services, services) {
-		q = &question{services: services}
+	if q == nil || lacksNode || !slices.Equal(q.targets, targets) {
+		q = &question{targets: targets}
 		s.questions[app] = q
 	}
 	if q.answer != nil {
@@ -101,8 +101,8 @@ func readyNodes(v fsm.View) (nodes []*corev1.Node) {
 }
 
 func (s *survey) round(nodes []*corev1.Node) {
-	questions, services := s.openQuestions()
-	result := s.askAll(nodes, services)
+	questions, targets := s.openQuestions()
+	result := s.askAll(nodes, targets)
 	s.mu.Lock()
 	for _, q := range questions {
 		q.answer = result
@@ -114,27 +114,27 @@ func (s *survey) round(nodes []*corev1.Node) {
 	s.isAsking = false
 }
 
-func (s *survey) openQuestions() (questions []*question, services []types.NamespacedName) {
+func (s *survey) openQuestions() (questions []*question, targets []appsleep.Target) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	distinct := sets.New[types.NamespacedName]()
+	distinct := sets.New[appsleep.Target]()
 	for _, q := range s.questions {
 		if q.answer == nil {
 			questions = append(questions, q)
-			distinct.Insert(q.services...)
+			distinct.Insert(q.targets...)
 		}
 	}
 	return questions, distinct.UnsortedList()
 }
 
-func (s *survey) askAll(nodes []*corev1.Node, services []types.NamespacedName) *answer {
-	result := &answer{activity: map[types.NamespacedName]appsleep.Activity{}, nodes: sets.New[types.UID]()}
+func (s *survey) askAll(nodes []*corev1.Node, targets []appsleep.Target) *answer {
+	result := &answer{activity: map[appsleep.Target]appsleep.Activity{}, nodes: sets.New[types.UID]()}
 	var mu sync.Mutex // guards result
 	var group errgroup.Group
 	group.SetLimit(maxConcurrent)
 	for _, node := range nodes {
 		result.nodes.Insert(node.UID)
-		for some := range slices.Chunk(services, appsleep.MaxServices) {
+		for some := range slices.Chunk(targets, appsleep.MaxTargets) {
 			group.Go(func() error {
 				ctx, cancel := context.WithTimeout(s.ctx, nodeTimeout)
 				defer cancel()
@@ -154,14 +154,14 @@ func (s *survey) askAll(nodes []*corev1.Node, services []types.NamespacedName) *
 	return result
 }
 
-func (a *answer) add(services []types.NamespacedName, activity []appsleep.Activity) {
-	for i, service := range services {
+func (a *answer) add(targets []appsleep.Target, activity []appsleep.Activity) {
+	for i, target := range targets {
 		own := activity[i]
 		own.Open = min(max(own.Open, 0), math.MaxInt32) // a node must not be able to cancel out the counts of the others
 		own.Idle = max(own.Idle, 0)
-		if others, ok := a.activity[service]; ok {
+		if others, ok := a.activity[target]; ok {
 			own = own.Merge(others)
 		}
-		a.activity[service] = own
+		a.activity[target] = own
 	}
 }

@@ -15,7 +15,6 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/appsleep"
@@ -63,6 +62,8 @@ type proxy struct {
 	isSilent bool
 	// openToHeadless counts the requests of a site to any other Service.
 	openToHeadless int64
+	// openToPods counts each pod's clients that came through a former Service.
+	openToPods int64
 	// isStuck keeps the proxy from applying new marks.
 	isStuck bool
 }
@@ -131,7 +132,7 @@ func (w *world) elect(support controllers.Support) {
 	w.loops = w.Loops(sleep, deployment.New(), replicaset.New(), statefulset.New(), endpointslice.New())
 }
 
-func (w *world) ask(_ context.Context, node *corev1.Node, services []types.NamespacedName) (all []appsleep.Activity, err error) {
+func (w *world) ask(_ context.Context, node *corev1.Node, targets []appsleep.Target) (all []appsleep.Activity, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.questions++
@@ -139,9 +140,12 @@ func (w *world) ask(_ context.Context, node *corev1.Node, services []types.Names
 	if p.isSilent {
 		return nil, errors.New("no answer")
 	}
-	for _, service := range services {
+	for _, target := range targets {
 		activity := appsleep.Activity{Open: p.openToHeadless}
-		if service.Name == "web" {
+		if target.IsPod() {
+			activity = appsleep.Activity{Open: p.openToPods}
+		}
+		if target.Name == "web" {
 			activity = appsleep.Activity{Open: p.open, Idle: time.Since(p.lastUsed), Mark: p.mark, Refused: p.refused}
 		}
 		all = append(all, activity)

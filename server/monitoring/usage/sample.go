@@ -10,7 +10,6 @@ import (
 	"net/url"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/contract/nodestats"
@@ -59,9 +58,9 @@ func (g *Gatherer) EndpointCounters(ctx context.Context, node *corev1.Node, name
 	return *counters, nil
 }
 
-// Activity asks a node how much the Services are in use there.
-func (g *Gatherer) Activity(ctx context.Context, node *corev1.Node, services []types.NamespacedName) ([]appsleep.Activity, error) {
-	question, err := json.Marshal(services)
+// Activity asks a node how much the Services and pods are in use there.
+func (g *Gatherer) Activity(ctx context.Context, node *corev1.Node, targets []appsleep.Target) ([]appsleep.Activity, error) {
+	question, err := json.Marshal(targets)
 	if err != nil {
 		return nil, err
 	}
