@@ -118,7 +118,9 @@ func TestAPodsConnectionsOutliveTheirService(t *testing.T) {
 	openTo := func(addr netip.Addr) int64 { return h.proxy.Activity([]appsleep.Target{{Pod: addr}})[0].Open }
 	wantOneConnection := func(after string) {
 		t.Helper()
-		if toServer, toOther := openTo(server.addr), openTo(other.addr); toServer != 1 || toOther != 0 {
+		toServer := openTo(server.addr)
+		toOther := openTo(other.addr)
+		if toServer != 1 || toOther != 0 {
 			t.Errorf("after %s, the pods have %d and %d connections, want 1 and 0", after, toServer, toOther)
 		}
 	}
