@@ -31,6 +31,7 @@ func FuzzRequest(f *testing.F) {
 		{"PATCH", "fieldManager=f", applyYAML, appliedMap("a", "k", "2")}, {"PATCH", "fieldManager=f&force=1&fieldValidation=Strict", applyYAML, appliedMap("a", "k", "2")},
 		{"PATCH", "fieldManager=f&force=true", applyYAML, "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a, labels: {x: null}, ownerReferences: [{uid: a}, {uid: a}]}\ndata: {k: null}"},
 		{"PATCH", "", merge, `{"metadata":{"managedFields":[{"manager":"m","operation":"Apply","apiVersion":"v1","fieldsType":"FieldsV1","fieldsV1":{"f:data":{"k:{}":{},"v:1":{}}}}]}}`},
+		{"PATCH", "fieldManager=f", "Application/Apply-Patch+YAML", "apiVersion: v1\nkind: ConfigMap\nunknown:"},
 		{"GET", "labelSelector=a in (b,c),!d&fieldSelector=metadata.name!=x", "", ""}, {"GET", "limit=1&continue=eyJ2IjoibWV0YS5rOHMuaW8vdjEiLCJydiI6Miwic3RhcnQiOiJkZWZhdWx0L2FcdTAwMDAifQ", "", ""},
 		{"GET", "resourceVersion=1&resourceVersionMatch=Exact", "", ""},
 		{"GET", "sendInitialEvents=x&timeoutSeconds=-1&allowWatchBookmarks=2", "", ""}, {"DELETE", "propagationPolicy=Orphan&gracePeriodSeconds=-1", "", ""},
@@ -49,7 +50,8 @@ func FuzzRequest(f *testing.F) {
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, r)
 			// Kubernetes has no Status for a configuration that does not fit its type, and answers like this.
-			unfit := contentType == applyYAML && strings.Contains(w.Body.String(), "failed to create typed patch object")
+			isApply := strings.Contains(strings.ToLower(contentType), applyYAML)
+			unfit := isApply && strings.Contains(w.Body.String(), "failed to create typed patch object")
 			if w.Code == 500 && !unfit {
 				t.Errorf("%s %s?%s: %s", method, path, query, w.Body)
 			}
