@@ -102,13 +102,19 @@ chromium: ## Chromium as a slow client of HTTP/2; needs root
 	HOLT_TARGET=$@ $(GO_TEST) -count=1 -exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' sh" ./agent/sites/httpproxy \
 		-run '^TestSlowClientOfChromium$$' -chromium chromium
 
-# go fuzzes one test at a time.
+# go fuzzes one test at a time. Without a limit, it can spend all of that time on shortening one input.
+# Go 1.26 sometimes reports the end of the time as a failure (go.dev/issue/75804), so such a run is repeated.
 fuzz: shim ## each fuzz test for FUZZTIME=20s
-	@for file in $$(grep -rlE --include='*_test.go' '^func Fuzz' .); do \
+	@output=$$(mktemp); trap 'rm "$$output"' EXIT; trap 'exit 130' INT; failed=; \
+	fuzz() { $(SHIM_ENV) go test -tags '$(SHIM_TAGS)' -run '^$$' -fuzz "^$$1$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 100x $$2 | tee "$$output"; }; \
+	only_time_ran_out() { grep -qx '    context deadline exceeded' "$$output"; }; \
+	for file in $$(grep -rlE --include='*_test.go' '^func Fuzz' .); do \
 		for name in $$(sed -nE 's/^func (Fuzz[A-Za-z0-9_]+).*/\1/p' $$file); do \
-			$(SHIM_ENV) go test -tags '$(SHIM_TAGS)' -run '^$$' -fuzz "^$$name$$" -fuzztime $(FUZZTIME) $$(dirname $$file); \
+			package=$$(dirname $$file); \
+			fuzz $$name $$package || { only_time_ran_out && fuzz $$name $$package; } || failed="$$failed $$package:$$name"; \
 		done; \
-	done
+	done; \
+	[ -z "$$failed" ] || { echo "make: these fuzz tests failed:$$failed" >&2; exit 1; }
 
 # Prints simulated hours, operations, faults by kind, and violations with their schedule.
 simulate: ## clusters in virtual time for HOURS=50 of it, or FOR=10m of real time, from SEED on
