@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/internal/contract/appsleep"
 	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 var asleep = appsleep.MarkAsleep(1)
@@ -34,6 +35,17 @@ func (h *host) activity() appsleep.Activity {
 func (h *host) awaitWaiters(t *testing.T, want int64) {
 	t.Helper()
 	testkit.Await(t, fmt.Sprint(want, " clients are waiting"), func() bool { return h.proxy.Waiters() == want })
+}
+
+// connectToEcho makes a pod the Service's only endpoint, and returns a connection that has reached it through the node port.
+func (h *host) connectToEcho(t *testing.T, client *nstest.NS, server *pod) *net.TCPConn {
+	t.Helper()
+	server.serveEcho(t)
+	h.update(service(nil), server)
+	c := mustDial(t, client, nodePortAddr)
+	_, _ = io.WriteString(c, "a")
+	wantRead(t, c, "a")
+	return c
 }
 
 func wantReadReset(t *testing.T, c net.Conn) {
@@ -87,11 +99,7 @@ func TestAClientWakesTheAppAndIsServed(t *testing.T) {
 func TestActivityCountsOpenConnections(t *testing.T) {
 	h, outside := oneHost(t, nil)
 	server := h.pod(t, "server")
-	server.serveEcho(t)
-	h.update(service(nil), server)
-	c := mustDial(t, outside, nodePortAddr)
-	_, _ = io.WriteString(c, "a")
-	wantRead(t, c, "a")
+	c := h.connectToEcho(t, outside, server)
 	h.mark(asleep, ready(server))
 	_, _ = io.WriteString(c, "b")
 	wantRead(t, c, "b")
@@ -110,11 +118,7 @@ func TestAPodsConnectionsOutliveTheirService(t *testing.T) {
 	h, outside := oneHost(t, nil)
 	server := h.pod(t, "server")
 	other := h.pod(t, "other")
-	server.serveEcho(t)
-	h.update(service(nil), server)
-	c := mustDial(t, outside, nodePortAddr)
-	_, _ = io.WriteString(c, "a")
-	wantRead(t, c, "a")
+	c := h.connectToEcho(t, outside, server)
 	openTo := func(addr netip.Addr) int64 { return h.proxy.Activity([]appsleep.Target{{Pod: addr}})[0].Open }
 	wantOneConnection := func(after string) {
 		t.Helper()
