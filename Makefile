@@ -6,7 +6,7 @@
 #   make test    the quick tests, and a smoke test on a real cluster
 #   make check   lint and the quick tests, without root
 #   .ci/run      make test, and then all other checks except the gates
-#   make gates   when each of the long tests last passed
+#   make gates   when each of the long tests last passed, and which ones your changes affect
 #   make help    the other targets
 
 SHELL := /bin/bash

@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/holt-project/holt/agent/node"
-	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/fdstore"
 	"github.com/holt-project/holt/internal/linux/kernel"
@@ -38,7 +38,7 @@ func joinAndRun(ctx context.Context, cfg Config) error {
 	if err := kernel.SaveForwarding(cfg.RunDir); err != nil {
 		cfg.Log.Warn("cannot record the original IP forwarding settings, so holt reset will leave IP forwarding on", "error", err)
 	}
-	// Take cannot fail. The map is empty if no earlier agent has handed over its sockets.
+	// The map is empty if no earlier agent has handed over its sockets.
 	inherited := fdstore.Take()
 	self, err := joinCluster(ctx, &cfg)
 	if err != nil {
@@ -91,7 +91,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	if err := loadStaticPods(cfg, desired.static); err != nil {
 		return err
 	}
-	drivers, err := newDrivers(cfg, cluster, desired, mirrorAddress(cfg, self, registered))
+	drivers, err := newDrivers(cfg, cluster, desired, mirrorAddresses(cfg, self, registered))
 	if err != nil {
 		return err
 	}
@@ -108,9 +108,18 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	}
 	defer kubelet.shutdown()
 
+	registered.config.Measure = func() map[string]string {
+		annotations := measureNetwork(cfg, self)
+		annotations[nodenet.SilentRelaysAnnotation] = traffic.network.SilentRelays()
+		annotations[nodenet.TrialPassedAnnotation] = traffic.network.PassedTrial()
+		return annotations
+	}
+	registered.config.Health = workloads.health.status
+	registrar := node.New(registered.config, node.Via(cluster.api), cfg.Log)
+
 	t.beforeStop(func(ctx context.Context) {
 		if isClosed(desired.synced) { // otherwise the agent has not begun to serve
-			prepareRestart(ctx, cfg, traffic.proxy, workloads.fence)
+			prepareRestart(ctx, cfg, traffic.proxy, workloads.fence, registrar)
 		}
 		workloads.health.awaitShutdown(ctx)
 	})
@@ -132,11 +141,6 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	t.startVital("pod subnet", func(ctx context.Context) error {
 		return node.WatchSubnet(ctx, registered.subnets, cluster.wake.subnet, cluster.ownNode)
 	})
-	registered.config.Measure = func() map[string]string {
-		annotations := measureNetwork(cfg, self)
-		annotations[nodenet.SilentRelaysAnnotation] = traffic.network.SilentRelays()
-		return annotations
-	}
-	t.start(func(ctx context.Context) { reportNode(ctx, cfg, registered, cluster, workloads.health.status, images) })
+	t.start(func(ctx context.Context) { reportNode(ctx, cfg, registered.podCIDR, registrar, cluster, images) })
 	return t.wait()
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/holt-project/holt/agent/backup"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/internal/restic"
 )
 

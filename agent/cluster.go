@@ -19,10 +19,10 @@ import (
 	"github.com/holt-project/holt/agent/volume/inventory"
 	"github.com/holt-project/holt/agent/volume/transfer"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/nodepeer"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/nodes/nodepeer"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -103,7 +103,7 @@ func newCluster(cfg *Config, api *client.Client, isOutside bool) *cluster {
 	c.nodes.Query = url.Values{nodepeer.Parameter: {nodepeer.View}}
 	c.slices.Query = c.nodes.Query
 	c.transfers = &transfer.Service{API: api, Node: name, Dir: cfg.data("volumes"), PodsDir: cfg.paths.Pods(), HasNode: c.hasNode, Log: log}
-	c.Admit = c.transfers.Admit
+	c.Admit = c.transfers.Admit // newHealth adds the check for a stopped volume
 	c.feed = servicefeed.New(c.services.Synced(), c.slices.Synced(), c.nodes.Synced())
 	allowed := dualstack.ValidPrefixes(cfg.AllowedExternalIPs...)
 	c.services.Observe(func(old, now *corev1.Service) { c.feed.SetService(old, servicefeed.WithAllowedIPs(now, allowed)) })

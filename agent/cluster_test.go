@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/client"
-	fencing "github.com/holt-project/holt/internal/contract/fence"
-	"github.com/holt-project/holt/internal/contract/nodepeer"
+	fencing "github.com/holt-project/holt/internal/contract/nodes/fence"
+	"github.com/holt-project/holt/internal/contract/nodes/nodepeer"
 	"github.com/holt-project/holt/internal/gossip"
 )
 

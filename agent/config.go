@@ -22,7 +22,7 @@ import (
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/shutdown"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/upgrade"

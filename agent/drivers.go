@@ -1,13 +1,12 @@
 package agent
 
 import (
-	"net/netip"
-
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/devices"
 	"github.com/holt-project/holt/agent/plugins"
 	"github.com/holt-project/holt/agent/volume/csi"
+	"github.com/holt-project/holt/agent/volume/replicated"
 )
 
 // drivers holds the components that talk to the node's drivers and plugins.
@@ -20,7 +19,7 @@ type drivers struct {
 
 // newDrivers loads the devices and volumes that an earlier agent gave to pods. It opens no connections until start is
 // called.
-func newDrivers(cfg *Config, cluster *cluster, desired *desired, mirrorAddress netip.Addr) (*drivers, error) {
+func newDrivers(cfg *Config, cluster *cluster, desired *desired, mirror replicated.Addresses) (*drivers, error) {
 	devs, err := devices.Open(devices.Config{Node: cfg.Name, DataDir: cfg.DataDir, Paths: cfg.paths, API: cluster.api, Log: cfg.Log,
 		Pods: func() ([]*corev1.Pod, bool) {
 			known := isClosed(desired.synced)
@@ -34,7 +33,7 @@ func newDrivers(cfg *Config, cluster *cluster, desired *desired, mirrorAddress n
 	// csi.Open cannot fail, because it logs and skips a record that it cannot read.
 	volumes := csi.Open(csi.Config{Name: cfg.Name, Paths: cfg.paths, API: cluster.api, Cached: cluster.ownNode, Event: cluster.events.Record,
 		Log: cfg.Log})
-	images, err := newSizedVolumes(cfg, cluster, mirrorAddress)
+	images, err := newSizedVolumes(cfg, cluster, mirror)
 	if err != nil {
 		return nil, err
 	}

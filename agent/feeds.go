@@ -17,15 +17,15 @@ import (
 	"github.com/holt-project/holt/agent/serverlist"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
 const (
 	// resumeTimeout bounds the wait for a server. Static pods and outside names are served without one.
 	resumeTimeout = 15 * time.Second
-	// optionalTimeout bounds the further wait for the objects that older servers do not serve.
+	// optionalTimeout bounds the further wait for the Service ranges and the sites, which most clients do not need.
 	optionalTimeout = 2 * time.Second
 )
 
@@ -34,6 +34,7 @@ const (
 func (tr *traffic) start(t *tasks, cluster *cluster, desired *desired, sitesReady <-chan struct{}) {
 	t.startVital("network repair", tr.network.Run)
 	tr.network.KeepTable(networkpolicy.TableName, tr.policies.Repair)
+	tr.metadata.start(t, desired)
 	t.start(tr.policies.Run)
 	t.start(func(ctx context.Context) {
 		networkpolicy.WatchPolicies(ctx, cluster.api, tr.policies, desired.synced, cluster.nodes.Synced())
@@ -97,7 +98,7 @@ func (tr *traffic) feedHostPorts(t *tasks, desired *desired) (fed <-chan struct{
 }
 
 // feedServiceRanges makes the ranges of ServiceCIDR objects local to the node. fed is closed after the first list, even if
-// its ranges could not be applied. Older servers reject that list, and fed then stays open.
+// its ranges could not be applied.
 func (tr *traffic) feedServiceRanges(t *tasks, cluster *cluster) (fed <-chan struct{}) {
 	fed, markFed := latch()
 	changes := newSignal()
@@ -174,7 +175,8 @@ func (tr *traffic) feedPeers(t *tasks, cluster *cluster) {
 			tr.proxy.UpdateTopology()
 			// A Node gets the setting together with its subnet, so the setting of a Node without one is unknown.
 			if own := cluster.nodes.Get("", cluster.node); own != nil && own.Spec.PodCIDR != "" {
-				tr.network.SetEncryption(nodenet.Encryption(own.Annotations[nodenet.EncryptionAnnotation]))
+				setting := nodenet.Encryption(own.Annotations[nodenet.EncryptionAnnotation])
+				tr.network.SetEncryption(setting, own.Annotations[nodenet.TrialAnnotation])
 			}
 			// The error is only logged, because the network's repair loop writes any routes that are still missing.
 			if err := tr.network.SetPeers(network.PeersOf(cluster.nodes.List())); err != nil {

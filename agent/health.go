@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/stats"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/linux/slowness"
 )
 
@@ -41,16 +41,14 @@ func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Ma
 		Claims:           func(pod *corev1.Pod) []stats.Claim { return claimsOf(static.Original(pod), manager, drivers) },
 		NetworkNamespace: func(pod *corev1.Pod) string { return manager.NetworkNamespace(static.Original(pod).UID) },
 	}, cfg.Log)
+	volumes := localVolumes{cfg: cfg, cluster: cluster}
 	evictor, err := eviction.New(cfg.Eviction, eviction.Parts{
 		Meter: meter, Pods: manager, List: desired.static.WithoutForeignMirrors,
+		VolumeRecords: volumes, VolumeFiles: volumes, WarnOfClaim: volumes.warnOfClaim, HoldInodes: volumes.holdInodes,
 		Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
 		DropLogs: logs.Clear,
 		EmptyTrash: func(ctx context.Context, signal eviction.Signal, enough func() bool) {
-			dir := cfg.DataDir
-			if signal == eviction.ImageFSAvailable || signal == eviction.ImageFSInodesFree {
-				dir = cfg.data("images")
-			}
-			cluster.inventory.MakeRoom(ctx, dir, enough)
+			cluster.inventory.MakeRoom(ctx, dirOfSignal(cfg, signal), enough)
 		},
 		PruneImages: func(ctx context.Context) error {
 			_, err := images.Prune(ctx)
@@ -60,11 +58,28 @@ func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Ma
 	if err != nil {
 		return nil, err
 	}
+	cluster.Admit = func(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) error {
+		if err := evictor.AdmitVolume(ctx, claim, pv); err != nil {
+			return err
+		}
+		return cluster.transfers.Admit(ctx, claim, pv)
+	}
 	shutdownManager := shutdown.New(cfg.Shutdown, shutdown.Parts{
 		Pods: func() shutdown.Pods { return manager }, List: desired.Pods,
 		Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
 	}, cfg.Log)
 	return &health{meter: meter, eviction: evictor, shutdown: shutdownManager, traffic: traffic}, nil
+}
+
+// dirOfSignal returns a directory on the disk that a signal is about.
+func dirOfSignal(cfg *Config, signal eviction.Signal) string {
+	switch signal {
+	case eviction.ImageFSAvailable, eviction.ImageFSInodesFree:
+		return cfg.data("images")
+	case eviction.LocalVolumeRequest:
+		return cfg.data("volumes")
+	}
+	return cfg.DataDir
 }
 
 // claimsOf lists the pod's PersistentVolumeClaims, and says how to measure the usage of each.

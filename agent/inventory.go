@@ -61,7 +61,7 @@ func (c *cluster) reclaimVolumes(ctx context.Context) {
 }
 
 // keepInventory reports the node's volumes and looks after their trash until ctx ends. It starts once a server has listed all
-// records, which a server of v0.2.0 or older never does.
+// records.
 func (c *cluster) keepInventory(ctx context.Context, images *sizedVolumes) {
 	if !client.AwaitAll(ctx, c.volumes.Synced(), images.records.Synced(), c.nodes.Synced()) {
 		return

@@ -8,7 +8,7 @@ import (
 
 	"github.com/holt-project/holt/agent/logstore"
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 )
 
 // keepLogs turns the retention of deleted pods' logs on or off, following a label on the EndpointSlice default/kubernetes.

@@ -12,7 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 )
 
 // lookupWarning returns the reason and the message of the Event for a name that a pod cannot resolve. If a Service has that

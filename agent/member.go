@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/serverlist"
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/linux/kernel"

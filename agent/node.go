@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/netip"
 	"strconv"
 
@@ -14,11 +15,13 @@ import (
 	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	fencing "github.com/holt-project/holt/internal/contract/fence"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/contract/cluster/safedefaults"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/podranges"
+	fencing "github.com/holt-project/holt/internal/contract/nodes/fence"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/join"
@@ -41,28 +44,39 @@ type registration struct {
 	publicEndpoint netip.AddrPort
 }
 
+// supportAnnotations tell the leader which rules this agent obeys.
+func supportAnnotations(version string) map[string]string {
+	return map[string]string{
+		fencing.Annotation:             fencing.Version,
+		podranges.SupportAnnotation:    version,
+		appsleep.SupportAnnotation:     version,
+		composepod.SupportAnnotation:   version,
+		safedefaults.SupportAnnotation: version,
+	}
+}
+
 // register creates or updates the Node. Without a server, it uses the Node that the previous agent saved.
 func register(ctx context.Context, cfg *Config, self member, gossipPort string) (registration, error) {
 	key, published, err := loadWireGuard(cfg, self.ips[0])
 	if err != nil {
 		return registration{}, err
 	}
+	hasKernelWireGuard := key != wireguard.Key{} && wireguard.KernelIsUsable()
 	config := node.Config{Name: cfg.Name, IPs: self.ips, ExternalIPs: cfg.externalIPs(), StreamPort: StreamPort, DataDir: cfg.DataDir, Version: cfg.Version,
 		Allocatable: cfg.allocatable,
 		Measure:     func() map[string]string { return measureNetwork(cfg, self) },
 		Annotations: map[string]string{
-			localvolume.PathAnnotation:  cfg.data("volumes"),
-			fencing.Annotation:          fencing.Version,
-			wireguard.Annotation:        valueIf(cfg.WireGuard, published.String()),
-			nodenet.OfferAnnotation:     published.String(),
-			nodenet.OutsideAnnotation:   valueIf(self.outside, "true"),
-			network.OverlayAnnotation:   string(cfg.Overlay),
-			pki.MachineAnnotation:       pki.MachineID(self.identity.Certificate()),
-			gossip.PortAnnotation:       gossipPort,
-			podranges.SupportAnnotation: cfg.Version,
-			appsleep.SupportAnnotation:  cfg.Version,
-			proxy.TunnelAnnotation:      proxy.TunnelID(self.identity.Grant.GossipKey),
+			localvolume.PathAnnotation: cfg.data("volumes"),
+			wireguard.Annotation:       valueIf(cfg.WireGuard, published.String()),
+			nodenet.OfferAnnotation:    published.String(),
+			nodenet.KernelAnnotation:   valueIf(hasKernelWireGuard, cfg.Version),
+			nodenet.OutsideAnnotation:  valueIf(self.outside, "true"),
+			network.OverlayAnnotation:  string(cfg.Overlay),
+			pki.MachineAnnotation:      pki.MachineID(self.identity.Certificate()),
+			gossip.PortAnnotation:      gossipPort,
+			proxy.TunnelAnnotation:     "true",
 		}}
+	maps.Copy(config.Annotations, supportAnnotations(cfg.Version))
 	// If the Node has another address and an agent of this name answers there, this data directory is a copy.
 	checkOriginal := func(n *corev1.Node) error {
 		addresses := dualstack.NodeAddrs(n)
@@ -123,15 +137,13 @@ func loadWireGuard(cfg *Config, nodeIP netip.Addr) (wireguard.Key, wireguard.Ide
 
 // reportNode waits until the Nodes are listed, and calls Config.Ready. Then it keeps the Node's status up to date until ctx
 // ends.
-func reportNode(ctx context.Context, cfg *Config, r registration, cluster *cluster, health func() node.Health, images *image.Store) {
+func reportNode(ctx context.Context, cfg *Config, podCIDR string, registrar *node.Registrar, cluster *cluster, images *image.Store) {
 	if !client.AwaitAll(ctx, cluster.own.Synced(), cluster.nodes.Synced()) {
 		return
 	}
-	cfg.Log.Info("the node is registered", "node", cfg.Name, "pods", r.podCIDR)
+	cfg.Log.Info("the node is registered", "node", cfg.Name, "pods", podCIDR)
 	if cfg.Ready != nil {
 		cfg.Ready()
 	}
-	r.config.Health = health
-	registrar := node.New(r.config, node.Via(cluster.api), cfg.Log)
 	registrar.Keep(ctx, cluster.wake.nodeStatus, cluster.ownNode, func() []corev1.ContainerImage { return nodeImages(images) })
 }

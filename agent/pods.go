@@ -21,9 +21,9 @@ import (
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/shim/binary"
-	fencing "github.com/holt-project/holt/internal/contract/fence"
+	fencing "github.com/holt-project/holt/internal/contract/nodes/fence"
 	"github.com/holt-project/holt/internal/gossip"
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
 )
@@ -35,7 +35,7 @@ type workloads struct {
 	health *health
 	logs   *logstore.Store
 
-	imageSettings func(context.Context, imageapi.Request) (imageapi.Settings, error)
+	imageSettings func(context.Context, holtapi.ImageRequest) (holtapi.ImageSettings, error)
 }
 
 // newWorkloads creates the pod manager, the fence and the health together, because they depend on each other in two cycles.
@@ -59,13 +59,13 @@ func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster,
 	manager = pods.New(config, pods.Parts{Cluster: desired, Sources: desired, Synced: desired.synced,
 		RuntimeHandler: cluster.RuntimeHandler, NamespaceUID: cluster.namespaceUID, Certificates: cluster.API, Node: nodeSource{cluster},
 		Images: image.Importing{Store: images, Dir: cfg.ImportDir}, Users: images,
-		Links: policyLinks{traffic.network, traffic.policies, desired}, Permits: permits, Admit: admit, CSI: drivers.csi,
+		Links: policyLinks{traffic.network, traffic.policies, traffic.metadata, desired}, Permits: permits, Admit: admit, CSI: drivers.csi,
 		Sized: drivers.sized.Manager, Devices: drivers.devices, RetireLogs: logs.Retire,
 		Holders: slices.Concat(drivers.devices.Holders(), drivers.csi.Holders(), drivers.sized.Pods()),
 	}, cfg.Log)
 	drivers.sized.kill = manager.Kill
 	health, err = newHealth(cfg, cluster, desired, manager, drivers, images, traffic, logs)
-	imageSettings := func(ctx context.Context, request imageapi.Request) (imageapi.Settings, error) {
+	imageSettings := func(ctx context.Context, request holtapi.ImageRequest) (holtapi.ImageSettings, error) {
 		return pods.ImageSettings(ctx, images, request, cfg.Log)
 	}
 	return &workloads{manager, permits, health, logs, imageSettings}, err
@@ -171,11 +171,10 @@ func podResolv(hostFile, domain string, server netip.Addr) func(*corev1.Pod) (st
 // newFence creates the fence for this node's pods. It also makes this node a witness for other nodes.
 func newFence(c *cluster, pool *gossip.Pool, renew func(context.Context, types.UID, time.Duration) error) *fence.Fence {
 	peer := func(name string) *corev1.Node { return c.nodes.Get("", name) }
-	own := func(name string) *corev1.Node { return c.own.Get("", name) }
 	pool.Answer(func(claim string) bool { return fencing.Testify(claim, peer) })
 	return fence.New(fence.Config{
 		Name: c.node, Node: c.readNode, UpdateNode: node.Via(c.api).Update, Pod: c.readPod,
-		Pods: c.Pods, Nodes: c.nodes.List, Cached: own, Synced: []<-chan struct{}{c.pods.Synced(), c.own.Synced(), c.nodes.Synced()},
+		Pods: c.Pods, Nodes: c.nodes.List, Synced: []<-chan struct{}{c.pods.Synced(), c.nodes.Synced()},
 		Confirm: func(ctx context.Context, witness, claim string) bool {
 			return pool.Confirm(ctx, gossip.MemberName(pki.RoleAgent, witness), claim)
 		},

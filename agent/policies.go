@@ -57,11 +57,11 @@ func (tr *traffic) rulesFailure() error {
 type policyLinks struct {
 	pods.Links
 	policies *networkpolicy.Enforcer
+	metadata *metadataAccess
 	desired  *desired
 }
 
-// Attach creates the pod's link, and waits until its NetworkPolicies are enforced. After an error the addresses must not be
-// used, and the link stays until Detach.
+// Attach creates the pod's link, and waits until its NetworkPolicies are enforced. After an error the link stays until Detach.
 func (l policyLinks) Attach(ctx context.Context, uid, netnsPath string) (dualstack.Addrs, error) {
 	addrs, err := l.Links.Attach(ctx, uid, netnsPath)
 	if err != nil {
@@ -72,6 +72,9 @@ func (l policyLinks) Attach(ctx context.Context, uid, netnsPath string) (dualsta
 	i := slices.IndexFunc(all, func(pod *corev1.Pod) bool { return string(pod.UID) == uid })
 	if i < 0 {
 		return nil, errors.New("the pod has been deleted")
+	}
+	if err := l.metadata.apply(all[i]); err != nil {
+		return nil, err
 	}
 	return addrs, networkpolicy.AwaitPodStart(ctx, l.desired.api, l.policies, all[i], oci.Static(all[i]))
 }

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"encoding/json"
-	"net/netip"
 	"path/filepath"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,7 +13,7 @@ import (
 	"github.com/holt-project/holt/agent/volume/replicated"
 	"github.com/holt-project/holt/agent/volume/sized"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 )
 
 // sizedVolumes manages the volumes that are backed by disk images, and watches their VolumeCopies records.
@@ -26,13 +25,12 @@ type sizedVolumes struct {
 	kill func(types.UID) error
 }
 
-func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *sizedVolumes, err error) {
+func newSizedVolumes(cfg *Config, cluster *cluster, addresses replicated.Addresses) (s *sizedVolumes, err error) {
 	onThisNode := copies.NodeField + "=" + cfg.Name
 	changed := raise(cluster.wake.volumes, cluster.wake.inventory)
 	records := client.NewCache[copies.VolumeCopies](cluster.api, copies.Resource, onThisNode, changed, cfg.Log)
 	s = &sizedVolumes{records: records}
-	s.records.Optional = true
-	s.mirror, err = replicated.Open(replicated.Config{Node: cfg.Name, Address: address, Dir: filepath.Join(cfg.RunDir, "drbd", "devices"),
+	s.mirror, err = replicated.Open(replicated.Config{Node: cfg.Name, Addresses: addresses, Dir: filepath.Join(cfg.RunDir, "drbd", "devices"),
 		Engine:       &drbd.Engine{Handler: cfg.data(drbd.HandlerName), CallDir: filepath.Join(cfg.RunDir, "drbd", "calls")},
 		CheckHandler: drbd.CheckSELinux, API: recordsAPI{cluster.api, cfg.Name}, Log: cfg.Log})
 	if err != nil {
@@ -76,13 +74,14 @@ func (s *sizedVolumes) start(t *tasks) {
 	t.start(s.mirror.Run)
 }
 
-// mirrorAddress returns the address on which the copies of replicated volumes listen. With WireGuard it must be in the pod
-// range, because the tunnel carries no other addresses.
-func mirrorAddress(cfg *Config, self member, registered registration) netip.Addr {
+// mirrorAddresses returns the addresses on which the copies of replicated volumes listen. The flag --wireguard sends all of
+// them through the tunnel.
+func mirrorAddresses(cfg *Config, self member, registered registration) replicated.Addresses {
+	tunnel := registered.subnets[0].Addr()
 	if cfg.WireGuard {
-		return registered.subnets[0].Addr()
+		return replicated.Addresses{Default: tunnel, Tunnel: tunnel}
 	}
-	return self.ips[0]
+	return replicated.Addresses{Default: self.ips[0], Tunnel: tunnel}
 }
 
 // recordsAPI implements sized.API and replicated.API.

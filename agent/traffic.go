@@ -18,17 +18,18 @@ import (
 	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/agent/sites/siteprocess"
 	"github.com/holt-project/holt/agent/waker"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/linux/memory"
 )
 
-// dnsSettingsWait is short, because older servers never send the settings.
+// dnsSettingsWait is short, because outside names must resolve even if no server sends the settings.
 const dnsSettingsWait = time.Second
 
 // traffic holds the components that carry the packets of pods and Services. feeds.go keeps them up to date.
 type traffic struct {
 	network  *network.Network
 	policies *networkpolicy.Enforcer
+	metadata *metadataAccess
 	dns      *dns.Server
 	proxy    *proxy.Proxy
 	waker    *waker.Waker
@@ -42,11 +43,15 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 	granted := self.identity.Grant.Cluster
 	handover := proxy.TakeStored(inherited, cfg.Log)
 	defer handover.Close()
+	publicLinks, err := network.FindPublicLinks()
+	if err != nil {
+		return nil, err
+	}
 	podNet, err := network.Setup(t.ctx, network.Config{Node: cfg.Name, NodeIPs: self.ips, PodCIDRs: r.subnets,
 		ClusterCIDRs: r.podRanges, ServiceCIDRs: granted.ServiceCIDRs(), StateDir: cfg.data("network"), Overlay: cfg.Overlay,
 		Inherit: handover != nil, WireGuardKey: r.wireGuardKey, WireGuardOnDemand: !cfg.WireGuard, PublicEndpoint: r.publicEndpoint,
 		Outside: self.outside, MTU: cfg.MTU, PathsChanged: raise(cluster.wake.nodeStatus, cluster.wake.peers),
-		AddressesChanged: cluster.wake.hostPorts.raise, Warn: cluster.warn,
+		AddressesChanged: cluster.wake.hostPorts.raise, Warn: cluster.warn, PublicLinks: publicLinks,
 	}, cfg.Log)
 	if err != nil {
 		return nil, err
@@ -77,7 +82,8 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 		relay.SetSecrets(keys)
 		return nil
 	}
-	tr := &traffic{network: podNet, policies: policies, dns: names, proxy: relay, waker: wakes, syncs: newSyncMetrics()}
+	tr := &traffic{network: podNet, policies: policies, metadata: newMetadataAccess(podNet, cluster),
+		dns: names, proxy: relay, waker: wakes, syncs: newSyncMetrics()}
 	return tr, self.identity.UseGossipKeys(setSecrets)
 }
 

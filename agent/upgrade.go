@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/fence"
+	"github.com/holt-project/holt/agent/node"
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/streams"
 	"github.com/holt-project/holt/internal/upgrade"
@@ -36,12 +37,18 @@ func withUpgrades(process *upgrade.Process, gossipKeys func() [][]byte, next htt
 
 // prepareRestart runs after the stop request, while all parts still work. In an upgrade it keeps the pods from being
 // replaced or fenced. See internal/upgrade/DESIGN.md for the whole flow. If the announcement fails, the agent still stops.
-func prepareRestart(ctx context.Context, cfg *Config, proxy *proxy.Proxy, fence *fence.Fence) {
+func prepareRestart(ctx context.Context, cfg *Config, proxy *proxy.Proxy, fence *fence.Fence, registrar *node.Registrar) {
 	proxy.HoldLocal() // the sites stop before the proxy
-	if downtime := cfg.upgradeDowntime(); downtime > 0 {
-		if err := fence.AnnounceRestart(ctx, downtime); err != nil {
-			cfg.Log.Warn("failed to tell the servers that the agent is restarting, so this node's pods may be replaced", "error", err)
-		}
+	downtime := cfg.upgradeDowntime()
+	if downtime == 0 {
+		return
+	}
+	if err := fence.AnnounceRestart(ctx, downtime); err != nil {
+		cfg.Log.Warn("failed to tell the servers that the agent is restarting, so this node's pods may be replaced", "error", err)
+		return
+	}
+	if err := registrar.WithdrawVersion(ctx); err != nil {
+		cfg.Log.Warn("failed to clear the node's version, so a downgrade may wake sleeping apps", "error", err)
 	}
 }
 

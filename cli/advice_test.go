@@ -19,7 +19,7 @@ import (
 
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/releasedata"
 )
@@ -150,7 +150,7 @@ func TestHistoryCompletesTypes(t *testing.T) {
 
 func TestPlanSaysStopInTheTableAndTheSummary(t *testing.T) {
 	var out strings.Builder
-	testkit.Must(t, display.Plan(&out, &planapi.Report{Pods: []planapi.Pod{{Name: "web", Action: planapi.End}}}))
+	testkit.Must(t, display.Plan(&out, &holtapi.PlanReport{Pods: []holtapi.PlannedPod{{Name: "web", Action: holtapi.ActionEnd}}}))
 	if !strings.Contains(out.String(), "\nstop ") || !strings.Contains(out.String(), "1 would stop") {
 		t.Error(out.String())
 	}

@@ -40,7 +40,7 @@ exits or is killed, its pods keep running, and it picks them up again when it re
 			if c.ExternalIP, c.SecondaryExternalIP, err = n.externalIPs(); err != nil {
 				return err
 			}
-			if c.Name, c.Token, err = n.resolve(); err != nil {
+			if c.Name, c.Token, err = n.resolve(c.DataDir); err != nil {
 				return err
 			}
 			c.Join = n.join

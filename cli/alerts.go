@@ -17,7 +17,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 func newAlerts() *cobra.Command {
@@ -62,8 +62,6 @@ func (f *alertsFlags) call(cmd *cobra.Command, path string, request, response an
 		return c.Do(ctx, client.Request{Method: method, Path: path, Body: request}, response)
 	})
 	switch {
-	case apierrors.IsNotFound(err), apierrors.IsMethodNotSupported(err):
-		return errors.New("this server or its leader runs a release without alerts; upgrade all servers with holt upgrade")
 	case err != nil:
 		return err
 	case f.output.isJSON():
@@ -152,7 +150,7 @@ func (u *secretURL) read(cmd *cobra.Command, args []string) (string, error) {
 func newAlertsAdd() *cobra.Command {
 	var flags alertsFlags
 	var url secretURL
-	var request alertsapi.Add
+	var request holtapi.AddReceiver
 	cmd := &cobra.Command{
 		Use:   "add [URL|-]",
 		Short: "Add a receiver for alerts",
@@ -183,8 +181,8 @@ paste it, or use --url-file.`,
 			if err != nil {
 				return err
 			}
-			var added alertsapi.Receiver
-			err = flags.call(cmd, alertsapi.PathAdd, request, &added, func(w io.Writer) error {
+			var added holtapi.AlertReceiver
+			err = flags.call(cmd, holtapi.PathAlertsAdd, request, &added, func(w io.Writer) error {
 				_, err := fmt.Fprintf(w, "added the receiver %s (%s at %s)\nTo send it a test message, run: holt alerts test %[1]s\n",
 					added.Name, added.Kind, added.Host)
 				return err
@@ -225,8 +223,8 @@ To turn the heartbeat off, run holt alerts remove heartbeat.`,
 			if err != nil {
 				return err
 			}
-			var settings alertsapi.Settings
-			return flags.call(cmd, alertsapi.PathHeartbeat, alertsapi.SetHeartbeat{URL: text}, &settings, func(w io.Writer) error {
+			var settings holtapi.AlertSettings
+			return flags.call(cmd, holtapi.PathAlertsHeartbeat, holtapi.SetHeartbeat{URL: text}, &settings, func(w io.Writer) error {
 				_, err := fmt.Fprintln(w, "the cluster now sends a heartbeat every minute\nTo check the URL, run: holt alerts test heartbeat")
 				return err
 			})
@@ -245,16 +243,16 @@ func newAlertsList() *cobra.Command {
 		Example: "  holt alerts list",
 		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var settings alertsapi.Settings
-			return flags.call(cmd, alertsapi.Path, nil, &settings, func(w io.Writer) error { return printAlertSettings(w, settings) })
+			var settings holtapi.AlertSettings
+			return flags.call(cmd, holtapi.PathAlerts, nil, &settings, func(w io.Writer) error { return printAlertSettings(w, settings) })
 		},
 	}
 	flags.add(cmd)
 	return cmd
 }
 
-func printAlertSettings(out io.Writer, settings alertsapi.Settings) error {
-	state := func(r alertsapi.Receiver) string {
+func printAlertSettings(out io.Writer, settings holtapi.AlertSettings) error {
+	state := func(r holtapi.AlertReceiver) string {
 		if r.Untried {
 			return "not tried by this leader yet"
 		}
@@ -290,7 +288,7 @@ func printAlertSettings(out io.Writer, settings alertsapi.Settings) error {
 	return w.Flush()
 }
 
-func describeSilences(silences []alertsapi.Silence) string {
+func describeSilences(silences []holtapi.Silence) string {
 	var text strings.Builder
 	for _, silence := range silences {
 		subject := "All alerts"
@@ -303,8 +301,8 @@ func describeSilences(silences []alertsapi.Silence) string {
 }
 
 func receiverNames(ctx context.Context, c *client.Client, _ string) ([]string, error) {
-	var settings alertsapi.Settings
-	if err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: alertsapi.Path}, &settings); err != nil {
+	var settings holtapi.AlertSettings
+	if err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathAlerts}, &settings); err != nil {
 		return nil, err
 	}
 	var names []string
@@ -328,8 +326,8 @@ func newAlertsRemove() *cobra.Command {
 		Args:              arguments("NAME"),
 		ValidArgsFunction: completeArgument(fromCluster(receiverNames)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var removed alertsapi.Receiver
-			return flags.call(cmd, alertsapi.PathRemove, alertsapi.Selection{Name: args[0]}, &removed, func(w io.Writer) error {
+			var removed holtapi.AlertReceiver
+			return flags.call(cmd, holtapi.PathAlertsRemove, holtapi.ReceiverSelection{Name: args[0]}, &removed, func(w io.Writer) error {
 				_, err := fmt.Fprintln(w, "removed", removed.Name)
 				return err
 			})
@@ -352,12 +350,12 @@ The leader sends the message, just as it sends alerts. The command fails if a re
 		Args:              arguments("[NAME]"),
 		ValidArgsFunction: completeArgument(fromCluster(receiverNames)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var selection alertsapi.Selection
+			var selection holtapi.ReceiverSelection
 			if len(args) > 0 {
 				selection.Name = args[0]
 			}
-			var results []alertsapi.TestResult
-			err := flags.call(cmd, alertsapi.PathTest, selection, &results, func(w io.Writer) error {
+			var results []holtapi.ReceiverTestResult
+			err := flags.call(cmd, holtapi.PathAlertsTest, selection, &results, func(w io.Writer) error {
 				for _, result := range results {
 					if _, err := fmt.Fprintf(w, "%s: %s\n", result.Name, cmp.Or(result.Error, "sent")); err != nil {
 						return err

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -18,7 +18,7 @@ func TestAlertsCommands(t *testing.T) {
 		{"name": "ntfy", "kind": "ntfy", "host": "ntfy.sh", "open": 2, "error": "it is down", "failingSince": "2027-01-02T01:00:00Z"}]}`
 	requests := make(chan string, 1)
 	url, caFile := startServer(t, "one", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		path, isAlerts := strings.CutPrefix(r.URL.Path, alertsapi.Path)
+		path, isAlerts := strings.CutPrefix(r.URL.Path, holtapi.PathAlerts)
 		if r.URL.Path == "/api/v1/namespaces/typo" {
 			http.NotFound(w, r)
 		}
@@ -28,8 +28,6 @@ func TestAlertsCommands(t *testing.T) {
 		body, _ := io.ReadAll(r.Body) // a short body fails the comparison
 		requests <- strings.TrimSpace(r.Method + " " + path + " " + string(body))
 		switch {
-		case strings.Contains(string(body), "old"):
-			http.NotFound(w, r)
 		case path == "/add", path == "/remove":
 			fmt.Fprint(w, `{"name": "ntfy", "kind": "ntfy", "host": "ntfy.sh"}`)
 		case path == "/test":
@@ -55,7 +53,6 @@ func TestAlertsCommands(t *testing.T) {
 		{"list -o json", "GET", `"open": 2`},
 		{"test", "POST /test {}", "ntfy: sent\nmail: it is down\nthe test failed for mail"},
 		{"remove ntfy", `POST /remove {"name":"ntfy"}`, "removed ntfy"},
-		{"remove old", `POST /remove {"name":"old"}`, "a release without alerts"},
 		{"silence 1d -n shop", `POST /silence {"namespaces":["shop"],"seconds":86400}`, "namespace shop are silenced until 2027-01-02T03:00:00Z"},
 		{"unsilence", "POST /unsilence {}", "silenced"},
 		{"add", "", "missing argument URL"},

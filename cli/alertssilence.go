@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 func newAlertsSilence() *cobra.Command {
 	var flags alertsFlags
-	var request alertsapi.SetSilence
+	var request holtapi.SetSilence
 	cmd := &cobra.Command{
 		Use:   "silence DURATION",
 		Short: "Send no alerts for a while, such as during maintenance",
@@ -32,7 +32,7 @@ Problems that still exist when the silence ends are sent then. The heartbeat con
 				return fmt.Errorf("invalid DURATION %q: %w", args[0], err)
 			}
 			request.Seconds = int64(duration.Seconds())
-			if err := flags.changeSilences(cmd, alertsapi.PathSilence, request); err != nil {
+			if err := flags.changeSilences(cmd, holtapi.PathAlertsSilence, request); err != nil {
 				return err
 			}
 			flags.warnOfMissingNamespaces(cmd, request.Namespaces)
@@ -46,7 +46,7 @@ Problems that still exist when the silence ends are sent then. The heartbeat con
 
 func newAlertsUnsilence() *cobra.Command {
 	var flags alertsFlags
-	var request alertsapi.Unsilence
+	var request holtapi.Unsilence
 	cmd := &cobra.Command{
 		Use:   "unsilence",
 		Short: "End silences early",
@@ -57,7 +57,7 @@ func newAlertsUnsilence() *cobra.Command {
 			if err := checkNamespacesFlag(cmd, request.Namespaces); err != nil {
 				return err
 			}
-			return flags.changeSilences(cmd, alertsapi.PathUnsilence, request)
+			return flags.changeSilences(cmd, holtapi.PathAlertsUnsilence, request)
 		},
 	}
 	namespacesFlag(cmd, &request.Namespaces, "end only the silences of these namespaces (default: all silences)")
@@ -67,7 +67,7 @@ func newAlertsUnsilence() *cobra.Command {
 
 // changeSilences sends the request, and prints the silences that remain.
 func (f *alertsFlags) changeSilences(cmd *cobra.Command, path string, request any) error {
-	var settings alertsapi.Settings
+	var settings holtapi.AlertSettings
 	return f.call(cmd, path, request, &settings, func(w io.Writer) error {
 		_, err := fmt.Fprint(w, cmp.Or(describeSilences(settings.Silences), "No alerts are silenced.\n"))
 		return err

@@ -13,7 +13,7 @@ func TestHoltLinksNoGRPCLibrary(t *testing.T) {
 	testkit.Slow(t)
 	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "..").Output()
 	testkit.Must(t, err)
-	if packages := string(out); strings.Contains(packages, "google.golang.org/grpc") || !strings.Contains(packages, "holt/internal/grpc") {
-		t.Error("use internal/grpc; this names the importer: go mod why google.golang.org/grpc")
+	if packages := string(out); strings.Contains(packages, "google.golang.org/grpc") || !strings.Contains(packages, "holt/agent/grpc") {
+		t.Error("use agent/grpc; this names the importer: go mod why google.golang.org/grpc")
 	}
 }

@@ -36,7 +36,7 @@ fails only for problems that would keep Holt from running.`,
 			if err != nil {
 				return err
 			}
-			// Run returns no error. What it cannot read is either skipped or reported as a finding.
+			// What it cannot read is either skipped or reported as a finding.
 			report := check.Run(m, roles)
 			if output.isJSON() {
 				err = printJSON(cmd, report)

@@ -118,7 +118,7 @@ func TestMistakes(t *testing.T) {
 		{"agent --node-ip 192.0.2.1 --sites-memory-limit 512 --data-dir " + dir, "at least 64Mi"},
 		{"agent --node-ip 192.0.2.1 --data-dir " + dir, "--join"},
 		{"agent --token a --token-file " + file("token", "b"), "cannot be used together"},
-		{"agent --token-file /no/such/file", "copy it from the first server's data directory, or run holt token create"},
+		{"agent --token-file /no/such/file --data-dir " + dir, "copy it from the first server's data directory, or run holt token create"},
 		{"agent --token-file " + dir, "--token-file"},
 		{"server --config /no/such/file", "--config"},
 		{"server --config " + file("unknown", "nonsense: 1\n"), `"nonsense" is not a setting; see holt server --help`},

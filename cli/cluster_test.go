@@ -12,9 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
@@ -28,18 +26,18 @@ func startFakeServer(t *testing.T, name string) (url, caFile string) {
 	t.Helper()
 	answer := func(w http.ResponseWriter, value any) { _ = json.NewEncoder(w).Encode(value) }
 	mux := http.NewServeMux()
-	mux.HandleFunc(whyapi.Path, func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc(holtapi.PathDiagnosis, func(w http.ResponseWriter, r *http.Request) {
 		query := r.URL.Query()
-		answer(w, whyapi.Diagnosis{Object: name, Namespace: query.Get("namespace"), State: controlText})
+		answer(w, holtapi.Diagnosis{Object: name, Namespace: query.Get("namespace"), State: controlText})
 	})
-	mux.HandleFunc(logsapi.Path, func(w http.ResponseWriter, r *http.Request) {
-		answer(w, logsapi.Batch{Lines: []logsapi.Line{{Text: r.URL.Query().Get("app")}}, Last: true})
+	mux.HandleFunc(holtapi.PathLogs, func(w http.ResponseWriter, r *http.Request) {
+		answer(w, holtapi.LogBatch{Lines: []holtapi.LogLine{{Text: r.URL.Query().Get("app")}}, Last: true})
 	})
 	mux.HandleFunc(join.PathMembers, func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, `{"leader":%q,"members":[{"name":%[1]q,"address":"\u001b[2J"}]}`, name)
 	})
-	mux.HandleFunc(keysapi.PathKeys, func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, keysapi.Report{Keys: keysapi.Listing{{ID: name + "-key"}}})
+	mux.HandleFunc(holtapi.PathKeys, func(w http.ResponseWriter, _ *http.Request) {
+		answer(w, holtapi.KeyReport{Keys: holtapi.KeyListing{{ID: name + "-key"}}})
 	})
 	list := func(w http.ResponseWriter, r *http.Request) {
 		namespace := r.PathValue("namespace")
@@ -143,7 +141,7 @@ func TestTextIsFilteredButJSONIsNot(t *testing.T) {
 	}
 	out, err := holt("why", "pod/web", "-o", "json")
 	testkit.Must(t, err)
-	var diagnosis whyapi.Diagnosis
+	var diagnosis holtapi.Diagnosis
 	testkit.Must(t, json.Unmarshal([]byte(out), &diagnosis))
 	if diagnosis.State != controlText {
 		t.Errorf("the JSON has the state %q", diagnosis.State)

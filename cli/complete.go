@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/kubeconfig"
 )
 
@@ -68,13 +68,13 @@ func completeArgument(source nameSource) cobra.CompletionFunc {
 }
 
 // completeObject completes an object of one of the kinds, written as KIND/NAME or as KIND NAME.
-func completeObject(kinds []whyapi.Kind) cobra.CompletionFunc {
+func completeObject(kinds []holtapi.DiagnosedKind) cobra.CompletionFunc {
 	namesOf := func(cmd *cobra.Command, kindWord, prefix string) []string {
-		kind, _ := whyapi.KindNamed(kindWord)
+		kind, _ := holtapi.DiagnosedKindNamed(kindWord)
 		if !slices.Contains(kinds, kind) {
 			return nil
 		}
-		return objectNames(whyapi.GroupResource(kind.Resource).WithVersion("v1"), kind.Namespaced()).matching(cmd, prefix)
+		return objectNames(holtapi.GroupResource(kind.Resource).WithVersion("v1"), kind.Namespaced()).matching(cmd, prefix)
 	}
 	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 		kindWord, prefix, hasKind := strings.Cut(typed, "/")

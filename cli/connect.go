@@ -112,7 +112,7 @@ type singleServerError struct{ error }
 func (e singleServerError) Unwrap() error { return e.error }
 
 // explainUnreachable adds the cluster's address, its origin and the next step to an error that means that no server
-// answered. It returns other errors unchanged.
+// answered.
 func explainUnreachable(cmd *cobra.Command, err error) error {
 	cluster := clusterOf(cmd)
 	if !errors.Is(err, client.ErrNoAnswer) || cluster.kubeconfig == "" {
@@ -139,7 +139,7 @@ func explainUnreachable(cmd *cobra.Command, err error) error {
 }
 
 // shortenUnavailable keeps only one server's explanation, such as that it has no leader, because the other servers repeat it
-// or are down. It returns other errors unchanged.
+// or are down.
 func shortenUnavailable(err error) error {
 	unavailable, ok := errors.AsType[*client.UnavailableError](err)
 	if !ok {

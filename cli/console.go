@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/cli/consolerelay"
 	"github.com/holt-project/holt/console/gate"
@@ -43,6 +41,9 @@ servers and exits.`,
   sudo holt console --link`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := protectOutput(cmd); err != nil {
+				return err
+			}
 			c, _, err := cluster.connectAll(cmd.Context())
 			if err != nil {
 				return err
@@ -70,15 +71,10 @@ servers and exits.`,
 func printLink(ctx context.Context, cmd *cobra.Command, c *client.Client) error {
 	var link gate.Invitation
 	err := c.Do(ctx, client.Request{Method: http.MethodPost, Path: gate.PathLink, Idempotent: true}, &link)
-	// An older server does not know the path, so it answers 404, or 403 if the user may not access arbitrary paths.
-	pathIsForbidden := apierrors.IsForbidden(err) && strings.Contains(err.Error(), gate.PathLink)
-	if apierrors.IsNotFound(err) || pathIsForbidden {
-		return fmt.Errorf("the server is too old to have a console; run holt upgrade --to FILE first: %w", err)
-	}
 	if err != nil {
 		return err
 	}
-	// Print the hints on stderr even if stdout fails. That error is returned at the end.
+	// Print the hints on stderr even if stdout fails.
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), link.URL)
 	cmd.PrintErrln("The link works once and expires in 2 minutes.")
 	if link.Warning != "" {

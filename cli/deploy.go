@@ -183,6 +183,9 @@ func (o *deployOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	if o.print {
+		if err := protectOutput(cmd); err != nil {
+			return err
+		}
 		for _, note := range project.Notes {
 			fmt.Fprintln(cmd.ErrOrStderr(), "Note:", note)
 		}

@@ -11,9 +11,10 @@ import (
 
 	"github.com/holt-project/holt/cli/drill"
 	"github.com/holt-project/holt/cli/progress"
-	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/recovery"
 	"github.com/holt-project/holt/server/backup/s3"
+	"github.com/holt-project/holt/server/registry/imagebackup"
 )
 
 func addDrill(snapshot *cobra.Command) { snapshot.AddCommand(newSnapshotDrill(), newDrillChild()) }
@@ -77,12 +78,12 @@ func (d *drillFlags) run(cmd *cobra.Command, source string) error {
 	if err != nil {
 		return err
 	}
-	found := server.FoundBackup{Address: source}
-	if server.IsLocation(ctx, d.store, source) {
+	found := recovery.FoundBackup{Address: source}
+	if recovery.IsLocation(ctx, d.store, source) {
 		if d.keyring == "" {
 			return fmt.Errorf("%s is not a file, and the backups in a location need --keyring with the output of holt keys export", source)
 		}
-		found, err = server.FindBackup(ctx, d.store, source, choice)
+		found, err = recovery.FindBackup(ctx, d.store, source, choice)
 		if err != nil {
 			return err
 		}
@@ -105,12 +106,13 @@ func (d *drillFlags) run(cmd *cobra.Command, source string) error {
 }
 
 // drillFile tests the backup from address, of which path is a local copy.
-func (d *drillFlags) drillFile(ctx context.Context, path, address string, choice server.BackupChoice) (*drill.Report, error) {
+func (d *drillFlags) drillFile(ctx context.Context, path, address string, choice recovery.BackupChoice) (*drill.Report, error) {
 	report, err := drill.Run(ctx, path, choice.Keys, d.servers, choice.Progress)
 	if err != nil || !d.volumes && !d.images {
 		return report, err
 	}
-	check := server.DataCheck{BackupChoice: choice, S3: d.store, Address: address, Volumes: d.volumes, Images: d.images}
+	check := recovery.DataCheck{BackupChoice: choice, S3: d.store, Address: address, Volumes: d.volumes, Images: d.images,
+		VerifyImages: imagebackup.Verify}
 	data, err := check.Run(ctx, path)
 	if err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ import (
 const reviewTimeout = 5 * time.Second
 
 // explainForbidden adds the rights that a command needs, and how to get them, to an error that means that the user lacks
-// them. It returns other errors unchanged.
+// them.
 func explainForbidden(cmd *cobra.Command, err error) error {
 	cluster := clusterOf(cmd)
 	if !apierrors.IsForbidden(err) || cluster.kubeconfig == "" {

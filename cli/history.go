@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -13,12 +12,10 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 type historyFlags struct {
@@ -49,7 +46,7 @@ namespace. You only see objects that you are allowed to read.`,
   # Show what one user has changed or deleted.
   holt history -A --user ann`,
 		Args:              arguments("[KIND]", "[NAME]"),
-		ValidArgsFunction: completeObject(whyapi.Kinds),
+		ValidArgsFunction: completeObject(holtapi.DiagnosedKinds),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query, err := h.query(args)
 			if err != nil {
@@ -76,7 +73,7 @@ namespace. You only see objects that you are allowed to read.`,
 		"types of change to show: created, edited, deleted, rollout, scaled, restart, unhealthy, healthy, pod or event")
 	_ = cmd.RegisterFlagCompletionFunc("type", completeChangeTypes) // fails only for an unknown flag, or the second time
 	f.IntVar(&h.limit, "limit", 200,
-		fmt.Sprintf("number of changes to show, counting from the newest; at most %d", historyapi.MaxLimit))
+		fmt.Sprintf("number of changes to show, counting from the newest; at most %d", holtapi.MaxHistoryPage))
 	h.output.add(cmd)
 	cmd.MarkFlagsMutuallyExclusive("namespace", "all-namespaces")
 	return cmd
@@ -140,7 +137,7 @@ func historyTime(flag, value string) (string, error) {
 	return time.Now().Add(-age).Format(time.RFC3339Nano), nil
 }
 
-func (h historyFlags) fetch(ctx context.Context, query url.Values) (page historyapi.Page, err error) {
+func (h historyFlags) fetch(ctx context.Context, query url.Values) (page holtapi.HistoryPage, err error) {
 	c, contextNamespace, err := h.cluster.connectAll(ctx)
 	if err != nil {
 		return page, err
@@ -149,18 +146,6 @@ func (h historyFlags) fetch(ctx context.Context, query url.Values) (page history
 	if !h.allNamespaces {
 		query.Set("namespace", cmp.Or(h.namespace, contextNamespace, "default"))
 	}
-	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: historyapi.Path, Query: query.Encode()}, &page)
-	return page, h.explain(err)
-}
-
-// explain adds the next step to the errors of older servers. It returns other errors, and nil, unchanged.
-func (h historyFlags) explain(err error) error {
-	rejected := apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
-	switch {
-	case rejected && !strings.Contains(err.Error(), historyapi.TextHistory):
-		return errors.New("the server is too old to keep a history; upgrade it, or use kubectl events and kubectl rollout history")
-	case apierrors.IsBadRequest(err) && h.user != "":
-		return fmt.Errorf("%w\nServers of v0.3.0 do not support --user; to upgrade, run holt upgrade --to FILE", err)
-	}
-	return err
+	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathChanges, Query: query.Encode()}, &page)
+	return page, err
 }

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
 func TestHistoryChecksItsArguments(t *testing.T) {
@@ -19,14 +17,5 @@ func TestHistoryChecksItsArguments(t *testing.T) {
 	since, _ := time.Parse(time.RFC3339, query.Get("since"))
 	if err != nil || time.Since(since).Round(time.Hour) != 48*time.Hour || query.Get("name") != "shop" || !strings.Contains(query.Get("type"), "event") {
 		t.Errorf("%v, %v", query, err)
-	}
-}
-
-func TestHistoryExplainsThatOldServersRejectUser(t *testing.T) {
-	rejection := apierrors.NewBadRequest("unknown parameter")
-	for user, wantHint := range map[string]bool{"ann": true, "": false} {
-		if err := (historyFlags{user: user}).explain(rejection); strings.Contains(err.Error(), "holt upgrade") != wantHint {
-			t.Errorf("--user %q: %v", user, err)
-		}
 	}
 }

@@ -192,12 +192,6 @@ func addSettings(flags *pflag.FlagSet, settings map[string]any) {
 			if kind == "bool" {
 				settings[f.Name] = f.Value.String() == "true"
 			}
-			if kind == "duration" && strings.Contains(value, "d") {
-				settings[f.Name] = f.Value.String() // in hours, which an older release can read after a rollback
-			}
-			if _, ok := f.Value.(durationPairs); ok {
-				settings[f.Name] = daysToHours(value) // for the same reason
-			}
 			return nil
 		})
 		added := flags.Lookup(f.Name)

@@ -17,7 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -35,7 +35,7 @@ Backups and disk copies will always need the key that they were encrypted with, 
 keep it for as long as you keep them.`,
 		Example: `  holt keys rotate
   holt keys list
-  holt keys export > keyring.json`,
+  holt keys export keyring.json`,
 		Args: arguments(),
 		RunE: showHelp,
 	}
@@ -63,7 +63,7 @@ func newKeysList() *cobra.Command {
 	}
 	output.add(cmd)
 	return keysCommand(cmd, func(cmd *cobra.Command, c *client.Client, _ []string) error {
-		report, err := fetchKeys(cmd.Context(), c, keysapi.ParamBackups+"=true")
+		report, err := fetchKeys(cmd.Context(), c, holtapi.ParamBackups+"=true")
 		if err != nil {
 			return err
 		}
@@ -74,13 +74,13 @@ func newKeysList() *cobra.Command {
 	})
 }
 
-func fetchKeys(ctx context.Context, c *client.Client, query string) (keysapi.Report, error) {
-	var report keysapi.Report
-	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: keysapi.PathKeys, Query: query}, &report)
+func fetchKeys(ctx context.Context, c *client.Client, query string) (holtapi.KeyReport, error) {
+	var report holtapi.KeyReport
+	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathKeys, Query: query}, &report)
 	return report, err
 }
 
-func printKeys(out io.Writer, r keysapi.Report, now time.Time) error {
+func printKeys(out io.Writer, r holtapi.KeyReport, now time.Time) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "KEY\tAGE\tPRIMARY ON\tNEEDED BY\tEXPORTED")
 	stores := r.BackupStores()
@@ -123,7 +123,7 @@ func printKeys(out io.Writer, r keysapi.Report, now time.Time) error {
 }
 
 // backupsThatNeed describes the backups that may be encrypted with the key, for the column NEEDED BY.
-func backupsThatNeed(key keysapi.Entry, stores []keysapi.BackupStore) (needs []string) {
+func backupsThatNeed(key holtapi.KeyEntry, stores []holtapi.BackupStore) (needs []string) {
 	count := 0
 	unchecked := false
 	for _, store := range stores {
@@ -154,8 +154,8 @@ func newKeysRotate() *cobra.Command {
 	}
 	output.add(cmd)
 	return keysCommand(cmd, func(cmd *cobra.Command, c *client.Client, _ []string) error {
-		var r keysapi.Rotation
-		if err := c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: keysapi.PathKeys}, &r); err != nil {
+		var r holtapi.KeyRotation
+		if err := c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: holtapi.PathKeys}, &r); err != nil {
 			return err
 		}
 		var err error
@@ -166,7 +166,7 @@ func newKeysRotate() *cobra.Command {
 		}
 		// The key is in use, so give the advice even if stdout has failed.
 		fmt.Fprintf(cmd.ErrOrStderr(), "New backups are encrypted with this key, and your earlier exports do not have it. "+
-			"Export the keys again: %s\n", keysapi.ExportCommand(r.Primary))
+			"Export the keys again: %s\n", holtapi.KeyExportCommand(r.Primary))
 		return err
 	})
 }
@@ -226,9 +226,9 @@ func dropKey(cmd *cobra.Command, c *client.Client, id string, output outputFlag)
 func dropWhenReleased(cmd *cobra.Command, c *client.Client, id string) error {
 	const retryDelay = 2 * time.Second
 	for shown := ""; ; {
-		err := c.Do(cmd.Context(), client.Request{Method: http.MethodDelete, Path: keysapi.PathKeys + "/" + id}, nil)
+		err := c.Do(cmd.Context(), client.Request{Method: http.MethodDelete, Path: holtapi.PathKeys + "/" + id}, nil)
 		status, ok := errors.AsType[*apierrors.StatusError](err)
-		if !ok || status.ErrStatus.Code != keysapi.StatusPending {
+		if !ok || status.ErrStatus.Code != holtapi.StatusDropPending {
 			return err
 		}
 		if status.ErrStatus.Message != shown {
@@ -243,22 +243,21 @@ func dropWhenReleased(cmd *cobra.Command, c *client.Client, id string) error {
 
 // markSaved records that a backup encrypted with the key id was saved, and warns if that key has never been exported.
 func markSaved(cmd *cobra.Command, c *client.Client, id string) {
-	keys := markKeys(cmd, c, keysapi.Marks{Saved: []string{id}})
-	if slices.ContainsFunc(keys, func(key keysapi.Entry) bool { return key.ID == id && !key.Exported }) {
-		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: key %s has never been exported, and you need it to restore the backup. Run: %s\n", id, keysapi.ExportCommand(id))
+	keys := markKeys(cmd, c, holtapi.KeyMarks{Saved: []string{id}})
+	if slices.ContainsFunc(keys, func(key holtapi.KeyEntry) bool { return key.ID == id && !key.Exported }) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: key %s has never been exported, and you need it to restore the backup. Run: %s\n", id, holtapi.KeyExportCommand(id))
 	}
 }
 
 // markKeys records the marks for holt status, and returns the keys. It only warns about an error, because the command
 // has already done its work.
-// After an error, the listing is empty.
-func markKeys(cmd *cobra.Command, c *client.Client, marks keysapi.Marks) (keys keysapi.Listing) {
-	request := client.Request{Method: http.MethodPost, Path: keysapi.PathMarks, Query: marks.Query(), Idempotent: true}
+func markKeys(cmd *cobra.Command, c *client.Client, marks holtapi.KeyMarks) (keys holtapi.KeyListing) {
+	request := client.Request{Method: http.MethodPost, Path: holtapi.PathKeyMarks, Query: marks.Query(), Idempotent: true}
 	err := c.Do(cmd.Context(), request, &keys)
 	if apierrors.IsTimeout(err) { // the leader failed during the request, and the next leader can handle it
 		err = c.Do(cmd.Context(), request, &keys)
 	}
-	if err != nil && !apierrors.IsMethodNotSupported(err) { // older servers keep no marks
+	if err != nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the command succeeded, but it could not be recorded, so holt status may not show it: %v\n", err)
 	}
 	return keys

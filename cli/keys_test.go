@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -12,23 +13,23 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestPrintKeys(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	r := keysapi.Report{
-		Keys: keysapi.Listing{{ID: "new", Created: now.Add(-time.Minute)}, {ID: "old", Created: now.AddDate(0, 0, -40), Saved: true, Exported: true}},
-		Servers: []keysapi.Server{
-			{Name: "s1", Use: keysapi.Use{Primary: "new", Needed: []string{"new"}}},
-			{Name: "s2", Use: keysapi.Use{Primary: "new", Needed: []string{"new", "old"}}},
+	r := holtapi.KeyReport{
+		Keys: holtapi.KeyListing{{ID: "new", Created: now.Add(-time.Minute)}, {ID: "old", Created: now.AddDate(0, 0, -40), Saved: true, Exported: true}},
+		Servers: []holtapi.ServerKeys{
+			{Name: "s1", KeyUse: holtapi.KeyUse{Primary: "new", Needed: []string{"new"}}},
+			{Name: "s2", KeyUse: holtapi.KeyUse{Primary: "new", Needed: []string{"new", "old"}}},
 			{Name: "s3", Error: "connection refused"},
 		},
 	}
-	shared := keysapi.BackupStore{Location: "s3://bucket/c/", Keys: map[string]int{"old": 3}}
-	r.Servers[0].Backups = []keysapi.BackupStore{{Location: "s1:/backups", Keys: map[string]int{"new": 1, "old": 2}}, shared}
-	r.Servers[1].Backups = []keysapi.BackupStore{{Location: "s2:/backups"}, shared}
+	shared := holtapi.BackupStore{Location: "s3://bucket/c/", Keys: map[string]int{"old": 3}}
+	r.Servers[0].Backups = []holtapi.BackupStore{{Location: "s1:/backups", Keys: map[string]int{"new": 1, "old": 2}}, shared}
+	r.Servers[1].Backups = []holtapi.BackupStore{{Location: "s2:/backups"}, shared}
 	var out bytes.Buffer
 	if err := printKeys(&out, r, now); err != nil {
 		t.Fatal(err)
@@ -59,12 +60,12 @@ func TestKeysMistakes(t *testing.T) {
 
 func TestKeysRotateAsksForAnExport(t *testing.T) {
 	useHandler(t, func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(keysapi.Rotation{Primary: "abc"})
+		_ = json.NewEncoder(w).Encode(holtapi.KeyRotation{Primary: "abc"})
 	})
 	for _, line := range []string{"keys rotate", "keys rotate -o json"} {
 		var stdout, stderr strings.Builder
 		testkit.Must(t, execute(t.Context(), strings.Fields(line), &stdout, &stderr))
-		if !strings.Contains(stderr.String(), keysapi.ExportCommand("abc")) || strings.Contains(stdout.String(), "export") {
+		if !strings.Contains(stderr.String(), holtapi.KeyExportCommand("abc")) || strings.Contains(stdout.String(), "export") {
 			t.Errorf("holt %s\nstdout: %q\nstderr: %q", line, &stdout, &stderr)
 		}
 	}
@@ -76,9 +77,9 @@ func TestKeysCountAsExportedOnlyOnceTheyAreWritten(t *testing.T) {
 	var marked atomic.Bool
 	useHandler(t, func(w http.ResponseWriter, r *http.Request) {
 		var answer any = ring
-		if r.URL.Path == keysapi.PathMarks {
+		if r.URL.Path == holtapi.PathKeyMarks {
 			marked.Store(r.URL.Query().Get("exported") == ring.Primary())
-			answer = keysapi.Listing{{ID: "newer"}, {ID: ring.Primary()}}
+			answer = holtapi.KeyListing{{ID: "newer"}, {ID: ring.Primary()}}
 		}
 		_ = json.NewEncoder(w).Encode(answer)
 	})
@@ -101,6 +102,13 @@ func TestKeysCountAsExportedOnlyOnceTheyAreWritten(t *testing.T) {
 		if (err != nil) != c.fails || marked.Load() != c.marked || !strings.Contains(stderr.String(), c.stderr) {
 			t.Errorf("%+v: marked is %t, the error is %v, and stderr is %q", c, marked.Load(), err, &stderr)
 		}
+	}
+	testkit.Must(t, os.Remove(file))
+	testkit.Must(t, execute(t.Context(), []string{"keys", "export", file}, io.Discard, io.Discard))
+	marked.Store(false)
+	err = execute(t.Context(), []string{"keys", "export", file}, io.Discard, io.Discard)
+	if err == nil || !strings.Contains(err.Error(), "already exists") || marked.Load() {
+		t.Errorf("an export over an earlier one: marked is %t, and the error is %v", marked.Load(), err)
 	}
 	written, err := os.ReadFile(file)
 	testkit.Must(t, err)

@@ -13,23 +13,35 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 func newKeysExport() *cobra.Command {
 	return keysCommand(&cobra.Command{
-		Use:     "export",
-		Short:   "Print the key ring, including its secrets, so that you can restore backups later",
-		Example: "  holt keys export > keyring.json",
-		Args:    arguments(),
+		Use:   "export [FILE]",
+		Short: "Save the key ring, including its secrets, so that you can restore backups later",
+		Long: `Save the key ring, including its secrets, so that you can restore backups later.
+
+FILE must not exist, because an earlier export may have keys that the cluster has dropped since. Without FILE,
+the key ring is printed.`,
+		Example: "  holt keys export keyring.json",
+		Args:    arguments("[FILE]"),
 	}, exportKeys)
 }
 
-// exportKeys prints the key ring, and then marks its keys as exported. The mark allows holt keys drop to remove a key that
+// exportKeys writes the key ring, and then marks its keys as exported. The mark allows holt keys drop to remove a key that
 // backups need, so it is only set once the output is complete.
-func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
+func exportKeys(cmd *cobra.Command, c *client.Client, args []string) error {
+	toFile := len(args) > 0 && args[0] != "-"
+	if !toFile {
+		if err := protectOutput(cmd); err != nil {
+			return err
+		}
+	} else if _, err := os.Lstat(args[0]); err == nil {
+		return fmt.Errorf("%s already exists, and may have keys that older backups need; choose another name", args[0])
+	}
 	var document json.RawMessage
-	request := client.Request{Method: http.MethodGet, Path: keysapi.PathRing, Query: keysapi.ParamComplete + "=true"}
+	request := client.Request{Method: http.MethodGet, Path: holtapi.PathKeyRing, Query: holtapi.ParamComplete + "=true"}
 	if err := c.Do(cmd.Context(), request, &document); err != nil {
 		return err
 	}
@@ -41,7 +53,16 @@ func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
 	fmt.Fprintln(cmd.ErrOrStderr(), "This key ring decrypts the servers' disks and the backups that were encrypted with it.\n"+
 		"Keep it for as long as you keep the backups, but store it somewhere else. "+
 		"If a server has lost its key ring, start it with a copy of this file as its --keyring.")
-	discarded, err := writeExport(rawOutput(cmd), document)
+	var discarded bool
+	var err error
+	if toFile {
+		err = writeNewFile(args[0], func(file *os.File) error {
+			_, err := writeExport(file, document)
+			return err
+		})
+	} else {
+		discarded, err = writeExport(rawOutput(cmd), document)
+	}
 	if err != nil {
 		return fmt.Errorf("the keys were not exported: %w", err)
 	}
@@ -50,10 +71,10 @@ func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
 		return nil
 	}
 	// markKeys only warns if it fails, because the key ring has already been printed.
-	for _, key := range markKeys(cmd, c, keysapi.Marks{Exported: ring.IDs()}) {
+	for _, key := range markKeys(cmd, c, holtapi.KeyMarks{Exported: ring.IDs()}) {
 		if !ring.Has(key.ID) {
 			fmt.Fprintf(cmd.ErrOrStderr(), "Warning: this export lacks key %s, because the server has not received that key yet. "+
-				"Export the keys again: %s\n", key.ID, keysapi.ExportCommand(key.ID))
+				"Export the keys again: %s\n", key.ID, holtapi.KeyExportCommand(key.ID))
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ import (
 // kubeconfigOptions are the flags of holt kubeconfig.
 type kubeconfigOptions struct {
 	user         kubeconfig.User
-	grant        kubeconfig.Grant
+	grant        credentials.Grant
 	admin        clusterFlags
 	server, file string
 	hosts        []string
@@ -34,8 +34,12 @@ func newKubeconfig() *cobra.Command {
 		Long: `Create a kubeconfig for a user.
 
 The private key is generated on this machine, and the cluster signs its certificate. The user gets the
-permissions of the roles that are bound to their name and groups, and --role binds one more. To invalidate all
-of a user's certificates, use holt revoke.
+permissions of the roles that are bound to their name and groups. To invalidate all of a user's certificates,
+use holt revoke.
+
+--role binds a role, and takes away those that this command gave the user earlier, except in other namespaces.
+A role that can create pods needs --namespace, unless it is cluster-admin. If that namespace has no Pod Security
+level, it gets the level baseline, so that the user cannot become root on a node.
 
 The new kubeconfig points to the same servers as yours, at their external addresses if the API answers
 there. To choose other addresses, pass --address or --server.`,
@@ -43,11 +47,16 @@ there. To choose other addresses, pass --address or --server.`,
   holt kubeconfig --user ann --role edit -n shop --ttl 90d --file ann.kubeconfig
 
   # Get a kubeconfig for your laptop from a server.
-  ssh root@SERVER holt kubeconfig --user ann --role cluster-admin --address SERVER > ann.kubeconfig`,
+  (umask 077; ssh root@SERVER holt kubeconfig --user ann --role cluster-admin --address SERVER > ann.kubeconfig)`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.validate(cmd); err != nil {
 				return err
+			}
+			if o.file == "" {
+				if err := protectOutput(cmd); err != nil {
+					return err
+				}
 			}
 			content, err := o.issue(cmd)
 			if err != nil {
@@ -112,8 +121,8 @@ func (o *kubeconfigOptions) addresses() (a kubeconfig.Addresses, err error) {
 	return a, nil
 }
 
-// issue returns the new kubeconfig. It binds the role only after the certificate has been issued, because a rejected
-// request would otherwise leave the user with permissions.
+// issue returns the new kubeconfig. It checks the role first, so that a role that cannot be granted changes nothing. It binds
+// the role only after the certificate has been issued, because a rejected request would otherwise leave the user with permissions.
 // If a later step fails, the certificate and the role binding stay in the cluster, but the private key is discarded.
 func (o *kubeconfigOptions) issue(cmd *cobra.Command) ([]byte, error) {
 	ctx := cmd.Context()
@@ -139,17 +148,21 @@ func (o *kubeconfigOptions) issue(cmd *cobra.Command) ([]byte, error) {
 	if err := credentials.CheckNotRevoked(ctx, c, o.user.Name); err != nil {
 		return nil, err
 	}
+	var grant *credentials.Plan
+	if o.grant.Role != "" {
+		if grant, err = o.grant.Plan(ctx, c, o.user.Name); err != nil {
+			return nil, err
+		}
+	}
 	id, err := o.user.Issue(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	if o.grant.Role != "" {
-		binding, err := o.grant.Bind(ctx, c, o.user.Name)
-		if err != nil {
+	if grant != nil {
+		if err := grant.Apply(ctx, c, func(change string) { cmd.PrintErrln(change) }); err != nil {
 			return nil, err
 		}
 		expires := time.Now().Add(o.user.Lifetime).Format(time.DateOnly)
-		cmd.PrintErrf("Granted the role %q to %s through %s.\n", o.grant.Role, o.user.Name, binding)
 		cmd.PrintErrf("The kubeconfig points to %s and expires on %s.\n", strings.Join(addresses.URLs, ", "), expires)
 	}
 	return addresses.Kubeconfig(id, o.user.Name, o.grant.Namespace)

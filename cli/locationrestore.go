@@ -14,10 +14,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/cli/progress"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/backup/amend/totalloss"
+	"github.com/holt-project/holt/server/backup/recovery"
 )
 
 // backupChoiceFlags select backups in a location, for a restore or a drill.
@@ -30,8 +32,8 @@ func (b *backupChoiceFlags) add(cmd *cobra.Command) {
 }
 
 // parse returns the choice without its keys.
-func (b *backupChoiceFlags) parse(bar *progress.Bar) (choice server.BackupChoice, err error) {
-	choice = server.BackupChoice{Cluster: b.cluster, Progress: bar.Show}
+func (b *backupChoiceFlags) parse(bar *progress.Bar) (choice recovery.BackupChoice, err error) {
+	choice = recovery.BackupChoice{Cluster: b.cluster, Progress: bar.Show}
 	if b.at == "" {
 		return choice, nil
 	}
@@ -87,9 +89,10 @@ func (r *locationRestoreFlags) run(cmd *cobra.Command, c server.Config) error {
 	if err != nil {
 		return err
 	}
-	c.IgnoredListeners = r.ignoredListeners
-	request := server.LocationRestore{BackupChoice: choice, ReadKeys: r.readKeys, IgnoreUnreadable: r.ignoreUnreadable}
-	restored, err := server.RestoreLocation(cmd.Context(), c, request)
+	target := c.RestoreTarget()
+	target.IgnoredListeners = r.ignoredListeners
+	request := recovery.LocationRestore{BackupChoice: choice, ReadKeys: r.readKeys, IgnoreUnreadable: r.ignoreUnreadable}
+	restored, err := recovery.RestoreLocation(cmd.Context(), target, request)
 	if err != nil {
 		return err
 	}
@@ -105,7 +108,7 @@ func (r *locationRestoreFlags) readKeys() (encryption.Ring, error) {
 	return ring, nil
 }
 
-func printRestoredLocation(out io.Writer, restored server.RestoredLocation) error {
+func printRestoredLocation(out io.Writer, restored recovery.RestoredLocation) error {
 	created := restored.Created.Local().Format(time.RFC3339)
 	if restored.Repeated {
 		_, err := fmt.Fprintf(out, "The cluster has already been restored from the backup taken at %s, so --restore has no effect.\n", created)
@@ -117,7 +120,7 @@ func printRestoredLocation(out io.Writer, restored server.RestoredLocation) erro
 	}
 	fmt.Fprintf(w, "Restored the cluster's state from the backup taken at %s (%s).\n", created, restored.Address)
 
-	outcomes := map[server.ClaimOutcome]bool{}
+	outcomes := map[totalloss.Outcome]bool{}
 	if len(restored.Claims) > 0 {
 		fmt.Fprintln(w, "\nNAMESPACE\tPVC\tBACKUP")
 	}
@@ -130,7 +133,7 @@ func printRestoredLocation(out io.Writer, restored server.RestoredLocation) erro
 	}
 	for _, claim := range restored.Others {
 		command := fmt.Sprintf("holt volume restore %s -n %s", claim.Name, claim.Namespace)
-		isNamesake := func(other server.RestoredClaim) bool {
+		isNamesake := func(other recovery.RestoredClaim) bool {
 			return other.Namespace == claim.Namespace && other.Name == claim.Name
 		}
 		if at := slices.IndexFunc(restored.Claims, isNamesake); at >= 0 {
@@ -145,21 +148,21 @@ func printRestoredLocation(out io.Writer, restored server.RestoredLocation) erro
 }
 
 // targetBeside returns the flag for a restore whose claim has the same name as one of the restored state.
-func targetBeside(claim, namesake server.RestoredClaim) string {
-	lacksData := namesake.Outcome == server.ClaimLost || namesake.Outcome == server.ClaimUnprovisioned
+func targetBeside(claim, namesake recovery.RestoredClaim) string {
+	lacksData := namesake.Outcome == totalloss.Lost || namesake.Outcome == totalloss.Unprovisioned
 	if lacksData && !claim.OtherNamespace {
 		return " --in-place"
 	}
 	return " --to NEW-PVC"
 }
 
-func describeClaimBackup(claim server.RestoredClaim) string {
+func describeClaimBackup(claim recovery.RestoredClaim) string {
 	switch claim.Outcome {
-	case server.ClaimLost:
+	case totalloss.Lost:
 		return "none, so its data is lost"
-	case server.ClaimUnprovisioned:
+	case totalloss.Unprovisioned:
 		return "none, and it had no volume yet"
-	case server.ClaimExternal:
+	case totalloss.External:
 		return "none, because Holt does not back up this kind of volume"
 	}
 	text := claim.Taken.Local().Format(time.RFC3339)
@@ -176,26 +179,26 @@ func describeClaimBackup(claim server.RestoredClaim) string {
 }
 
 // stepsAfterRestore returns lines of advice, given the outcomes that any claim has.
-func stepsAfterRestore(outcomes map[server.ClaimOutcome]bool, oldNodes int) []string {
+func stepsAfterRestore(outcomes map[totalloss.Outcome]bool, oldNodes int) []string {
 	steps := []string{"Join the other machines, under any names. To get a token, run holt token create --role server, or --role agent."}
-	if outcomes[server.ClaimRestored] && oldNodes > 1 {
+	if outcomes[totalloss.Restore] && oldNodes > 1 {
 		steps = append(steps, fmt.Sprintf("The volumes are restored once %d nodes are Ready, or once nodes have stopped joining. To begin at once, run:", oldNodes),
 			"  kubectl annotate pvc --all -A "+volumebackup.WaitForNodesAnnotation+"-")
 	}
-	if outcomes[server.ClaimRestored] {
+	if outcomes[totalloss.Restore] {
 		steps = append(steps, "Each pod starts when its volumes are restored. To follow the progress, run: holt volume backups -A")
 	}
-	if outcomes[server.ClaimLost] {
+	if outcomes[totalloss.Lost] {
 		steps = append(steps, "The pods of a PVC whose data is lost do not start. Stop them, and then either fill the PVC from an archive,",
 			"or delete the PVC and create it again for an empty volume:",
 			"  holt volume import PVC FILE -n NAMESPACE --node NODE",
 			"  kubectl delete pvc PVC -n NAMESPACE")
 	}
-	if outcomes[server.ClaimUnprovisioned] {
+	if outcomes[totalloss.Unprovisioned] {
 		steps = append(steps, "A PVC that had no volume yet may have got data since, so its pods do not start. To use it empty, run:",
 			"  kubectl annotate pvc PVC -n NAMESPACE "+transfer.IncompleteAnnotation+"-")
 	}
-	if outcomes[server.ClaimExternal] {
+	if outcomes[totalloss.External] {
 		steps = append(steps, "Check the volumes that Holt does not back up. Their PVCs are unchanged, but data on the old machines is gone.")
 	}
 	return steps

@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/backup/amend/totalloss"
+	"github.com/holt-project/holt/server/backup/recovery"
 )
 
 func TestInstallDoesNotSaveTheFlagsOfARestore(t *testing.T) {
@@ -35,15 +36,15 @@ func TestInstallDoesNotSaveTheFlagsOfARestore(t *testing.T) {
 func TestTheSummaryOfARestoreHasAStepForEachKindOfClaim(t *testing.T) {
 	taken := time.Date(2026, 3, 1, 15, 4, 5, 0, time.Local)
 	var out strings.Builder
-	testkit.Must(t, printRestoredLocation(&out, server.RestoredLocation{
+	testkit.Must(t, printRestoredLocation(&out, recovery.RestoredLocation{
 		Nodes:    3,
 		Warnings: []string{"skipped a newer backup"},
-		Claims: []server.RestoredClaim{
-			{Namespace: "shop", Name: "db", Outcome: server.ClaimRestored, Taken: taken},
-			{Namespace: "shop", Name: "cache", Outcome: server.ClaimLost},
-			{Namespace: "shop", Name: "new", Outcome: server.ClaimUnprovisioned},
+		Claims: []recovery.RestoredClaim{
+			{Namespace: "shop", Name: "db", Outcome: totalloss.Restore, Taken: taken},
+			{Namespace: "shop", Name: "cache", Outcome: totalloss.Lost},
+			{Namespace: "shop", Name: "new", Outcome: totalloss.Unprovisioned},
 		},
-		Others: []server.RestoredClaim{{Namespace: "blog", Name: "uploads", Taken: taken}, {Namespace: "shop", Name: "db", Backup: "12ab"},
+		Others: []recovery.RestoredClaim{{Namespace: "blog", Name: "uploads", Taken: taken}, {Namespace: "shop", Name: "db", Backup: "12ab"},
 			{Namespace: "shop", Name: "cache", Backup: "34cd", Taken: taken, OtherNamespace: true}},
 	}))
 	text := strings.Join(strings.Fields(out.String()), " ")

@@ -8,17 +8,17 @@ import (
 	"io"
 	"strings"
 
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/terminal"
 )
 
-// logPrinter prints a stream of logsapi.Batch. Errors from writing to out are reported when it is flushed.
+// logPrinter prints a stream of holtapi.LogBatch. Errors from writing to out are reported when it is flushed.
 type logPrinter struct {
 	out        *bufio.Writer
 	notes      io.Writer
 	timestamps bool
-	asJSON     bool // one logsapi.Line on each line
-	previous   logsapi.Line
+	asJSON     bool // one holtapi.LogLine on each line
+	previous   holtapi.LogLine
 }
 
 // copy prints the batches in body until the last one. A stream that stops before that, or that is marked as incomplete, is an
@@ -26,7 +26,7 @@ type logPrinter struct {
 func (p *logPrinter) copy(body io.Reader) error {
 	decoder := json.NewDecoder(body)
 	for {
-		var batch logsapi.Batch
+		var batch holtapi.LogBatch
 		if err := decoder.Decode(&batch); err != nil {
 			return fmt.Errorf("the log stream was interrupted: %w; run the command again", err)
 		}
@@ -56,7 +56,7 @@ func (p *logPrinter) copy(body io.Reader) error {
 }
 
 // print prints one line. It joins the pieces of a long line, unless another container's line comes between them.
-func (p *logPrinter) print(line logsapi.Line, showSource bool) {
+func (p *logPrinter) print(line holtapi.LogLine, showSource bool) {
 	continues := p.previous.Partial && p.previous.Pod == line.Pod && p.previous.Container == line.Container
 	if p.previous.Partial && !continues {
 		fmt.Fprintln(p.out)

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/memberapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 )
 
@@ -50,7 +50,7 @@ Any server can answer, even when there is no leader. In that case, the list show
 				return err
 			}
 			defer c.Close()
-			var list memberapi.MemberList
+			var list holtapi.MemberList
 			if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: join.PathMembers}, &list); err != nil {
 				return err
 			}
@@ -68,7 +68,7 @@ Any server can answer, even when there is no leader. In that case, the list show
 	return cmd
 }
 
-func printMembers(out io.Writer, list memberapi.MemberList) error {
+func printMembers(out io.Writer, list holtapi.MemberList) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	_, _ = fmt.Fprintln(w, "NAME\tADDRESS\tROLE\tALIVE\tLAST\tLAG\tSTATE")
 	for _, m := range list.Members {
@@ -135,14 +135,14 @@ The command removes nothing if the servers that still respond would not form a m
 
 func newMemberTransfer(cluster *clusterFlags) *cobra.Command {
 	var output outputFlag
-	var req memberapi.TransferRequest
+	var req holtapi.TransferRequest
 	cmd := &cobra.Command{
 		Use:     "transfer",
 		Short:   "Transfer leadership to another server",
 		Example: "  holt member transfer --to server-2",
 		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var result memberapi.Transferred
+			var result holtapi.Transferred
 			err := cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				return c.Do(ctx, client.Request{Method: http.MethodPost, Path: join.PathMembers + "/transfer", Body: req}, &result)
 			})
@@ -167,7 +167,7 @@ func newMemberTransfer(cluster *clusterFlags) *cobra.Command {
 }
 
 func memberNames(ctx context.Context, c *client.Client, _ string) ([]string, error) {
-	var list memberapi.MemberList
+	var list holtapi.MemberList
 	if err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: join.PathMembers}, &list); err != nil {
 		return nil, err
 	}

@@ -17,10 +17,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"github.com/holt-project/holt/internal/contract/jointoken"
-	"github.com/holt-project/holt/internal/contract/usernames"
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/jointoken"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -139,9 +138,9 @@ func TestChangesAreReportedAsJSON(t *testing.T) {
 func TestJSONEscapesControlCharacters(t *testing.T) {
 	const text = controlText + "\\\x7f\u0080\u009f\u00a0é\u202e"
 	useHandler(t, func(w http.ResponseWriter, r *http.Request) {
-		var answer any = whyapi.Diagnosis{State: text}
-		if r.URL.Path == logsapi.Path {
-			answer = logsapi.Batch{Lines: []logsapi.Line{{Text: text}}, Last: true}
+		var answer any = holtapi.Diagnosis{State: text}
+		if r.URL.Path == holtapi.PathLogs {
+			answer = holtapi.LogBatch{Lines: []holtapi.LogLine{{Text: text}}, Last: true}
 		}
 		_ = json.NewEncoder(w).Encode(answer)
 	})

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/yamlfile"
 )
 
@@ -118,8 +120,9 @@ func flagText(value any) (string, error) {
 	return "", errors.New("it must be a string, a number, a boolean or a list of these")
 }
 
-// resolve returns the node's name, which defaults to the hostname, and its join token.
-func (n *nodeFlags) resolve() (name, token string, err error) {
+// resolve returns the node's name, which defaults to the hostname, and its join token. A node that has an identity in
+// dataDir has already joined, so its token file may be gone.
+func (n *nodeFlags) resolve(dataDir string) (name, token string, err error) {
 	name = n.name
 	if name == "" {
 		if name, err = os.Hostname(); err != nil {
@@ -128,7 +131,16 @@ func (n *nodeFlags) resolve() (name, token string, err error) {
 		name = strings.ToLower(name)
 	}
 	token, err = n.readToken()
+	if errors.Is(err, fs.ErrNotExist) && hasIdentity(dataDir) {
+		return name, "", nil
+	}
 	return name, token, err
+}
+
+// hasIdentity is also true for a damaged identity, which the server or the agent reports.
+func hasIdentity(dataDir string) bool {
+	_, err := pki.LoadIdentity(filepath.Join(dataDir, identityDir))
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // readToken returns the join token. It may be empty, because a node that has already joined does not need one.

@@ -3,6 +3,8 @@ package cli
 import (
 	"fmt"
 	"io"
+	"os"
+	"runtime"
 
 	"github.com/spf13/cobra"
 
@@ -27,8 +29,30 @@ func (o *outputFlag) add(cmd *cobra.Command) {
 func (o *outputFlag) isJSON() bool { return o.format == "json" }
 
 // rawOutput returns the standard output without the filter that execute installs. It is for data that another program
-// will read, such as an archive or a kubeconfig.
+// will read, such as a completion script.
 func rawOutput(cmd *cobra.Command) io.Writer { return terminal.Unfiltered(cmd.OutOrStdout()) }
+
+// protectOutput gives the standard output mode 0600 if the shell has redirected it to a file. A command that prints a key, a
+// token or a user's data calls it before it creates or prints that secret.
+func protectOutput(cmd *cobra.Command) error {
+	file, isFile := rawOutput(cmd).(*os.File)
+	if !isFile || runtime.GOOS == "windows" { // on Windows, a file inherits the permissions of its directory
+		return nil
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	isPrivate := info.Mode().Perm()&0o077 == 0
+	if !info.Mode().IsRegular() || isPrivate {
+		return nil
+	}
+	if err := file.Chmod(0o600); err != nil {
+		return fmt.Errorf("the output is secret, but other users could read the file that it is redirected to: %w; "+
+			"redirect it to a new file, or pipe it through cat if the file system has no permissions", err)
+	}
+	return nil
+}
 
 // printJSON prints the value as indented JSON.
 func printJSON(cmd *cobra.Command, value any) error {

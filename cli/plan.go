@@ -8,12 +8,11 @@ import (
 	"net/http"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/cli/manifests"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 func newPlan() *cobra.Command {
@@ -21,7 +20,7 @@ func newPlan() *cobra.Command {
 	var output outputFlag
 	var files []string
 	var recursive bool
-	var req planapi.Request
+	var req holtapi.PlanRequest
 	cmd := &cobra.Command{
 		Use:   "plan -f FILE",
 		Short: "Preview an apply: changed fields, where pods would run, and what would be rejected",
@@ -39,7 +38,7 @@ The command fails if an object would be rejected, or if no node could run a new 
 			if req.ForceConflicts && !req.ServerSide {
 				return errors.New("--force-conflicts needs --server-side")
 			}
-			if req.Objects, err = manifests.Read(files, recursive, cmd.InOrStdin(), planapi.MaxRequest); err != nil {
+			if req.Objects, err = manifests.Read(files, recursive, cmd.InOrStdin(), holtapi.MaxPlanRequest); err != nil {
 				return err
 			}
 			c, contextNamespace, err := cluster.connectAll(cmd.Context())
@@ -50,12 +49,10 @@ The command fails if an object would be rejected, or if no node could run a new 
 
 			req.EnforceNamespace = req.Namespace != "" // only a namespace from -n is enforced
 			req.Namespace = cmp.Or(req.Namespace, contextNamespace)
-			var report planapi.Report
-			request := client.Request{Method: http.MethodPost, Path: planapi.Path, Body: req, Idempotent: true}
+			var report holtapi.PlanReport
+			request := client.Request{Method: http.MethodPost, Path: holtapi.PathPlan, Body: req, Idempotent: true}
 			err = c.Do(cmd.Context(), request, &report)
 			switch {
-			case apierrors.IsNotFound(err):
-				return errors.New("the server is too old for holt plan; upgrade it, or use kubectl diff")
 			case err != nil:
 				return err
 			case output.isJSON():
@@ -80,7 +77,7 @@ The command fails if an object would be rejected, or if no node could run a new 
 	return cmd
 }
 
-func printPlan(out io.Writer, report *planapi.Report) error {
+func printPlan(out io.Writer, report *holtapi.PlanReport) error {
 	if err := display.Plan(out, report); err != nil {
 		return err
 	}

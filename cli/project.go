@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/cli/deploy"
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/terminal"
 )
 
@@ -111,7 +111,7 @@ If you name a single service, the output includes its deleted pods. See holt tai
 	f := cmd.Flags()
 	f.BoolVarP(&logs.follow, "follow", "f", false, "keep printing new lines, including those of new pods")
 	durationFlag(f, &logs.since, "since", 0, "only show lines newer than this, such as 10m or 1d")
-	f.IntVar(&logs.tail, "tail", logsapi.DefaultTail, "number of recent lines to start with")
+	f.IntVar(&logs.tail, "tail", holtapi.DefaultTail, "number of recent lines to start with")
 	f.BoolVar(&logs.timestamps, "timestamps", false, "print the time of each line")
 	logs.output.add(cmd)
 	return o.onProject(cmd, func(project deploy.Deployed, services []string) error {

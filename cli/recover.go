@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/internal/shellword"
 	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/backup/recovery"
 )
 
 func newServerRecover() *cobra.Command {
@@ -41,10 +42,10 @@ addresses.`,
   sudo holt server recover`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c := server.Config{DataDir: dataDir, Keyring: keyring, Log: warningLogger(cmd)}
-			confirm := func(s server.Survivor) error { return confirmRecovery(cmd, s, yes) }
-			report := func(s server.Survivor) error { return printRecovered(cmd.OutOrStdout(), s, dataDir) }
-			return server.Recover(cmd.Context(), c, confirm, report)
+			stopped := recovery.StoppedServer{DataDir: dataDir, Keyring: keyring, Log: warningLogger(cmd)}
+			confirm := func(s recovery.Survivor) error { return confirmRecovery(cmd, s, yes) }
+			report := func(s recovery.Survivor) error { return printRecovered(cmd.OutOrStdout(), s, dataDir) }
+			return recovery.Recover(cmd.Context(), stopped, confirm, report)
 		},
 	}
 	f := cmd.Flags()
@@ -60,7 +61,7 @@ func warningLogger(cmd *cobra.Command) *slog.Logger {
 }
 
 // confirmRecovery explains what the recovery will do and, unless yes is set, asks for confirmation.
-func confirmRecovery(cmd *cobra.Command, s server.Survivor, yes bool) error {
+func confirmRecovery(cmd *cobra.Command, s recovery.Survivor, yes bool) error {
 	out := cmd.OutOrStdout()
 	_, _ = fmt.Fprintf(out, "%s at %s has log entries up to index %d in term %d. Its cluster had these servers:\n",
 		s.Name, s.Address, s.Index, s.Term)
@@ -74,7 +75,7 @@ func confirmRecovery(cmd *cobra.Command, s server.Survivor, yes bool) error {
 	return askYes(cmd, "Type yes to recover: ")
 }
 
-func printRecovered(out io.Writer, s server.Survivor, dataDir string) error {
+func printRecovered(out io.Writer, s recovery.Survivor, dataDir string) error {
 	kubeconfig := shellword.Quote(dataDir + "/admin.kubeconfig")
 	_, err := fmt.Fprintf(out, `%[1]s is now the only server in its cluster.
 

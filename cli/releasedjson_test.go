@@ -11,26 +11,39 @@ import (
 
 	"github.com/holt-project/holt/cli/check"
 	"github.com/holt-project/holt/cli/credentials"
+	"github.com/holt-project/holt/cli/deploy"
 	"github.com/holt-project/holt/cli/drill"
 	"github.com/holt-project/holt/cli/volume"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
-	"github.com/holt-project/holt/internal/holtapi/memberapi"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/server/backup"
 )
 
 // printedAsJSON has the type that each command encodes for -o json.
 var printedAsJSON = map[string]reflect.Type{
+	"alerts add":       reflect.TypeFor[holtapi.AlertReceiver](),
+	"alerts list":      reflect.TypeFor[holtapi.AlertSettings](),
+	"alerts test":      reflect.TypeFor[[]holtapi.ReceiverTestResult](),
+	"image list":       reflect.TypeFor[[]listedImage](),
+	"keys list":        reflect.TypeFor[holtapi.KeyReport](),
+	"keys rotate":      reflect.TypeFor[holtapi.KeyRotation](),
+	"project status":   reflect.TypeFor[deploy.Status](),
+	"push":             reflect.TypeFor[pushedImage](),
+	"snapshot list":    reflect.TypeFor[[]backup.Entry](),
+	"snapshot restore": reflect.TypeFor[holtapi.RestoreAnswer](),
+	"token create":     reflect.TypeFor[createdToken](),
+	"version":          reflect.TypeFor[versionInfo](),
+	"volume backups":   reflect.TypeFor[[]holtapi.BackedUpClaim](),
+	"volume trash":     reflect.TypeFor[volume.Trash](),
+	"why":              reflect.TypeFor[holtapi.Diagnosis](),
 	"check":            reflect.TypeFor[check.Report](),
-	"history":          reflect.TypeFor[historyapi.Page](),
+	"history":          reflect.TypeFor[holtapi.HistoryPage](),
 	"hosts":            reflect.TypeFor[[]localcluster.Host](),
-	"member list":      reflect.TypeFor[memberapi.MemberList](),
-	"plan":             reflect.TypeFor[planapi.Report](),
+	"member list":      reflect.TypeFor[holtapi.MemberList](),
+	"plan":             reflect.TypeFor[holtapi.PlanReport](),
 	"snapshot drill":   reflect.TypeFor[drill.Report](),
 	"snapshot inspect": reflect.TypeFor[backup.Report](),
-	"status":           reflect.TypeFor[statusapi.Report](),
+	"status":           reflect.TypeFor[holtapi.Overview](),
 	"token list":       reflect.TypeFor[[]credentials.TokenInfo](),
 	"volume list":      reflect.TypeFor[[]volume.Row](),
 }

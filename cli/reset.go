@@ -21,8 +21,8 @@ func newReset() *cobra.Command {
 		Long: `Uninstall Holt from this machine, including its pods and their volumes.
 
 The command lists what it will remove and asks for confirmation. It then drains the node and leaves the
-cluster. It stops with an error if the cluster would lose its majority or the last copy of its state. If a
-reset is interrupted, you can run it again.
+cluster. It stops with an error if the cluster would lose its majority, or the last copy of its state or
+of a volume. If a reset is interrupted, you can run it again.
 
 Files that Holt did not create are kept. So is a copy of the keys for your backups, unless other servers still
 have them.`,
@@ -46,7 +46,7 @@ have them.`,
 	f := cmd.Flags()
 	yesFlag(cmd, &o.Yes, "reset without asking for confirmation")
 	f.BoolVar(&o.Force, "force", false,
-		"continue even if the drain fails, or if the cluster would lose its quorum or the last copy of its state")
+		"continue even if the drain fails, or if the cluster would lose its quorum, or the last copy of its state or of a volume")
 	f.BoolVar(&o.DryRun, "dry-run", false, "list what would be removed, without changing anything")
 	durationFlag(f, &o.DrainTimeout, "drain-timeout", 5*time.Minute, "how long the drain waits for pods and their disruption budgets")
 	f.StringVar(&o.Kubeconfig, "kubeconfig", "",

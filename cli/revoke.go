@@ -16,7 +16,7 @@ import (
 
 	"github.com/holt-project/holt/cli/credentials"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
 )
 
 // revocation is the JSON of holt revoke.
@@ -36,8 +36,7 @@ func newRevoke() *cobra.Command {
 		Long: `Revoke all certificates of a node or a user.
 
 Certificates that are issued later for the same name are rejected too, so a replacement machine or kubeconfig
-needs a different name. Open watches, streams and console sessions of that name are closed. Servers that run
-release v0.1.0 ignore revocations.
+needs a different name. Open watches, streams and console sessions of that name are closed.
 
 To revoke a join token, use holt token revoke.`,
 		Example: `  holt revoke user/ann

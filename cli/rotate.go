@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/cli/rotate"
-	"github.com/holt-project/holt/internal/holtapi/rotateapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 func newRotate() *cobra.Command {
@@ -28,7 +28,7 @@ To replace the keys that encrypt the servers' disks, use holt keys rotate.`,
 
   # Continue an interrupted rotation.
   holt rotate`,
-		ValidArgs: append([]string{"all"}, rotateapi.Keys...),
+		ValidArgs: append([]string{"all"}, holtapi.RotatableKeys...),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if err := cobra.OnlyValidArgs(cmd, args); err != nil {
 				return usageError(cmd, err.Error())
@@ -38,7 +38,7 @@ To replace the keys that encrypt the servers' disks, use holt keys rotate.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Keys = slices.Compact(slices.Sorted(slices.Values(args)))
 			if slices.Contains(args, "all") {
-				o.Keys = rotateapi.Keys
+				o.Keys = holtapi.RotatableKeys
 			}
 			if o.NewKubeconfig == "" {
 				firstFile := ""

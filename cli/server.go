@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/internal/clusterrecord"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/ports"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/ports"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/terminal"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/audit"
@@ -40,8 +40,9 @@ func newServerCommand(instead func(server.Config) error) *cobra.Command {
 		Long: `Run a server, which serves the API as a member of the cluster's Raft group.
 
 Without --join, a server with an empty data directory starts a new cluster. It writes admin.kubeconfig to that
-directory, along with server-token and agent-token, which other servers and agents use to join. A server that has
-belonged to a cluster, according to /etc/holt/server.cluster, refuses to start a new one.
+directory, along with server-token and agent-token, which other servers and agents use to join. These tokens
+expire after a day, and the server replaces them twice a day. A server that has belonged to a cluster, according
+to /etc/holt/server.cluster, refuses to start a new one.
 
 With --agent, the machine also runs pods. Three such machines make a highly available cluster.
 
@@ -68,7 +69,7 @@ server then runs as usual. The command is safe to repeat, because the flag has n
 			if err := setServerAddresses(cmd, &n, &c); err != nil {
 				return err
 			}
-			if c.Name, c.Token, err = n.resolve(); err != nil {
+			if c.Name, c.Token, err = n.resolve(c.DataDir); err != nil {
 				return err
 			}
 			c.Join = n.join

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/internal/shellword"
 	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/backup/recovery"
 	"github.com/holt-project/holt/server/backup/s3"
 )
 
@@ -22,6 +23,7 @@ func newServerRestore() *cobra.Command {
 	var n nodeFlags
 	var store s3.Config
 	var keyringFile string
+	var ignoredListeners []string
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Restore a backup into an empty data directory, after all of a cluster's servers are lost",
@@ -41,7 +43,7 @@ recover instead, because it loses less data.`,
 			if err != nil {
 				return err
 			}
-			if c.Name, _, err = n.resolve(); err != nil {
+			if c.Name, _, err = n.resolve(c.DataDir); err != nil {
 				return err
 			}
 			if c.Bind, _, err = n.addresses("--bind", c.DataDir, netip.Addr{}); err != nil {
@@ -49,9 +51,11 @@ recover instead, because it loses less data.`,
 			}
 			c.ClusterRecord = clusterRecordPath("", c.DataDir)
 			c.Log = warningLogger(cmd)
-			var restored server.Restored
+			target := c.RestoreTarget()
+			target.IgnoredListeners = ignoredListeners
+			var restored recovery.Restored
 			err = readBackup(cmd, store, args[0], "restoring", func(file io.Reader) (err error) {
-				restored, err = server.Restore(cmd.Context(), c, file, keys)
+				restored, err = recovery.Restore(cmd.Context(), target, file, keys)
 				return err
 			})
 			if err != nil {
@@ -69,13 +73,13 @@ recover instead, because it loses less data.`,
 	f.StringVar(&n.address, "bind", "",
 		"address at which clients and other nodes reach the server (default: the address of the default route)")
 	f.Uint16Var(&c.Port, "port", server.DefaultPort, "port for the API and for traffic between servers")
-	f.StringSliceVar(&c.IgnoredListeners, "ignore-listener", nil,
+	f.StringSliceVar(&ignoredListeners, "ignore-listener", nil,
 		"`IP:PORT` of an old server at which a program that is not one of the cluster's servers is listening")
 	s3Flags(cmd, &store)
 	return cmd
 }
 
-func printRestored(out io.Writer, c server.Config, restored server.Restored) error {
+func printRestored(out io.Writer, c server.Config, restored recovery.Restored) error {
 	start := fmt.Sprintf("holt server --name %s --bind %s --port %d --data-dir %s", c.Name, c.Bind, c.Port, shellword.Quote(c.DataDir))
 	if c.Keyring != "" {
 		start += " --keyring " + shellword.Quote(c.Keyring)

@@ -21,7 +21,7 @@ import (
 	"github.com/holt-project/holt/cli/progress"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/s3"
 )
@@ -67,7 +67,7 @@ func readBackup(cmd *cobra.Command, store s3.Config, source, step string, read f
 }
 
 // explainUnreadableBackup adds the next step to an error that means that this machine lacks the backup's key, or lacks a
-// file that is named like a scheduled backup. It returns other errors unchanged.
+// file that is named like a scheduled backup.
 func explainUnreadableBackup(source string, err error) error {
 	if errors.Is(err, backup.ErrSealed) {
 		return fmt.Errorf("%w; %s", err, backup.SealedAdvice)
@@ -319,14 +319,12 @@ func (f *restoreFlags) withBackup(cmd *cobra.Command, c *client.Client, source s
 // preview prints what the restore would do. It always fails, so that no script takes it for a restore.
 func (f *restoreFlags) preview(cmd *cobra.Command, c *client.Client, source string, ring encryption.Ring) error {
 	const unconfirmed = "nothing was changed, because a restore replaces everything in the cluster; pass --yes to confirm"
-	var plan snapshotapi.Plan
+	var plan holtapi.RestorePlan
 	err := f.withBackup(cmd, c, source, func(backups *backup.Client, path string) (err error) {
 		plan, err = backups.Preview(cmd.Context(), path, ring)
 		return err
 	})
 	switch {
-	case errors.Is(err, backup.ErrNoPreview):
-		return fmt.Errorf("%s\nWarning: %w, so there is no preview. %s", unconfirmed, err, oldLeaderRisks)
 	case err != nil:
 		return err
 	case f.output.isJSON():
@@ -338,7 +336,7 @@ func (f *restoreFlags) preview(cmd *cobra.Command, c *client.Client, source stri
 }
 
 func (f *restoreFlags) restore(cmd *cobra.Command, c *client.Client, source string, ring encryption.Ring) error {
-	var answer snapshotapi.Answer
+	var answer holtapi.RestoreAnswer
 	err := f.withBackup(cmd, c, source, func(backups *backup.Client, path string) (err error) {
 		if _, err := os.Stat(path); err != nil {
 			return err
@@ -351,9 +349,6 @@ func (f *restoreFlags) restore(cmd *cobra.Command, c *client.Client, source stri
 	})
 	if err != nil {
 		return err
-	}
-	if answer.Volumes == nil {
-		fmt.Fprintln(cmd.ErrOrStderr(), oldLeaderWarning)
 	}
 	if f.output.isJSON() {
 		return printJSON(cmd, answer)

@@ -10,46 +10,39 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/shellword"
 )
 
-const (
-	// maxEffectRows limits the text output for each kind of effect, and the list of nodes.
-	maxEffectRows = 20
-
-	oldLeaderRisks = "Such a leader also saves no backup first, and does not protect volumes: pending deletions come back, and " +
-		"Retain can turn into Delete. Upgrade the servers first, or at least run: holt snapshot save FILE"
-	oldLeaderWarning = "Warning: the leader runs v0.3.0 or older, so this restore had no preview, saved no backup first, and did not " +
-		"protect volumes. Before you delete any pod, check for Terminating PVCs and for the policy Delete with: kubectl get pvc,pv -A"
-)
+// maxEffectRows limits the text output for each kind of effect, and the list of nodes.
+const maxEffectRows = 20
 
 // effectTexts has the heading and the next step for each kind of effect.
-var effectTexts = map[snapshotapi.Kind]struct{ heading, next string }{
-	snapshotapi.Deleted: {"Deleted, because they are ephemeral volumes that the backup was deleting",
+var effectTexts = map[holtapi.EffectKind]struct{ heading, next string }{
+	holtapi.EffectDeleted: {"Deleted, because they are ephemeral volumes that the backup was deleting",
 		"Their data does not go to the trash."},
-	snapshotapi.Orphaned: {"Orphaned, because the backup has no PVC for them",
+	holtapi.EffectOrphaned: {"Orphaned, because the backup has no PVC for them",
 		"Their data stays. To use a built-in volume, create its namespace if necessary, and adopt it. For any other, create its PersistentVolume again."},
-	snapshotapi.Misplaced: {"Misplaced, because they have moved since the backup",
+	holtapi.EffectMisplaced: {"Misplaced, because they have moved since the backup",
 		"Their data stays. Their pods cannot start until you point each volume to it."},
-	snapshotapi.WithoutData: {"Back without their data",
+	holtapi.EffectWithoutData: {"Back without their data",
 		"After the restore, check holt volume list, because a node may not have reported the data yet.\n" +
 			"If the data is really gone, fill each PVC from an archive, or delete it."},
-	snapshotapi.Unverified: {"Back, but no node can confirm that their data exists",
+	holtapi.EffectUnverified: {"Back, but no node can confirm that their data exists",
 		"Check a built-in volume with holt volume list once its node is Ready, and any other in its storage system."},
-	snapshotapi.Reassigned: {"Given back to the PVC that they have in the backup",
+	holtapi.EffectReassigned: {"Given back to the PVC that they have in the backup",
 		"That PVC's pods can read everything that was written since."},
-	snapshotapi.FromTrash: {"Back from the trash",
+	holtapi.EffectFromTrash: {"Back from the trash",
 		"They have the data from the time of their deletion."},
-	snapshotapi.LeftOut: {"Left out, because the backup was about to erase them",
+	holtapi.EffectLeftOut: {"Left out, because the backup was about to erase them",
 		"Any data that remains shows up in holt volume list."},
-	snapshotapi.DeletionCanceled: {"Pending deletions that are canceled",
+	holtapi.EffectDeletionCanceled: {"Pending deletions that are canceled",
 		"If you still want them deleted, delete them again."},
-	snapshotapi.Retained: {"Restored with the policy Retain instead of Delete",
+	holtapi.EffectRetained: {"Restored with the policy Retain instead of Delete",
 		"Their data outlives a deletion, until you change the policy again with kubectl edit."},
 }
 
-func printPreview(cmd *cobra.Command, plan snapshotapi.Plan) error {
+func printPreview(cmd *cobra.Command, plan holtapi.RestorePlan) error {
 	summary := "The restore would affect these volumes. Run the commands below only after the restore."
 	if len(plan.Effects) == 0 {
 		summary = "The restore would not orphan, misplace or delete any volume."
@@ -58,7 +51,7 @@ func printPreview(cmd *cobra.Command, plan snapshotapi.Plan) error {
 	return err
 }
 
-func printRestoreAnswer(cmd *cobra.Command, answer snapshotapi.Answer) error {
+func printRestoreAnswer(cmd *cobra.Command, answer holtapi.RestoreAnswer) error {
 	text := fmt.Sprintf("restored %d objects from revision %d and kept %d; the cluster's revision moved from %d to %d\n",
 		answer.Objects, answer.Snapshot, answer.Kept, answer.Before, answer.After)
 	if answer.Volumes != nil {
@@ -83,10 +76,10 @@ func explicitClusterFlags(cmd *cobra.Command) (text string) {
 }
 
 // formatPlan returns one paragraph for each kind of effect, each after an empty line. It appends flags to each command.
-func formatPlan(plan snapshotapi.Plan, flags string) string {
+func formatPlan(plan holtapi.RestorePlan, flags string) string {
 	var text strings.Builder
-	for _, kind := range snapshotapi.Kinds {
-		effects := slices.DeleteFunc(slices.Clone(plan.Effects), func(e snapshotapi.Effect) bool { return e.Kind != kind })
+	for _, kind := range holtapi.EffectKinds {
+		effects := slices.DeleteFunc(slices.Clone(plan.Effects), func(e holtapi.RestoreEffect) bool { return e.Kind != kind })
 		formatEffects(&text, kind, effects, len(effects)+plan.Omitted[kind], flags)
 	}
 	if hasRivalVolumes(plan.Effects) {
@@ -101,11 +94,11 @@ func formatPlan(plan snapshotapi.Plan, flags string) string {
 		names += ", and others"
 	}
 	fmt.Fprintf(&text, "\nSome volumes may be missing here, because these nodes cannot report what is on their disks: %s\n", names)
-	text.WriteString("Such a node is down, has a disk problem, or runs v0.3.0 or older. See holt status.\n")
+	text.WriteString("Such a node is down, or has a disk problem. See holt status.\n")
 	return text.String()
 }
 
-func formatEffects(text *strings.Builder, kind snapshotapi.Kind, effects []snapshotapi.Effect, total int, flags string) {
+func formatEffects(text *strings.Builder, kind holtapi.EffectKind, effects []holtapi.RestoreEffect, total int, flags string) {
 	if total == 0 {
 		return
 	}
@@ -135,8 +128,8 @@ func formatEffects(text *strings.Builder, kind snapshotapi.Kind, effects []snaps
 }
 
 // nextSteps returns the advice for some effects of one kind. Only for WithoutData does it depend on the effects.
-func nextSteps(kind snapshotapi.Kind, effects []snapshotapi.Effect) (steps []string) {
-	if kind != snapshotapi.WithoutData || len(effects) == 0 {
+func nextSteps(kind holtapi.EffectKind, effects []holtapi.RestoreEffect) (steps []string) {
+	if kind != holtapi.EffectWithoutData || len(effects) == 0 {
 		return []string{effectTexts[kind].next}
 	}
 	for _, e := range effects {
@@ -155,10 +148,10 @@ func nextSteps(kind snapshotapi.Kind, effects []snapshotapi.Effect) (steps []str
 }
 
 // hasRivalVolumes reports whether the commands of the effects attach different volumes to one PVC.
-func hasRivalVolumes(effects []snapshotapi.Effect) bool {
+func hasRivalVolumes(effects []holtapi.RestoreEffect) bool {
 	volumeOf := map[string]string{}
 	for _, e := range effects {
-		isAdoptable := e.Kind == snapshotapi.Orphaned || e.Kind == snapshotapi.Misplaced
+		isAdoptable := e.Kind == holtapi.EffectOrphaned || e.Kind == holtapi.EffectMisplaced
 		if !isAdoptable || e.Claim == "" {
 			continue
 		}

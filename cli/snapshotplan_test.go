@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup"
 )
@@ -32,16 +32,12 @@ func useRestoreServer(t *testing.T, answers map[string]any) *[]string {
 	var restores []string
 	useHandler(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
-		if r.URL.Path == snapshotapi.PathRestore {
+		if r.URL.Path == holtapi.PathSnapshotRestore {
 			restores = append(restores, r.URL.RawQuery)
 		}
 		if answer, ok := answers[r.URL.Path]; ok {
 			_ = json.NewEncoder(w).Encode(answer)
 		} else {
-			if r.Method != http.MethodGet { // this is how v0.3.0 answers on a route that it does not have
-				http.Error(w, "only GET is possible here", http.StatusMethodNotAllowed)
-				return
-			}
 			http.NotFound(w, r)
 		}
 	})
@@ -65,14 +61,14 @@ func checkRestoreOutput(t *testing.T, line string, succeeds bool, wants ...strin
 
 func TestARestoreShowsItsEffects(t *testing.T) {
 	const adopt = "holt volume adopt pvc-1 db -n shop --node a"
-	plan := snapshotapi.Plan{UnreportedNodes: []string{"b"}, Omitted: map[snapshotapi.Kind]int{snapshotapi.Retained: 5}}
-	plan.Effects = []snapshotapi.Effect{
-		{Kind: snapshotapi.Orphaned, Namespace: "shop", Claim: "db", Volume: "pvc-1", Class: "local", Nodes: []string{"a"}, Command: adopt}}
+	plan := holtapi.RestorePlan{UnreportedNodes: []string{"b"}, Omitted: map[holtapi.EffectKind]int{holtapi.EffectRetained: 5}}
+	plan.Effects = []holtapi.RestoreEffect{
+		{Kind: holtapi.EffectOrphaned, Namespace: "shop", Claim: "db", Volume: "pvc-1", Class: "local", Nodes: []string{"a"}, Command: adopt}}
 	for range maxEffectRows + 1 {
-		plan.Effects = append(plan.Effects, snapshotapi.Effect{Kind: snapshotapi.Retained})
+		plan.Effects = append(plan.Effects, holtapi.RestoreEffect{Kind: holtapi.EffectRetained})
 	}
-	answer := snapshotapi.Answer{Volumes: &plan, Backup: &snapshotapi.StoredFile{Server: "s1", Name: "before", Path: "/backups/before"}}
-	restores := useRestoreServer(t, map[string]any{snapshotapi.PathPreview: plan, snapshotapi.PathRestore: answer})
+	answer := holtapi.RestoreAnswer{Volumes: &plan, Backup: &holtapi.StoredSnapshot{Server: "s1", Name: "before", Path: "/backups/before"}}
+	restores := useRestoreServer(t, map[string]any{holtapi.PathSnapshotPreview: plan, holtapi.PathSnapshotRestore: answer})
 
 	checkRestoreOutput(t, "state.holt", false, "shop db pvc-1 local a", adopt, "and 6 more", "on their disks: b", "pass --yes")
 	checkRestoreOutput(t, "state.holt --context one", false, adopt+" --context one")
@@ -92,15 +88,8 @@ func TestARestoreShowsItsEffects(t *testing.T) {
 	}
 }
 
-func TestARestoreWarnsAboutAnOldLeader(t *testing.T) {
-	useRestoreServer(t, map[string]any{snapshotapi.PathRestore: snapshotapi.Answer{Objects: 3}})
-	checkRestoreOutput(t, "state.holt", false, "no preview", "pass --yes")
-	checkRestoreOutput(t, "state.holt --yes", true, "restored 3 objects", "saved no backup", "did not protect volumes")
-	checkRestoreOutput(t, "before --from-server s1 --yes", false, "copy the file from the server's disk")
-}
-
 func TestEveryKindOfEffectIsExplained(t *testing.T) {
-	for _, kind := range snapshotapi.Kinds {
+	for _, kind := range holtapi.EffectKinds {
 		if effectTexts[kind].heading == "" || effectTexts[kind].next == "" {
 			t.Errorf("%s has no text", kind)
 		}
@@ -108,12 +97,12 @@ func TestEveryKindOfEffectIsExplained(t *testing.T) {
 }
 
 func TestOnlyAPVCWithoutOtherDataIsFilledFromAnArchive(t *testing.T) {
-	for want, effect := range map[string]snapshotapi.Effect{
+	for want, effect := range map[string]holtapi.RestoreEffect{
 		"check holt volume list":    {Claim: "db", Command: "holt volume import db FILE -n shop"},
 		"adopt that volume":         {Claim: "db", Command: "holt volume adopt v db -n shop --node a --replace"},
 		"Delete its VolumeSnapshot": {Volume: "snapshot-daily"},
 	} {
-		steps := nextSteps(snapshotapi.WithoutData, []snapshotapi.Effect{effect, effect})
+		steps := nextSteps(holtapi.EffectWithoutData, []holtapi.RestoreEffect{effect, effect})
 		if len(steps) != 1 || !strings.Contains(steps[0], want) {
 			t.Errorf("got %q, want %q", steps, want)
 		}
@@ -121,11 +110,11 @@ func TestOnlyAPVCWithoutOtherDataIsFilledFromAnArchive(t *testing.T) {
 }
 
 func TestOnlyOneVolumeOfAClaimIsToBeAdopted(t *testing.T) {
-	first := snapshotapi.Effect{Kind: snapshotapi.Orphaned, Namespace: "shop", Claim: "db", Volume: "first"}
-	for _, kind := range []snapshotapi.Kind{snapshotapi.Orphaned, snapshotapi.Misplaced} {
+	first := holtapi.RestoreEffect{Kind: holtapi.EffectOrphaned, Namespace: "shop", Claim: "db", Volume: "first"}
+	for _, kind := range []holtapi.EffectKind{holtapi.EffectOrphaned, holtapi.EffectMisplaced} {
 		for namespace, want := range map[string]bool{"shop": true, "web": false} {
-			second := snapshotapi.Effect{Kind: kind, Namespace: namespace, Claim: "db", Volume: "second"}
-			text := formatPlan(snapshotapi.Plan{Effects: []snapshotapi.Effect{first, second}}, "")
+			second := holtapi.RestoreEffect{Kind: kind, Namespace: namespace, Claim: "db", Volume: "second"}
+			text := formatPlan(holtapi.RestorePlan{Effects: []holtapi.RestoreEffect{first, second}}, "")
 			if strings.Contains(text, "adopt only one") != want {
 				t.Errorf("with a second volume in %s:\n%s", namespace, text)
 			}

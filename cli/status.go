@@ -9,7 +9,7 @@ import (
 
 	"github.com/holt-project/holt/cli/clusterstatus"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/terminal"
 )
 
@@ -51,13 +51,13 @@ The whole cluster needs the cluster-admin role. For a single namespace, the view
 				return err
 			}
 			defer c.Close()
-			var last *statusapi.Report
-			err = display.Run(cmd.Context(), func(ctx context.Context) (*statusapi.Report, error) {
+			var last *holtapi.Overview
+			err = display.Run(cmd.Context(), func(ctx context.Context) (*holtapi.Overview, error) {
 				var err error
 				last, err = fetchStatus(ctx, c, namespace, display.All || display.JSON)
 				return last, err
 			})
-			if err == nil && exitCode && slices.ContainsFunc(last.Problems, statusapi.Problem.NeedsAttention) {
+			if err == nil && exitCode && slices.ContainsFunc(last.Problems, holtapi.Problem.NeedsAttention) {
 				return errProblems
 			}
 			return err
@@ -72,7 +72,7 @@ The whole cluster needs the cluster-admin role. For a single namespace, the view
 	return cmd
 }
 
-func fetchStatus(ctx context.Context, c *client.Client, namespace string, allLogs bool) (r *statusapi.Report, err error) {
+func fetchStatus(ctx context.Context, c *client.Client, namespace string, allLogs bool) (r *holtapi.Overview, err error) {
 	if namespace == "" {
 		r, err = clusterstatus.Fetch(ctx, c)
 	} else {

@@ -12,14 +12,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/podlogs"
-	"github.com/holt-project/holt/internal/holtapi/appid"
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 type tailOptions struct {
@@ -70,7 +67,7 @@ To print the complete, unmodified output of one existing container, use holt log
 	f.StringVarP(&o.selector, "selector", "l", "", "show the existing pods with these labels, such as app=web, instead of a workload")
 	f.StringVar(&o.search, "search", "", "only show lines that contain this text, ignoring case")
 	f.BoolVar(&o.all, "all", false, "print all lines that the nodes still have")
-	f.IntVar(&o.tail, "tail", logsapi.DefaultTail,
+	f.IntVar(&o.tail, "tail", holtapi.DefaultTail,
 		fmt.Sprintf("number of recent lines to start with, at most %d", podlogs.MaxLines))
 	f.BoolVar(&o.timestamps, "timestamps", false, "print the time of each line")
 	completeFlag(cmd, "node", nodeNames)
@@ -83,9 +80,9 @@ func completeApp(cmd *cobra.Command, args []string, typed string) ([]string, cob
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	var kinds []whyapi.Kind
-	for _, appKind := range appid.Kinds {
-		if kind, ok := whyapi.KindNamed(appKind.Name); ok {
+	var kinds []holtapi.DiagnosedKind
+	for _, appKind := range holtapi.AppKinds {
+		if kind, ok := holtapi.DiagnosedKindNamed(appKind.Name); ok {
 			kinds = append(kinds, kind)
 		}
 	}
@@ -126,7 +123,7 @@ func (o *tailOptions) checkFlags(hasTail bool) error {
 }
 
 func (o *tailOptions) run(cmd *cobra.Command, args []string) error {
-	var app appid.ID
+	var app holtapi.AppID
 	if o.selector == "" {
 		var ok bool
 		app, ok = parseApp(args[0])
@@ -150,13 +147,7 @@ func (o *tailOptions) run(cmd *cobra.Command, args []string) error {
 		query.Set("namespace", app.Namespace)
 		query.Set("selector", o.selector)
 	}
-	body, err := c.Stream(cmd.Context(), client.Request{Method: http.MethodGet, Path: logsapi.Path, Query: query.Encode()})
-	if lacksLogsPath(err) {
-		return fmt.Errorf("the server is too old for holt tail; run holt upgrade --to FILE, or use holt logs: %w", err)
-	}
-	if apierrors.IsBadRequest(err) && (o.all || o.search != "" || o.selector != "") {
-		return fmt.Errorf("%w\nServers of v0.3.0 do not support --all, --search or --selector; to upgrade, run holt upgrade --to FILE", err)
-	}
+	body, err := c.Stream(cmd.Context(), client.Request{Method: http.MethodGet, Path: holtapi.PathLogs, Query: query.Encode()})
 	if err != nil {
 		return err
 	}
@@ -175,7 +166,7 @@ func (o *tailOptions) run(cmd *cobra.Command, args []string) error {
 }
 
 // query checks the flags, and returns the request's parameters except those that select the pods. It omits --tail unless the
-// user set it, so that the server adds a note when the default cuts off older lines. Older servers ignore empty parameters.
+// user set it, so that the server adds a note when the default cuts off older lines.
 func (o *tailOptions) query(hasTail bool, now time.Time) (url.Values, error) {
 	if err := o.checkFlags(hasTail); err != nil {
 		return nil, err
@@ -208,23 +199,12 @@ func (o *tailOptions) query(hasTail bool, now time.Time) (url.Values, error) {
 }
 
 // parseApp parses POD or KIND/NAME. The result's namespace is a placeholder.
-func parseApp(arg string) (appid.ID, bool) {
+func parseApp(arg string) (holtapi.AppID, bool) {
 	kindWord, name, hasKind := strings.Cut(arg, "/")
 	if !hasKind {
 		kindWord = "pod"
 		name = arg
 	}
-	kind, _ := whyapi.KindNamed(kindWord) // appid.Parse rejects the empty name of an unknown kind
-	return appid.Parse("default/" + kind.Name + "/" + name)
-}
-
-// lacksLogsPath reports whether err comes from an older server, which rejects the path itself.
-func lacksLogsPath(err error) bool {
-	switch {
-	case apierrors.IsNotFound(err):
-		return !strings.Contains(err.Error(), logsapi.TextNamespace)
-	case apierrors.IsForbidden(err):
-		return strings.Contains(err.Error(), logsapi.Path)
-	}
-	return false
+	kind, _ := holtapi.DiagnosedKindNamed(kindWord) // holtapi.ParseAppID rejects the empty name of an unknown kind
+	return holtapi.ParseAppID("default/" + kind.Name + "/" + name)
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/holt-project/holt/cli/credentials"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/jointoken"
+	"github.com/holt-project/holt/internal/contract/cluster/jointoken"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 )
@@ -60,6 +60,9 @@ Machines can join with the token, in the role that --role sets, until it expires
 			if ttl < 0 {
 				return fmt.Errorf("invalid --ttl %s: it must not be negative; use 0 for a token that never expires", ttl)
 			}
+			if err := protectOutput(cmd); err != nil {
+				return err
+			}
 			return cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				token, err := createToken(ctx, c, role, ttl)
 				if err != nil {
@@ -82,8 +85,7 @@ Machines can join with the token, in the role that --role sets, until it expires
 	return cmd
 }
 
-// createToken creates a join token and stores it as a Secret. With a ttl of 0, the token never expires. After an error, the
-// returned token must not be used.
+// createToken creates a join token and stores it as a Secret. With a ttl of 0, the token never expires.
 func createToken(ctx context.Context, c *client.Client, role string, ttl time.Duration) (pki.Token, error) {
 	authority, err := c.Fetch(ctx, join.PathCA)
 	if err != nil {
@@ -152,6 +154,9 @@ func newTokenRevoke() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "revoke ID|TOKEN",
 		Short: "Revoke a join token; machines that already joined with it are not affected",
+		Long: `Revoke a join token; machines that already joined with it are not affected.
+
+If the token is in a server's file server-token or agent-token, that server writes a new one to the file.`,
 		Example: `  # Use an ID that holt token list shows.
   holt token revoke a1b2c3d4`,
 		Args: func(cmd *cobra.Command, args []string) error {

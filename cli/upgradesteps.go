@@ -32,6 +32,9 @@ func addUpgradeSteps(cmd *cobra.Command) {
 }
 
 func describeBinary(cmd *cobra.Command, args []string) error {
+	if err := upgrade.CheckPredecessor(cmd.Context()); err != nil {
+		return err
+	}
 	node, flags, err := cmd.Root().Find(args)
 	if err != nil {
 		return err
@@ -65,6 +68,7 @@ func checkSettings(node *cobra.Command, flags []string) error {
 			return err
 		}
 	}
+	// This binary starts without the token file, but v0.4.0 would not after a rollback.
 	n := nodeFlags{tokenFile: flagValue(node, "token-file")}
 	_, err := n.readToken()
 	return err

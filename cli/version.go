@@ -7,7 +7,7 @@ import (
 )
 
 // release is the version of this source tree. Between two releases, it is the next version with the suffix -dev.
-const release = "v0.4.0-dev"
+const release = "v0.5.0-dev"
 
 // version is what the binary reports. In a checkout, the Makefile adds the commit to a name that ends with -dev.
 var version = release

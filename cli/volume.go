@@ -217,6 +217,9 @@ verifies.`,
 			export = c.ExportSnapshot
 		}
 		if args[1] == "-" {
+			if err := protectOutput(cmd); err != nil {
+				return err
+			}
 			return export(ctx, c.namespace, c.name, rawOutput(cmd))
 		}
 		err := writeNewFile(args[1], func(f *os.File) error { return export(ctx, c.namespace, c.name, f) })
@@ -255,7 +258,7 @@ from standard input. The files appear all at once, after the archive has been ve
 	}
 	cmd.Flags().StringVar(&o.Node, "node", "", "node on which to create the volume if the claim is Pending, or its files are gone")
 	completeFlag(cmd, "node", nodeNames)
-	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false, "replace all existing data in the volume")
+	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false, "replace all existing data in the volume; a local volume's old data goes to the trash")
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, args []string) error {
 		o.Namespace = c.namespace
 		o.Claim = c.name

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/cli/volume"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 func newVolumeBackup() *cobra.Command {
@@ -40,7 +40,7 @@ command also backs up the cluster's state and its pushed images, so that a recov
 	cmd.Flags().BoolVar(&all, "all", false, "back up all claims of the namespace")
 	cmd.Flags().BoolVarP(&allNamespaces, "all-namespaces", "A", false, "back up all claims of all namespaces")
 	volumeCommand(cmd, func(ctx context.Context, c volumeCall, _ []string) (err error) {
-		var taken []backupapi.Claim
+		var taken []holtapi.BackedUpClaim
 		switch {
 		case allNamespaces:
 			taken, err = c.BackupAll(ctx, "")
@@ -52,7 +52,7 @@ command also backs up the cluster's state and its pushed images, so that a recov
 		c.endProgress()
 		switch {
 		case output.isJSON():
-			return errors.Join(err, printJSONLine(cmd, append([]backupapi.Claim{}, taken...)))
+			return errors.Join(err, printJSONLine(cmd, append([]holtapi.BackedUpClaim{}, taken...)))
 		case len(taken) > 0:
 			return errors.Join(err, volume.PrintBackups(cmd.OutOrStdout(), taken, time.Now()))
 		case err == nil:
@@ -133,7 +133,8 @@ backup. If CLAIM has been deleted, the new claim gets its name. Pods that use th
 is complete.
 
 With --in-place, the backup replaces the data of CLAIM, which no pod may be using. The old data stays until the
-restored data has been verified, so there must be room for both.`,
+restored data has been verified, so there must be room for both. The old data of a local volume then goes to
+the trash.`,
 		Example: `  holt volume restore data -n shop --at 06:00 --to data-old
   holt volume restore data -n shop --in-place`,
 		Args: arguments("CLAIM"),
@@ -190,6 +191,9 @@ output of that command instead of the volume's files.`,
 	}
 	selectionFlags(cmd, &selection)
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, _ []string) error {
+		if err := protectOutput(cmd); err != nil {
+			return err
+		}
 		return c.Dump(ctx, c.namespace, c.name, selection, rawOutput(cmd))
 	})
 }

@@ -17,20 +17,19 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/selectednode"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/contract/volumes/selectednode"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
 // fakeLeader serves the routes of backups, and the claims of the namespace shop, to a user who may read nothing else.
 type fakeLeader struct {
 	mu     sync.Mutex
-	listed []backupapi.Claim
+	listed []holtapi.BackedUpClaim
 	// updates has the last update of each operation, by the end of its path and its claim, as in "backup data".
-	updates map[string]backupapi.Update
+	updates map[string]holtapi.BackupUpdate
 	// finish changes a new claim as the leader does by the time that the command looks at it.
 	finish func(*corev1.PersistentVolumeClaim)
 	// admit changes a new claim before the command sees it. It may be nil.
@@ -44,18 +43,18 @@ type fakeLeader struct {
 
 func morning(hour int) time.Time { return time.Date(2026, 3, 1, hour, 0, 0, 5e8, time.Local) }
 
-func listedClaim(name string, state volumebackup.State, backups ...backupapi.Backup) backupapi.Claim {
-	return backupapi.Claim{Namespace: "shop", Name: name, Protection: &volumebackup.Protection{State: state}, Backups: backups}
+func listedClaim(name string, state volumebackup.State, backups ...holtapi.VolumeBackup) holtapi.BackedUpClaim {
+	return holtapi.BackedUpClaim{Namespace: "shop", Name: name, Protection: &volumebackup.Protection{State: state}, Backups: backups}
 }
 
-func backupAt(hour int) backupapi.Backup {
-	return backupapi.Backup{ID: fmt.Sprint("b", hour), Volume: "pvc-1", Taken: morning(hour), Files: 1, Bytes: 100 << 20, Node: "a",
+func backupAt(hour int) holtapi.VolumeBackup {
+	return holtapi.VolumeBackup{ID: fmt.Sprint("b", hour), Volume: "pvc-1", Taken: morning(hour), Files: 1, Bytes: 100 << 20, Node: "a",
 		Spec: corev1.PersistentVolumeClaimSpec{StorageClassName: new("local"),
 			Resources: corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Mi")}}}}
 }
 
-func useLeader(t *testing.T, listed ...backupapi.Claim) *fakeLeader {
-	l := &fakeLeader{listed: listed, claims: map[string]*corev1.PersistentVolumeClaim{}, updates: map[string]backupapi.Update{}}
+func useLeader(t *testing.T, listed ...holtapi.BackedUpClaim) *fakeLeader {
+	l := &fakeLeader{listed: listed, claims: map[string]*corev1.PersistentVolumeClaim{}, updates: map[string]holtapi.BackupUpdate{}}
 	l.finish = func(claim *corev1.PersistentVolumeClaim) {
 		request, _ := volumebackup.RestoreOf(claim)
 		claim.Annotations = map[string]string{volumebackup.RestoredAnnotation: volumebackup.Restored{Restore: request}.Encode()}
@@ -69,26 +68,26 @@ func (l *fakeLeader) serve(w http.ResponseWriter, r *http.Request) {
 	defer l.mu.Unlock()
 	answer := func(value any) { _ = json.NewEncoder(w).Encode(value) }
 	query := r.URL.Query()
-	claimName := query.Get(backupapi.ParamClaim)
+	claimName := query.Get(holtapi.ParamClaim)
 	base := path.Base(r.URL.Path)
 	switch {
-	case r.URL.Path == backupapi.PathList:
-		selected := []backupapi.Claim{}
+	case r.URL.Path == holtapi.PathVolumeBackups:
+		selected := []holtapi.BackedUpClaim{}
 		for _, claim := range l.listed {
 			if claimName == "" || claim.Name == claimName {
 				selected = append(selected, claim)
 			}
 		}
 		answer(selected)
-	case r.URL.Path == backupapi.PathDump:
+	case r.URL.Path == holtapi.PathVolumeDump:
 		out, _ := transfer.NewSender(w, transfer.Info{})
-		fmt.Fprint(out, "dump of "+query.Get(backupapi.ParamBackup))
+		fmt.Fprint(out, "dump of "+query.Get(holtapi.ParamBackup))
 		var cause error
 		if text := l.updates["dump"].Error; text != "" {
 			cause = errors.New(text)
 		}
 		_ = out.End(cause)
-	case strings.HasPrefix(r.URL.Path, backupapi.Prefix):
+	case strings.HasPrefix(r.URL.Path, holtapi.VolumeBackupsPrefix):
 		operation := strings.TrimSpace(base + " " + claimName)
 		l.operations = append(l.operations, operation)
 		answer(l.updates[operation])
@@ -147,14 +146,14 @@ func TestABackupIsSelected(t *testing.T) {
 	wantVolumeOutput(t, "dump broken", false, "no matching backup that is intact")
 	wantVolumeOutput(t, "dump new", false, "PVC new has no backups")
 	wantVolumeOutput(t, "dump other", false, "the namespace shop has no PVC other")
-	l.updates["dump"] = backupapi.Update{Error: "the bucket is unreachable"}
+	l.updates["dump"] = holtapi.BackupUpdate{Error: "the bucket is unreachable"}
 	wantVolumeOutput(t, "dump data", false, "the output is incomplete: the leader reports: the bucket is unreachable")
 }
 
 func TestARestoreCreatesAClaim(t *testing.T) {
 	earlier := backupAt(7)
 	earlier.Volume = "pvc-0"
-	deleted := backupapi.Claim{Namespace: "shop", Name: "gone", Backups: []backupapi.Backup{backupAt(9)}}
+	deleted := holtapi.BackedUpClaim{Namespace: "shop", Name: "gone", Backups: []holtapi.VolumeBackup{backupAt(9)}}
 	dump := backupAt(9)
 	dump.Dump = true
 	l := useLeader(t, listedClaim("data", volumebackup.Protected, backupAt(9), earlier), deleted, listedClaim("db", volumebackup.Protected, dump))
@@ -182,7 +181,7 @@ func TestARestoreCreatesAClaim(t *testing.T) {
 	wantVolumeOutput(t, "restore data --to released", false, "the restore was canceled")
 
 	l.admit = func(claim *corev1.PersistentVolumeClaim) { delete(claim.Annotations, transfer.IncompleteAnnotation) }
-	wantVolumeOutput(t, "restore data --to unmarked", false, "nothing was restored", "upgrade all servers")
+	wantVolumeOutput(t, "restore data --to unmarked", false, "nothing was restored", "admission webhooks")
 	if l.claims["unmarked"] != nil {
 		t.Error("a claim that nothing will fill is left for the pods")
 	}
@@ -199,7 +198,7 @@ func TestABackupFromAnotherNamespaceMustBeNamed(t *testing.T) {
 }
 
 func TestTheStepsForADumpHaveTheAwaitedBackup(t *testing.T) {
-	dumps := []backupapi.Backup{backupAt(9), backupAt(7)}
+	dumps := []holtapi.VolumeBackup{backupAt(9), backupAt(7)}
 	for i := range dumps {
 		dumps[i].Dump = true
 	}
@@ -220,10 +219,10 @@ func TestARestoreInPlaceAsksFirst(t *testing.T) {
 	}
 	wantVolumeOutput(t, "restore data --in-place --yes", false, "it is not known whether the operation has finished",
 		"either all of its old data or all of the backup")
-	l.updates["restore data"] = backupapi.Update{Done: true}
+	l.updates["restore data"] = holtapi.BackupUpdate{Done: true}
 	wantVolumeOutput(t, "restore data --in-place --yes", true, "Restored and verified PVC data.")
 	wantVolumeOutput(t, "restore data --in-place --yes --backup b7", true, "may bring back the replaced data")
-	l.updates["forget"] = backupapi.Update{Done: true, Claims: l.listed}
+	l.updates["forget"] = holtapi.BackupUpdate{Done: true, Claims: l.listed}
 	wantVolumeOutput(t, "forget pvc-1 --yes", true, "Deleted 2 backups of volume pvc-1.")
 }
 
@@ -232,10 +231,10 @@ func TestABackupOfAllClaimsContinuesAfterAFailure(t *testing.T) {
 	log := listedClaim("log", volumebackup.Protected, backupAt(9))
 	bad := listedClaim("bad", volumebackup.Failing)
 	bad.Protection.Reason = "the node is full"
-	l := useLeader(t, bad, listedClaim("cache", volumebackup.Excluded), data, backupapi.Claim{Namespace: "shop", Name: "gone"}, log)
-	l.updates["backup bad"] = backupapi.Update{Error: bad.Protection.Reason}
-	l.updates["backup data"] = backupapi.Update{Done: true, Claims: []backupapi.Claim{data, log}}
-	l.updates["state"] = backupapi.Update{Done: true}
+	l := useLeader(t, bad, listedClaim("cache", volumebackup.Excluded), data, holtapi.BackedUpClaim{Namespace: "shop", Name: "gone"}, log)
+	l.updates["backup bad"] = holtapi.BackupUpdate{Error: bad.Protection.Reason}
+	l.updates["backup data"] = holtapi.BackupUpdate{Done: true, Claims: []holtapi.BackedUpClaim{data, log}}
+	l.updates["state"] = holtapi.BackupUpdate{Done: true}
 
 	wantVolumeOutput(t, "backup --all", false, "log b9 2026-03-01 09:00:00 1 100.0Mi", "shop/bad: the node is full", "Backed up the cluster's state")
 	if got := strings.Join(l.operations, ", "); got != "backup bad, backup data, state" {
@@ -247,13 +246,6 @@ func TestABackupOfAllClaimsContinuesAfterAFailure(t *testing.T) {
 	wantVolumeOutput(t, "backups", true, "shop bad Failing - - - 0", "shop gone Deleted", "shop/bad: the node is full")
 }
 
-func TestBackupsNeedANewServer(t *testing.T) {
-	useHandler(t, http.NotFound)
-	for _, line := range []string{"backups", "backup data", "restore data", "dump data", "forget pvc-1 --yes"} {
-		wantVolumeOutput(t, line, false, "too old to back up volumes")
-	}
-}
-
 func TestKeysDropWaitsForTheBackupsOfVolumes(t *testing.T) {
 	testkit.Slow(t)
 	var requests atomic.Int32
@@ -262,7 +254,7 @@ func TestKeysDropWaitsForTheBackupsOfVolumes(t *testing.T) {
 			w.WriteHeader(http.StatusNoContent)
 			return
 		}
-		status := metav1.Status{Status: metav1.StatusFailure, Code: keysapi.StatusPending, Message: "2 repositories need the key"}
+		status := metav1.Status{Status: metav1.StatusFailure, Code: holtapi.StatusDropPending, Message: "2 repositories need the key"}
 		answerError(w, &apierrors.StatusError{ErrStatus: status})
 	})
 	var stdout, stderr strings.Builder

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/cli/volume"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 )
 
 // This file has the commands for data that no claim uses.
@@ -91,8 +91,7 @@ func newVolumeTrash() *cobra.Command {
 		Long: `Show, empty, or turn on or off the trash of deleted volumes.
 
 While the trash is on, the nodes keep the data of a deleted volume for a day, and holt volume adopt brings it
-back. A node that is short of disk space erases its oldest trash earlier. The trash is on in new clusters, and
-off in clusters that were created with v0.3.0 or older.`,
+back. A node that is short of disk space erases its oldest trash earlier. The trash is on by default.`,
 		Example: `  holt volume trash
   holt volume trash on`,
 		Args: arguments(),

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -15,7 +14,7 @@ import (
 
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 func newWhy() *cobra.Command {
@@ -39,7 +38,7 @@ You need permission to get the object, and you only see related objects that you
 		Example: `  holt why deployment/web -n shop
   holt why node agent-1 -o json`,
 		Args:              arguments("KIND/NAME", "[NAME]"),
-		ValidArgsFunction: completeObject(whyapi.Kinds),
+		ValidArgsFunction: completeObject(holtapi.DiagnosedKinds),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			kind, name, err := parseWhyObject(args)
 			if err != nil {
@@ -78,7 +77,7 @@ You need permission to get the object, and you only see related objects that you
 // kubectl.
 func parseWhyObject(args []string) (kind, name string, err error) {
 	word, name, hasBoth := strings.Cut(strings.Join(args, "/"), "/")
-	k, isKind := whyapi.KindNamed(word)
+	k, isKind := holtapi.DiagnosedKindNamed(word)
 	switch {
 	case isKind && name == "":
 		return "", "", fmt.Errorf("missing the name of the %s; run: holt why %[1]s NAME", k.Name)
@@ -90,82 +89,25 @@ func parseWhyObject(args []string) (kind, name string, err error) {
 		return "", "", fmt.Errorf("missing the resource kind before %q; for example, run holt why pod %[1]s or holt why deployment %[1]s", word)
 	}
 	var names []string
-	for _, k := range whyapi.Kinds {
+	for _, k := range holtapi.DiagnosedKinds {
 		names = append(names, k.Name)
 	}
 	return "", "", fmt.Errorf("%q is not KIND/NAME with a supported kind (%s, or a custom resource); for other objects, run holt status or kubectl describe",
 		strings.Join(args, " "), strings.Join(names, ", "))
 }
 
-// explainNotFound adds the namespace to the error about a missing object. It returns other errors unchanged.
+// explainNotFound adds the namespace to the error about a missing object.
 func explainNotFound(err error, kind, namespace string) error {
-	k, _ := whyapi.KindNamed(kind)
+	k, _ := holtapi.DiagnosedKindNamed(kind)
 	if !apierrors.IsNotFound(err) || !k.Namespaced() {
 		return err
 	}
 	return fmt.Errorf("%w in the namespace %q; to select another namespace, use -n", err, namespace)
 }
 
-// fetchDiagnosis asks a server to explain an object. If it returns an error, the diagnosis must not be used.
-func fetchDiagnosis(ctx context.Context, c *client.Client, kind, namespace, name string) (d whyapi.Diagnosis, err error) {
+// fetchDiagnosis asks a server to explain an object.
+func fetchDiagnosis(ctx context.Context, c *client.Client, kind, namespace, name string) (d holtapi.Diagnosis, err error) {
 	query := url.Values{"kind": {kind}, "namespace": {namespace}, "name": {name}}
-	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.Path, Query: query.Encode()}, &d)
-	status, isStatus := errors.AsType[*apierrors.StatusError](err)
-	rejected := isStatus && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err))
-	if !rejected {
-		return d, err
-	}
-	// An older server rejects the path itself, so its error is not about the object.
-	details := status.ErrStatus.Details
-	if details == nil || details.Name != name {
-		return fetchFromOlderServer(ctx, c, kind, namespace, name)
-	}
-	return d, err
-}
-
-// fetchFromOlderServer uses the routes of v0.2.0.
-// If it returns an error, the diagnosis is incomplete and must not be used.
-func fetchFromOlderServer(ctx context.Context, c *client.Client, kind, namespace, name string) (d whyapi.Diagnosis, err error) {
-	d = whyapi.Diagnosis{
-		Object:    kind + "/" + name,
-		Namespace: namespace,
-		Unchecked: []string{"anything that needs a newer server"},
-	}
-	object := url.PathEscape(namespace) + "/" + url.PathEscape(name)
-	switch kind {
-	case "pod":
-		var e whyapi.Explanation
-		err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.PathWhy + object}, &e)
-		if err != nil {
-			return d, err
-		}
-		d.State = e.Status
-		d.Placement = &e
-		d.Checked = []string{"the scheduler's filters"}
-		if e.Nearest != "" {
-			d.Add(whyapi.Finding{
-				Severity: whyapi.Error,
-				Cause:    "The closest match is " + e.Nearest + ".",
-				Next:     strings.Join(e.Help, " "),
-			})
-		}
-	case "ingress":
-		var e whyapi.IngressExplanation
-		err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.PathWhyIngress + object}, &e)
-		if err != nil {
-			return d, err
-		}
-		d.State = fmt.Sprintf("served at %d addresses", len(e.Addresses))
-		d.Checked = []string{"routes", "endpoints", "certificates"}
-		d.Hosts = e.Hosts
-		d.Addresses = e.Addresses
-		d.Port = e.Port
-		for _, f := range e.Findings {
-			cause, next := f.Split()
-			d.Add(whyapi.Finding{Severity: whyapi.Error, Cause: cause, Next: next})
-		}
-	default:
-		err = errors.New("the server is too old to explain anything but pods and Ingresses; upgrade it, or run kubectl describe")
-	}
+	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathDiagnosis, Query: query.Encode()}, &d)
 	return d, err
 }

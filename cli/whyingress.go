@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 const (
@@ -25,10 +25,10 @@ type siteProber struct {
 }
 
 // probe tests the hosts and addresses from this machine, and adds a finding to d for each test that fails.
-func (p siteProber) probe(ctx context.Context, d *whyapi.Diagnosis) {
+func (p siteProber) probe(ctx context.Context, d *holtapi.Diagnosis) {
 	hosts := d.Hosts[:min(len(d.Hosts), maxProbes)]
 	addresses := d.Addresses[:min(len(d.Addresses), maxProbes)]
-	results := make([]whyapi.Finding, len(hosts)+len(addresses))
+	results := make([]holtapi.Finding, len(hosts)+len(addresses))
 	var wg sync.WaitGroup
 	for i, host := range hosts {
 		wg.Go(func() { results[i] = p.probeHost(ctx, host, d.Addresses) })
@@ -36,8 +36,8 @@ func (p siteProber) probe(ctx context.Context, d *whyapi.Diagnosis) {
 	for i, address := range addresses {
 		wg.Go(func() {
 			if err := p.connect(ctx, address, d.Port); err != nil {
-				results[len(hosts)+i] = whyapi.Finding{
-					Severity: whyapi.Error,
+				results[len(hosts)+i] = holtapi.Finding{
+					Severity: holtapi.SeverityError,
 					Cause:    fmt.Sprintf("the node at %s is listening, but this machine cannot connect (%v)", address, err),
 					Next:     fmt.Sprintf("open port %d in the firewalls between this machine and the node", d.Port),
 				}
@@ -57,27 +57,27 @@ func (p siteProber) probe(ctx context.Context, d *whyapi.Diagnosis) {
 }
 
 // probeHost returns the zero Finding if the host resolves only to the given addresses.
-func (p siteProber) probeHost(ctx context.Context, host string, addresses []string) whyapi.Finding {
+func (p siteProber) probeHost(ctx context.Context, host string, addresses []string) holtapi.Finding {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	name := strings.Replace(host, "*", "holt-why", 1) // any label matches a wildcard
 	found, err := p.lookup(ctx, name)
 	if err != nil {
-		return whyapi.Finding{
-			Severity: whyapi.Error,
+		return holtapi.Finding{
+			Severity: holtapi.SeverityError,
 			Cause:    fmt.Sprintf("%s has no address in DNS (%v)", host, err),
 			Next:     "add A or AAAA records with the addresses that kubectl get ingress shows",
 		}
 	}
 	foreign := slices.DeleteFunc(found, func(address string) bool { return slices.Contains(addresses, address) })
 	if len(foreign) > 0 {
-		return whyapi.Finding{
-			Severity: whyapi.Warning,
+		return holtapi.Finding{
+			Severity: holtapi.SeverityWarning,
 			Cause:    fmt.Sprintf("%s resolves to %s, but that is not the address of any node that serves the Ingress", host, strings.Join(foreign, ", ")),
 			Next:     "correct the DNS record, unless a load balancer or NAT forwards that address to the nodes",
 		}
 	}
-	return whyapi.Finding{}
+	return holtapi.Finding{}
 }
 
 func (p siteProber) connect(ctx context.Context, address string, port uint16) error {

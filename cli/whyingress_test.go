@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/cli/display"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 func TestWhyProbesASite(t *testing.T) {
@@ -27,7 +27,7 @@ func TestWhyProbesASite(t *testing.T) {
 			return conn, nil
 		},
 	}
-	e := whyapi.Diagnosis{Hosts: []string{"*.good", "moved", "unknown"}, Addresses: []string{"192.0.2.1", "192.0.2.2"}, Port: 443}
+	e := holtapi.Diagnosis{Hosts: []string{"*.good", "moved", "unknown"}, Addresses: []string{"192.0.2.1", "192.0.2.2"}, Port: 443}
 	p.probe(t.Context(), &e)
 	out := display.Diagnosis(&e)
 	if len(e.Findings) != 3 {

@@ -14,11 +14,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/console/gate"
-	"github.com/holt-project/holt/internal/holtapi/appid"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/detail"
 	"github.com/holt-project/holt/server/diagnosis/summary"
 	"github.com/holt-project/holt/server/monitoring/history/series"
@@ -27,19 +23,12 @@ import (
 var rewrite = flag.Bool("rewrite", false, "write src/api/wire.ts")
 
 // messages lists the types that the console sends and receives, apart from those of the Kubernetes API.
-var messages = []any{gate.Options{}, gate.Grant{}, summary.Update{}, detail.Detail{}, historyapi.Page{}, series.Charts{}, logsapi.Batch{},
-	planapi.Request{}, planapi.Report{}, detail.UsedBy{}, detail.Drain{}, detail.Objects{}}
+var messages = []any{gate.Options{}, gate.Grant{}, summary.Update{}, detail.Detail{}, holtapi.HistoryPage{}, series.Charts{}, holtapi.LogBatch{},
+	holtapi.PlanRequest{}, holtapi.PlanReport{}, detail.UsedBy{}, detail.Drain{}, detail.Objects{}}
 
 // renamed gives TypeScript names to the types whose Go names would be ambiguous without their package.
-var renamed = map[string]string{"gate.Options": "LoginOptions", "historyapi.Page": "Changes", "statusapi.Problem": "ReportedProblem",
-	"planapi.Request": "PlanRequest", "planapi.Report": "Plan", "planapi.Object": "PlannedObject", "planapi.Pod": "PlannedPod",
+var renamed = map[string]string{"gate.Options": "LoginOptions", "holtapi.Problem": "ReportedProblem",
 	"detail.Drain": "DrainPreview", "detail.Objects": "ObjectSurvey"}
-
-// filledBy maps a type or package in internal/holtapi to the server package that populates it. That package appears in the
-// comment on each generated interface, and the interfaces are sorted by these comments.
-var filledBy = map[string]string{"fielddiff": "diff", "historyapi": "changes", "logsapi": "logs", "planapi": "plan",
-	"statusapi": "overview", "whyapi": "diagnosis",
-	"whyapi.Explanation": "scheduler", "whyapi.Verdict": "scheduler", "whyapi.Refusal": "scheduler"}
 
 // marshaled gives the TypeScript type for each Go type that has its own JSON encoding.
 var marshaled = map[string]string{"time.Time": "string", "json.RawMessage": "unknown", "table.Value": "number | null"}
@@ -51,11 +40,11 @@ func TestWireTypes(t *testing.T) {
 		g.typeOf(reflect.TypeOf(message))
 	}
 	text := "// Code generated from the Go types by make console. DO NOT EDIT.\n\nexport const appKinds = ["
-	for _, k := range appid.Kinds {
+	for _, k := range holtapi.AppKinds {
 		text += fmt.Sprintf("%q, ", k.Name)
 	}
 	text += "];\nexport const diagnosedKinds = ["
-	for _, k := range whyapi.Kinds {
+	for _, k := range holtapi.DiagnosedKinds {
 		text += fmt.Sprintf("%q, ", k.Name)
 	}
 	text += "];\nexport const usedResources = ["
@@ -104,9 +93,7 @@ func (g generator) typeOf(t reflect.Type) string {
 
 func (g generator) declare(t reflect.Type) string {
 	name := cmp.Or(renamed[t.String()], t.Name())
-	declaredIn, _, _ := strings.Cut(t.String(), ".")
-	origin := cmp.Or(filledBy[t.String()], filledBy[declaredIn], declaredIn)
-	text := fmt.Sprintf("\n/** %s.%s */\nexport interface %s {\n", origin, t.Name(), name)
+	text := fmt.Sprintf("\n/** %s */\nexport interface %s {\n", t, name)
 	for _, field := range reflect.VisibleFields(t) {
 		if key, _, optional := strings.Cut(field.Tag.Get("json"), ",omit"); optional {
 			text += fmt.Sprintf("  %s?: %s;\n", key, strings.TrimSuffix(g.typeOf(field.Type), " | null"))

@@ -22,7 +22,7 @@ import (
 
 	"github.com/holt-project/holt/cli/clusterstatus"
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/acmetest"
@@ -267,7 +267,7 @@ func (s *acmeScenario) status(t *testing.T) {
 		testkit.Must(t, s.c.Local.Kill(within(t, bound), server.Name))
 	}
 	testkit.Must(t, harness.AwaitCommand(within(t, bound), "the loss of the majority is reported", func(context.Context) error {
-		var r statusapi.Report
+		var r holtapi.Overview
 		testkit.Must(t, json.Unmarshal([]byte(holt(t, "status", "-o", "json", "--kubeconfig", s.c.Local.Kubeconfig())), &r))
 		text = clusterstatus.Text(&r, false)
 		want := "ERROR    cluster (down): no leader: " + s.c.Servers()[2].Name + " can reach 1 of 3 voters"

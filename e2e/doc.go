@@ -35,9 +35,9 @@
 //	LIVES, IDENTITIES         formats for kubectl get -o: the start times of containers, and the UIDs of objects
 //	ALL                       a list of kinds for kubectl get
 //
-// Each test begins with alone or with sideBySide, which skip it under -short and without root. The tests that call alone
-// run first, one after the other. The others have clusters of their own and run side by side, the longest first: one for
-// each core and more while the machine is idle, or as many as -parallel says.
+// Each test begins with alone, sideBySide or mostlyWaiting, which skip it under -short and without root. The tests that call
+// alone run first, one after the other. The others have clusters of their own and run side by side, the longest first: one
+// for each core and more while the machine is idle, or as many as -parallel says.
 // They must not use t.Setenv, and must not keep a processor busy for long.
 //
 // Other local clusters may run meanwhile. Clusters are named e2e-PID-N. A run first removes the clusters of killed runs.

@@ -46,7 +46,7 @@ func TestDownLeavesNothing(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			name := newName()
-			before := inventory(t, name)
+			before := machineInventory(t, name)
 			kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
 			t.Cleanup(func() { // when the test fails halfway
 				if _, err := localcluster.Down(context.Background(), name); err != nil {
@@ -71,7 +71,7 @@ func TestDownLeavesNothing(t *testing.T) {
 			}
 			c.harm(t, name, hosts)
 			holt(t, "down", "--name", name)
-			if diff := cmp.Diff(before, inventory(t, name), cmpopts.EquateEmpty()); diff != "" {
+			if diff := cmp.Diff(before, machineInventory(t, name), cmpopts.EquateEmpty()); diff != "" {
 				t.Errorf("the machine before and after (-before +after):\n%s", diff)
 			}
 			if _, err := os.Stat(kubeconfig); !os.IsNotExist(err) {
@@ -94,9 +94,9 @@ func holt(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// inventory is what the machine has. Of what is the whole machine's and not the namespaces', only what bears the
+// machineInventory is what the machine has. Of what is the whole machine's and not the namespaces', only what bears the
 // cluster's name counts: others may be at work.
-func inventory(t *testing.T, name string) localcluster.Inventory {
+func machineInventory(t *testing.T, name string) localcluster.Inventory {
 	t.Helper()
 	inv, err := localcluster.TakeInventory()
 	testkit.Must(t, err)

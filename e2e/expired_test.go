@@ -20,7 +20,7 @@ import (
 // TestExpiredCertificates stops all processes of a cluster, and gives them the certificates that they would have after two
 // years. The agent starts first, and has no token that works.
 func TestExpiredCertificates(t *testing.T) {
-	sideBySide(t, long)
+	mostlyWaiting(t)
 	const namespace = "expired"
 	c := ownCluster(t, harness.Size{Servers: 3, Agents: 1})
 	agent := c.Agents()[0]

@@ -17,8 +17,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -126,10 +125,10 @@ func (h *hog) addWatches(ctx context.Context, t *testing.T, config *tls.Config, 
 func (h *hog) addAccount(ctx context.Context, t *testing.T, config *tls.Config, token string) {
 	c := h.connect(ctx, t, config, token)
 	c.keep(ctx, 24, hogRequest{http.MethodGet, consoleStreamPath + "?namespace=hog", &h.consoles})
-	c.keep(ctx, 12, hogRequest{http.MethodGet, logsapi.Path + "?app=hog/deployment/none&follow=true", &h.logs})
+	c.keep(ctx, 12, hogRequest{http.MethodGet, holtapi.PathLogs + "?app=hog/deployment/none&follow=true", &h.logs})
 	c.keep(ctx, 48, hogRequest{http.MethodGet, "/api/v1/namespaces/hog/configmaps/large", nil})
 	c.keep(ctx, 92, hogRequest{http.MethodPost, "/api/v1/namespaces/hog/configmaps", nil})
-	c.keep(ctx, 1, hogRequest{http.MethodPost, planapi.Path, nil})
+	c.keep(ctx, 1, hogRequest{http.MethodPost, holtapi.PathPlan, nil})
 }
 
 // awaitConsolesAndLogs waits until the namespace has all streams of these kinds. They count as watches too, so they must come first.
@@ -277,7 +276,7 @@ func TestANamespaceGetsOnlyItsShare(t *testing.T) {
 		holt(t, "deploy", manifest, "--yes", "-n", namespace, "--kubeconfig", kubeconfig)
 		// These are more streams than the reserves have, so the server must evict some.
 		for range 12 {
-			openStream(t, client, server+logsapi.Path+"?follow=true&app="+namespace+"/deployment/whoami", user, "listening on")
+			openStream(t, client, server+holtapi.PathLogs+"?follow=true&app="+namespace+"/deployment/whoami", user, "listening on")
 		}
 		for range 24 {
 			openStream(t, client, server+consoleStreamPath+"?namespace="+namespace, user, namespace+"/deployment/whoami")

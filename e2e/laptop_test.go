@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -27,6 +27,9 @@ func TestLaptopPage(t *testing.T) {
 	for _, check := range []string{
 		`holt get pods -n default --kubeconfig bob.kubeconfig 2>&1 | grep Forbidden`,
 		`holt kubeconfig --user laptop-bob --role edit -n laptop >renewed`,
+		`kubectl run root --image absent --privileged --dry-run=server --kubeconfig bob.kubeconfig 2>&1 | grep 'violates PodSecurity'`,
+		`kubectl label namespace laptop pod-security.kubernetes.io/enforce- --kubeconfig bob.kubeconfig 2>&1 | grep Forbidden`,
+		`holt kubeconfig --user laptop-bob --role view -n laptop >viewer && holt get secrets --kubeconfig bob.kubeconfig 2>&1 | grep Forbidden`,
 		`holt kubeconfig --user 'https://id.example/#a b' --role view -n laptop >odd && holt get pods --kubeconfig odd`,
 		`holt kubeconfig --user eve --role edti 2>&1 | grep 'get clusterroles'`,
 		`holt kubeconfig --user eve --role edit -n absent 2>&1 | grep 'create namespace absent'`,

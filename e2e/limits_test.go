@@ -17,8 +17,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/contract/limits"
-	"github.com/holt-project/holt/internal/contract/noderules"
+	"github.com/holt-project/holt/internal/contract/cluster/limits"
+	"github.com/holt-project/holt/internal/contract/network/noderules"
 	"github.com/holt-project/holt/internal/testkit"
 )
 

@@ -98,7 +98,7 @@ func TestMachineCommands(t *testing.T) {
 	testkit.Must(t, os.WriteFile(hostPath+"/precious", nil, 0o600))
 	applyTemplate(t, c, "machine/volumes.yaml", func(string) string { return hostPath })
 	secrets := plantSecrets(t, c)
-	_, err := c.AwaitPods(within(t, 2*bound), "default", "app=keeper", 2, harness.Ready)
+	_, err := c.AwaitPods(within(t, 2*bound), "default", "app=keeper", 3, harness.Ready)
 	testkit.Must(t, err)
 	awaitMembers(t, c, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true")
 
@@ -111,7 +111,9 @@ func TestMachineCommands(t *testing.T) {
 		"protocol 72", "metrics/agent.txt", `"cluster-cidr": "10.42.0.0/16"`)
 
 	admin := " --kubeconfig " + c.Local.Kubeconfig()
-	worker.await(true, "holt reset --dry-run"+admin, "pod default/keeper (no controller", "(claim default/data)", c.Local.DataDir("agent-1"))
+	worker.await(false, worker.resetCommand(c)+admin, "(claim default/data): the last copy", "nothing was changed")
+	kubectl(t, c, "delete", "pod/writer", "pvc/data")
+	worker.await(true, "holt reset --dry-run"+admin, "pod default/keeper (no controller", "claim default/data; in the trash)", c.Local.DataDir("agent-1"))
 	worker.await(false, "echo no | holt reset"+admin, "answer yes")
 	worker.await(false, worker.resetCommand(c), "may not drain itself")
 	worker.await(false, "holt reset --dry-run --agent-data-dir "+hostPath, "leave the flag out")

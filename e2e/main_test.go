@@ -30,7 +30,7 @@ const bound = time.Minute
 // usual is the size of cluster that most scenarios use.
 var usual = harness.Size{Servers: 3, Agents: 2}
 
-// programs is set by alone and sideBySide, before any two tests run at once.
+// programs is set when a test begins, before any two tests run at once.
 var programs harness.Programs
 
 func TestMain(m *testing.M) {
@@ -43,7 +43,7 @@ func run(m *testing.M) int {
 		return m.Run() // no test gets past its first line
 	}
 	// The servers inherit NO_PROXY, and must reach the CA of TestACME directly.
-	if err := errors.Join(turns.open(), os.Setenv("NO_PROXY", "*")); err != nil {
+	if err := errors.Join(openQueues(), os.Setenv("NO_PROXY", "*")); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

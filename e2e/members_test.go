@@ -78,7 +78,7 @@ func background(t *testing.T, args []string) (ended <-chan error, out *strings.B
 
 // TestServersComeAndGo lets a fourth server join, takes the power of one of the first three, and removes one for good.
 func TestServersComeAndGo(t *testing.T) {
-	sideBySide(t, long)
+	mostlyWaiting(t)
 	c := ownCluster(t, harness.Size{Servers: 3})
 	s := newStranger(t, c)
 	args := s.server(token(t, c, localcluster.RoleServer))

@@ -15,7 +15,7 @@ import (
 
 // TestCommandsWithoutAQuorum leaves one of three servers running. Commands that need a leader say so quickly, and the others answer.
 func TestCommandsWithoutAQuorum(t *testing.T) {
-	sideBySide(t, medium)
+	mostlyWaiting(t)
 	const (
 		noLeader = "has had no leader for"
 		promised = 15 * time.Second

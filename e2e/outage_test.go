@@ -16,7 +16,7 @@ import (
 
 // TestOutagesEvictNothing has real outages of the table in docs/operate/outages.md.
 func TestOutagesEvictNothing(t *testing.T) {
-	sideBySide(t, long)
+	mostlyWaiting(t)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
 	whoamiIn(t, c, "outage", 4)
 	kubectl(t, c, "apply", "-n", "outage", "-f", "testdata/outage.yaml")

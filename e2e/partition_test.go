@@ -54,7 +54,7 @@ var losses = []struct {
 // TestOneWriter takes the node of a pod away that must not run twice, again and again: another takes its place, and never
 // do both run.
 func TestOneWriter(t *testing.T) {
-	sideBySide(t, long)
+	mostlyWaiting(t)
 	partitions := len(losses)
 	if n := os.Getenv(partitionsEnv); n != "" {
 		var err error

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -31,7 +31,7 @@ const (
 type alertWatch struct {
 	t     *testing.T
 	c     *harness.Cluster
-	inbox chan alertsapi.Message
+	inbox chan holtapi.AlertMessage
 }
 
 // TestAlertsOfARealCluster runs with the real delays, and without the history. Everyday work sends no alert, an idle cluster
@@ -42,7 +42,7 @@ func TestAlertsOfARealCluster(t *testing.T) {
 	quietFor, err := time.ParseDuration(cmp.Or(os.Getenv(quietForEnv), "30m"))
 	testkit.Must(t, err)
 	c := ownCluster(t, harness.Size{Servers: 3, Agents: 3, ServerFlags: map[string]string{"history": "false"}})
-	w := alertWatch{t, c, make(chan alertsapi.Message, 100)}
+	w := alertWatch{t, c, make(chan holtapi.AlertMessage, 100)}
 	w.listen()
 	w.holt("alerts", "add", "http://"+inboxAddress+"/alerts")
 	kubectl(t, c, "apply", "-f", "testdata/quiet-alerts.yaml")
@@ -54,28 +54,28 @@ func TestAlertsOfARealCluster(t *testing.T) {
 	kubectl(t, c, "delete", "cronjob", "report")
 
 	visitors = harness.StartLoad(1, site+"status/500")
-	w.expectOne(alertsapi.Firing, "deployment/web", alertDeadline)
+	w.expectOne(holtapi.AlertFiring, "deployment/web", alertDeadline)
 	w.expectSilence(time.Minute)
 	w.expectNoWrites(time.Minute)
 	visitors.Stop()
 	visitors = harness.StartLoad(2, site)
 	defer visitors.Stop()
-	w.expectOne(alertsapi.Resolved, "deployment/web", 3*time.Minute)
+	w.expectOne(holtapi.AlertResolved, "deployment/web", 3*time.Minute)
 
 	testkit.Must(t, c.Local.Kill(within(t, bound), "agent-2"))
-	alert := w.expectOne(alertsapi.Firing, "node/agent-2", alertDeadline)
-	if !slices.ContainsFunc(alert.Affected, func(a alertsapi.Affected) bool { return a.Object == "statefulset/db" }) {
+	alert := w.expectOne(holtapi.AlertFiring, "node/agent-2", alertDeadline)
+	if !slices.ContainsFunc(alert.Affected, func(a holtapi.AffectedObject) bool { return a.Object == "statefulset/db" }) {
 		t.Errorf("the alert does not mention the database: %+v", alert.Affected)
 	}
 	w.expectSilence(90 * time.Second)
 	testkit.Must(t, c.Local.Start(within(t, bound), "agent-2"))
-	w.expectOne(alertsapi.Resolved, "node/agent-2", 3*time.Minute)
+	w.expectOne(holtapi.AlertResolved, "node/agent-2", 3*time.Minute)
 	w.expectSilence(time.Minute)
 }
 
 func (w alertWatch) listen() {
 	receiver := &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		var m alertsapi.Message
+		var m holtapi.AlertMessage
 		if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
 			m.Title = "a message that cannot be decoded: " + err.Error()
 		}
@@ -143,7 +143,7 @@ func (w alertWatch) expectSilence(d time.Duration) {
 }
 
 // expectOne waits for a message with a single alert.
-func (w alertWatch) expectOne(state alertsapi.State, object string, deadline time.Duration) alertsapi.Alert {
+func (w alertWatch) expectOne(state holtapi.AlertState, object string, deadline time.Duration) holtapi.Alert {
 	w.t.Helper()
 	start := time.Now()
 	select {
@@ -156,7 +156,7 @@ func (w alertWatch) expectOne(state alertsapi.State, object string, deadline tim
 		return m.Alerts[0]
 	case <-time.After(deadline):
 		w.t.Fatalf("no %s alert about %s has arrived within %s", state, object, deadline)
-		return alertsapi.Alert{}
+		return holtapi.Alert{}
 	}
 }
 

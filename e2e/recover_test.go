@@ -10,8 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holt-project/holt/agent/volume/inventory"
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -100,7 +102,25 @@ func (r recovery) fill(part, node string) {
 	r.forClasses("holt volume import CLASS-" + part + " " + part + ".tar --node " + node)
 	for _, class := range recoveredClasses {
 		r.volumes[class+"-"+part] = r.volumeOf(class + "-" + part)
+		r.awaitLabel(node, class, r.volumes[class+"-"+part], class+"-"+part)
 	}
+}
+
+// awaitLabel waits until the node has noted on its disk that the volume belongs to the claim. An agent does that shortly after
+// it sees the record, so a restore that follows within milliseconds would leave data whose claim nobody knows.
+func (r recovery) awaitLabel(node, class, volume, claim string) {
+	r.t.Helper()
+	kind := transfer.Directory
+	if class == "sized" {
+		kind = transfer.Image
+	}
+	testkit.Must(r.t, harness.AwaitCommand(within(r.t, bound), volume+" has a label", func(context.Context) error {
+		note, _ := inventory.ReadNote(kind, r.volumeDir(node, class, volume))
+		if !strings.Contains(note.Text, "default/"+claim) {
+			return fmt.Errorf("the label says %q", note.Text)
+		}
+		return nil
+	}))
 }
 
 // wantFilled checks that the part's claims have the file from fill.
@@ -164,11 +184,15 @@ func (r recovery) followAdvice(part, health string) {
 
 // path returns the directory in which a node keeps the data of a claim that was filled.
 func (r recovery) path(node, class, part string) string {
+	return r.volumeDir(node, class, r.volumes[class+"-"+part])
+}
+
+func (r recovery) volumeDir(node, class, volume string) string {
 	parent := "volumes"
 	if class == "sized" {
 		parent = copies.DirName
 	}
-	return filepath.Join(r.c.Local.DataDir(node), parent, r.volumes[class+"-"+part])
+	return filepath.Join(r.c.Local.DataDir(node), parent, volume)
 }
 
 func (r recovery) deletedNamespace() {
@@ -277,6 +301,7 @@ func (r recovery) snapshotAsVolume() {
 	r.run("holt snapshot save with.holt; holt snapshot restore without.holt --yes")
 	r.awaitRow(snapshot, "Unclaimed")
 	r.run("holt volume adopt "+snapshot+" from-snapshot", "now uses volume pvc-"+snapshot)
+	r.awaitLabel("agent-2", "sized", "pvc-"+snapshot, "from-snapshot")
 
 	r.run("holt snapshot restore with.holt --yes", "Orphaned", "Back without their data")
 	r.run(r.awaitRow("pvc-"+snapshot, "Unclaimed").Command)

@@ -124,19 +124,3 @@ func pushToFullDisks(t *testing.T, room *diskRoom) {
 	testkit.Must(t, os.Remove(ballast("server-1")))
 	mustPush(t, c, archive, "default", "refused:1")
 }
-
-// TestPushBesideARelease needs its own cluster, because holt upgrade does not stop between two servers.
-func TestPushBesideARelease(t *testing.T) {
-	testkit.Gate(t, "e2e-releases")
-	sideBySide(t, short)
-	u := startReleased(t, "v0.2.0", harness.Size{Servers: 3})
-	testkit.Must(t, u.cluster.NewNamespace(within(t, bound), upgradeNamespace))
-	defer u.startWriting()()
-	u.install(programs.Holt)
-	u.restart("server-2")
-	u.restart("server-3")
-	refusedPush(t, u.cluster, "server-1", whoamiArchive(), "upgrade")
-	refusedPush(t, u.cluster, "server-2", whoamiArchive(), "server-1.*upgrade")
-	u.restart("server-1")
-	mustPush(t, u.cluster, whoamiArchive(), "default", "app:1")
-}

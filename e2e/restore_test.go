@@ -35,8 +35,9 @@ func TestLargeBackup(t *testing.T) {
 
 func TestBackupOfTheRelease(t *testing.T) {
 	testkit.Gate(t, "e2e-releases")
-	sideBySide(t, short)
-	restoreBothWays(t, releasedBinary(t, "v0.1.0"), 1, 0)
+	eachRelease(t, short, func(t *testing.T, release string) {
+		restoreBothWays(t, releasedBinary(t, release), 1, 0)
+	})
 }
 
 // restoreBothWays lets the binary writer save a cluster. This build restores the backup into an empty folder, and into a

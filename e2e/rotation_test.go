@@ -27,8 +27,8 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/ports"
-	"github.com/holt-project/holt/internal/holtapi/rotateapi"
+	"github.com/holt-project/holt/internal/contract/network/ports"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
@@ -59,17 +59,17 @@ func TestRotation(t *testing.T) {
 	stopWriting := r.startWriting()
 	load := harness.StartLoad(20, nodeURL(c.Agents()[0], port), nodeURL(c.Agents()[1], port))
 
-	r.killLeaderAfter(rotateapi.None)
-	r.killLeaderAfter(rotateapi.Add)
+	r.killLeaderAfter(holtapi.PhaseNone)
+	r.killLeaderAfter(holtapi.PhaseAdd)
 	watch, err := c.API.Stream(t.Context(), client.Request{Method: http.MethodGet, Path: "/api/v1/nodes", Query: "watch=1"})
 	testkit.Must(t, err)
 	defer watch.Close()
 	r.rotate(1, "the old keys are still trusted")
-	if _, err := r.step(rotateapi.Use); err == nil || !strings.Contains(err.Error(), "your certificate was signed by the old CA") {
+	if _, err := r.step(holtapi.PhaseUse); err == nil || !strings.Contains(err.Error(), "your certificate was signed by the old CA") {
 		t.Fatalf("dropping with the old kubeconfig: %v", err)
 	}
 	r.adoptNewKubeconfig()
-	r.killLeaderAfter(rotateapi.Use)
+	r.killLeaderAfter(holtapi.PhaseUse)
 	r.rotate(0, "Done.")
 
 	checkWritten(t, c, rotationNamespace, stopWriting())
@@ -98,11 +98,6 @@ func TestRotation(t *testing.T) {
 	pods, err = c.AwaitPods(within(t, bound), rotationNamespace, "", 3, nil)
 	testkit.Must(t, err)
 	r.execInAll(pods)
-
-	t.Run("no server goes back", func(t *testing.T) {
-		testkit.Gate(t, "e2e-releases")
-		(&upgrade{t: t, cluster: c}).command(1, "it does not support key-rotation", "--to", releasedBinary(t, "v0.2.0"))
-	})
 }
 
 type rotationRun struct {
@@ -192,14 +187,14 @@ func (r *rotationRun) startWriting() (stop func() (acked []string)) {
 	}
 }
 
-func (r *rotationRun) step(from rotateapi.Phase) (s rotateapi.Status, err error) {
-	err = r.cluster.API.Do(within(r.t, bound), client.Request{Method: http.MethodPost, Path: rotateapi.Path,
-		Body: rotateapi.Step{From: from, Keys: rotateapi.Keys}}, &s)
+func (r *rotationRun) step(from holtapi.RotationPhase) (s holtapi.RotationStatus, err error) {
+	err = r.cluster.API.Do(within(r.t, bound), client.Request{Method: http.MethodPost, Path: holtapi.PathRotation,
+		Body: holtapi.RotationStep{From: from, Keys: holtapi.RotatableKeys}}, &s)
 	return s, err
 }
 
 // killLeaderAfter begins the phase after from, and kills the leader at once. holt rotate must then wait for that server.
-func (r *rotationRun) killLeaderAfter(from rotateapi.Phase) {
+func (r *rotationRun) killLeaderAfter(from holtapi.RotationPhase) {
 	r.t.Helper()
 	c := r.cluster
 	leader, err := c.Leader(within(r.t, bound))

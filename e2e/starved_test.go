@@ -17,7 +17,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -65,8 +65,8 @@ func TestStarvedServers(t *testing.T) {
 	wg.Wait()
 	limit(0)
 
-	var report statusapi.Report
-	testkit.Must(t, c.API.Do(within(t, bound), client.Request{Method: http.MethodGet, Path: statusapi.Path}, &report))
+	var report holtapi.Overview
+	testkit.Must(t, c.API.Do(within(t, bound), client.Request{Method: http.MethodGet, Path: holtapi.PathOverview}, &report))
 	for _, p := range report.Problems {
 		t.Logf("%s: %s", p.Object, p.Reason)
 	}
@@ -77,7 +77,7 @@ func TestStarvedServers(t *testing.T) {
 	if elections > 5 || 100*led.Load() < 95*seconds {
 		t.Error("want at most 5 elections, and a leader for 95% of the time")
 	}
-	slowCPU := func(p statusapi.Problem) bool { return strings.HasPrefix(p.Reason, "slow CPU") }
+	slowCPU := func(p holtapi.Problem) bool { return strings.HasPrefix(p.Reason, "slow CPU") }
 	if 100*written.Load() < 90*seconds && !slices.ContainsFunc(report.Problems, slowCPU) {
 		t.Error("writes are slow, and holt status does not name the slow CPU")
 	}

@@ -37,7 +37,7 @@ func TestStreams(t *testing.T) {
 // TestStreamsEndWithTheirHosts kills the agent and then the server that streams go through: clients learn it, at once if a
 // process has ended, and soon if its machine has lost its power.
 func TestStreamsEndWithTheirHosts(t *testing.T) {
-	sideBySide(t, medium)
+	mostlyWaiting(t)
 	c := ownCluster(t, usual)
 	load, err := streams.New(c)
 	testkit.Must(t, err)

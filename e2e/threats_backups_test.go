@@ -13,8 +13,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -23,10 +23,10 @@ func (c *threatCluster) reachBackups(t *testing.T, node party) {
 	own := c.backedUpVolume(t, "near", c.agent.Name)
 	other := c.backedUpVolume(t, "far", c.server.Name)
 	admin := c.admin(t)
-	list := "GET " + c.api + backupapi.PathList
+	list := "GET " + c.api + holtapi.PathVolumeBackups
 	admin.want(t, list, http.StatusOK, own)
 	node.mayNot(t, admin, list, list+"?namespace=default", list+"?namespace=default&claim=near",
-		"POST "+c.api+backupapi.PathBackup+"?namespace=default&claim=near")
+		"POST "+c.api+holtapi.PathVolumeBackup+"?namespace=default&claim=near")
 	for _, volume := range []string{own, other} {
 		node.want(t, "GET "+c.api+volumebackup.SessionPrefix+volume+"/config", http.StatusGone, "not running a backup")
 	}

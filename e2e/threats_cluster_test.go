@@ -181,7 +181,8 @@ func (c *threatCluster) joinRequest(t *testing.T, token, role, name, address str
 	testkit.Must(t, err)
 	csr, key, err := pki.NewRequest()
 	testkit.Must(t, err)
-	body, err := json.Marshal(join.Request{TokenID: parsed.ID, Secret: parsed.Secret, Role: role, Name: name, Address: address, CSR: csr})
+	body, err := json.Marshal(join.Request{TokenID: parsed.ID, Secret: parsed.Secret, Role: role, Name: name, Address: address, CSR: csr,
+		Rotates: true})
 	testkit.Must(t, err)
 	return fmt.Sprintf("POST %s%s %s", c.api, join.PathJoin, body), key
 }

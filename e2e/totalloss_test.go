@@ -195,7 +195,8 @@ func TestTotalLoss(t *testing.T) {
 
 	link.cut.Store(true)
 	testkit.Must(t, c.Local.Start(within(t, bound), c.Agents()[1].Name))
-	awaitHeldUp(u, "Restores +2 PVCs left(?s:.*)default/data-web-0 .*check --s3-endpoint and the network")
+	awaitHeldUp(u, "cluster/volume-backups .*check --s3-endpoint and the network"+
+		"(?s:.*)Restores +2 PVCs left(?s:.*)default/data-web-0 .*the backup location has a problem")
 
 	link.stall.Store(true)
 	link.cut.Store(false)

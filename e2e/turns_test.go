@@ -33,16 +33,28 @@ func alone(t *testing.T) {
 // sideBySide begins a test that runs beside others. It returns when the test has its turn.
 func sideBySide(t *testing.T, l length) {
 	t.Helper()
+	takeTurn(t, turns, l)
+}
+
+// mostlyWaiting is sideBySide for a test that spends most of its time waiting out real timeouts on an idle cluster. Such tests
+// have a queue of their own, so that they do not keep a turn from a test that has work to do.
+func mostlyWaiting(t *testing.T) {
+	t.Helper()
+	takeTurn(t, waitingTurns, long)
+}
+
+func takeTurn(t *testing.T, q *queue, l length) {
+	t.Helper()
 	alone(t)
-	turn := turns.join(l)
+	turn := q.join(l)
 	t.Parallel()
-	turns.admit(0)
+	q.admit(0)
 	<-turn
 	began := time.Now()
 	t.Cleanup(func() {
 		// The time that go test prints includes the wait for the turn.
 		t.Attr(testkit.SecondsAttribute, fmt.Sprintf("%.1f", time.Since(began).Seconds()))
-		turns.admit(1)
+		q.admit(1)
 	})
 }
 
@@ -53,32 +65,36 @@ const (
 	maxExtraLoad = 0.5
 )
 
-var turns queue
+// The queues of sideBySide and of mostlyWaiting.
+var turns, waitingTurns *queue
+
+// openQueues lifts the limit of -parallel. If that flag is given, exactly so many tests run at once.
+//
+// Otherwise one test runs for each core, and extra ones start while half of the machine is idle, up to two for each core. More
+// would starve the clusters, and their timeouts would then decide the results. One test that mostly waits is added for every
+// two cores.
+func openQueues() error {
+	cores := min(runtime.GOMAXPROCS(0), 8)
+	turns = &queue{usual: cores, most: min(2*cores, 8)}
+	waitingTurns = &queue{usual: max(cores/2, 1)}
+	flag.Visit(func(f *flag.Flag) {
+		if f.Name == "test.parallel" {
+			turns = &queue{usual: f.Value.(flag.Getter).Get().(int)}
+			waitingTurns = turns
+		}
+	})
+	go turns.useIdleTime()
+	return flag.Set("test.parallel", strconv.Itoa(1<<20))
+}
 
 // queue replaces the limit of go test -parallel, which starts the waiting tests in no fixed order.
-//
-// It runs one test for each core. Many tests mostly wait, so it starts extra ones while half of the machine is idle, up to two
-// for each core. More would starve the clusters, and their timeouts would then decide the results.
 type queue struct {
-	usual, most int // how many tests run at once
+	// usual is how many tests run at once. If most is larger, useIdleTime raises the number up to it.
+	usual, most int
 
 	mu      sync.Mutex // guards what follows
 	running int
 	waiting [long + 1][]chan struct{}
-}
-
-// open lifts the limit of -parallel. If that flag is given, exactly so many tests run at once.
-func (q *queue) open() error {
-	q.usual = min(runtime.GOMAXPROCS(0), 8)
-	q.most = min(2*q.usual, 8)
-	flag.Visit(func(f *flag.Flag) {
-		if f.Name == "test.parallel" {
-			q.usual = f.Value.(flag.Getter).Get().(int)
-			q.most = q.usual
-		}
-	})
-	go q.useIdleTime()
-	return flag.Set("test.parallel", strconv.Itoa(1<<20))
 }
 
 // join returns a channel that is closed when the caller has its turn.

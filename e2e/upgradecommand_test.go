@@ -13,8 +13,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -24,92 +26,134 @@ import (
 	"github.com/holt-project/holt/internal/upgrade/upgradetest"
 )
 
-// TestUpgradeCommand starts from the newest release, with the default timeouts.
+// TestUpgradeCommand takes three machines with server and agent, and a plain node, from the newest release to this build, with the
+// default timeouts. Then one server gets a key, and the machines go to a broken binary and back to the release. No container
+// restarts, no app wakes, the fence stays as it is, and no request fails.
 func TestUpgradeCommand(t *testing.T) {
 	sideBySide(t, long)
-	upgradeFrom(t, "v0.3.0")
-}
-
-func TestUpgradeCommandFromV020(t *testing.T) {
-	testkit.Gate(t, "e2e-releases")
-	sideBySide(t, long)
-	upgradeFrom(t, "v0.2.0")
-}
-
-// upgradeFrom takes three machines with server and agent, and a plain node, from a release to this build.
-// Then one server gets a key, and the machines go to a broken binary and to a good one. No container restarts.
-func upgradeFrom(t *testing.T, release string) {
-	released := releasedBinary(t, release)
+	released := releasedBinary(t, newestRelease)
 	shared, err := os.ReadFile(released)
 	testkit.Must(t, err)
-	old, err := os.ReadFile(programs.Holt)
+	current, err := os.ReadFile(programs.Holt)
 	testkit.Must(t, err)
-	good := slices.Concat(old, []byte("the next release"))
+	// The suffix tells a downgraded host from one that has fallen back to the binary that all hosts share.
+	previous := slices.Concat(shared, []byte("a copy of the release"))
 	// This server passes an unknown flag to its agent, so its machine never becomes ready.
-	broken := bytes.ReplaceAll(old, []byte("--token-file=/dev/stdin"), []byte("--token-fail=/dev/stdin"))
-	goodFile := filepath.Join(t.TempDir(), "holt")
+	broken := bytes.ReplaceAll(current, []byte("--token-file=/dev/stdin"), []byte("--token-fail=/dev/stdin"))
+	previousFile := filepath.Join(t.TempDir(), "holt")
 	brokenFile := filepath.Join(t.TempDir(), "holt")
 	signer := upgradetest.NewSigner(t)
-	signer.WriteSigned(t, goodFile, good)
+	signer.WriteSigned(t, previousFile, previous)
 	signer.WriteSigned(t, brokenFile, broken)
 
-	c := releasedCluster(t, release, released, harness.Size{Servers: 3, Agents: 1, Combined: true})
+	p := programs
+	p.Holt = released
+	c := ownClusterOf(t, p, harness.Size{Servers: 3, Agents: 1, Combined: true, ServerFlags: map[string]string{"backup-to": t.TempDir()}})
 	u := &upgrade{t: t, cluster: c}
+	alerts := u.startAlerts(released)
+	sleeperURL := u.createSleeper()
 	testkit.Must(t, c.NewNamespace(within(t, bound), upgradeNamespace))
 	kubectl(t, c, "apply", "-n", upgradeNamespace, "-f", "testdata/upgrade-command.yaml")
+	checkProject := u.startProject(released)
 	pods, err := c.AwaitPods(within(t, bound), upgradeNamespace, "", 10, nil)
 	testkit.Must(t, err)
+	stopWatching := u.watchSleepAndFence()
 	stopWriting := u.startWriting()
-	u.underLoad(programs.Holt, old)
+	stopWritingLikeKubectl := startWritingLikeKubectl(t, c, upgradeNamespace, 200*time.Millisecond)
+
+	u.underLoad(current, func() {
+		u.upgradeWithPause(func(upgraded []string) {
+			u.checkMixedVersions(upgraded, func() {
+				alerts.checkDelivery(programs.Holt)
+				u.backUpNote(released, "saved-beside-the-release")
+			})
+		})
+	})
+	u.backUpNote(programs.Holt, "saved-by-this-build")
+	alerts.checkDelivery(programs.Holt)
+	checkProject()
 	checkSameLives(t, c, upgradeNamespace, "", harness.Lives(pods))
 	u.checkRights()
 	signer.WriteKey(t, c.Local.UpgradeKeyFile("server-2"))
-	if release == "v0.2.0" { // it has no console, and its command sends no signatures
-		console := openPage(t, c, "operate/console-access.md")
-		console.typeLine("holt console --link 2>&1 | grep 'port is closed'")
-		console.typeSection("Open or close port 6444", "created", "deleted")
-		u.commandOf(released, 1, "server server-1: the binary is refused: server server-2 requires", "--to", goodFile)
-	}
-	u.command(1, "server-2 requires", "--to", released) // it has no signature yet
-
-	// The release's binary accepts the settings of a machine with a key.
-	signedRelease := filepath.Join(t.TempDir(), "holt")
-	signer.WriteSigned(t, signedRelease, shared)
-	u.command(0, "all checks passed: 4 to upgrade", "--to", signedRelease, "--dry-run")
+	u.command(1, "server-2 requires", "--to", released) // it has no signature
 
 	// The agent is away for longer than the pods' toleration, and than the fence of the StatefulSet.
-	u.command(1, "because the new binary was not ready within 7s", "--to", brokenFile, "--timeout", "7s")
-	u.awaitBinary(old)
+	u.command(1, "because the new binary was not ready within 7s", "--to", brokenFile, "--timeout", "7s", "--skip-node", "agent-1")
+	u.awaitBinary(current)
 
-	stopWritingLikeKubectl := startWritingLikeKubectl(t, c, upgradeNamespace, 200*time.Millisecond)
-	u.underLoad(goodFile, good)
+	projectPods, err := c.AwaitPods(within(t, bound), upgradeProject, "", 2, nil)
+	testkit.Must(t, err)
+	alerts.awaitProblem()
+	u.underLoad(previous, func() {
+		u.command(0, "done: 4 upgraded", "--to", previousFile)
+	})
 	checkWritten(t, c, upgradeNamespace, slices.Concat(stopWriting(), stopWritingLikeKubectl()))
+	u.checkRestoredNote(released, "saved-by-this-build")
+	alerts.checkDelivery(released)
+	alerts.checkProblemIsRemembered()
 	checkSameLives(t, c, upgradeNamespace, "", harness.Lives(pods))
+	checkSameLives(t, c, upgradeProject, "", harness.Lives(projectPods))
+	stopWatching()
+	_, err = harness.AwaitAnswers(within(t, bound), sleeperURL, 1)
+	testkit.Must(t, err)
 
 	testkit.Must(t, c.Local.Kill(within(t, bound), "agent-1"))
 	testkit.Must(t, c.Local.Start(within(t, bound), "agent-1"))
-	u.command(0, "done: 0 upgraded", "--to", goodFile)
+	u.command(0, "done: 0 upgraded", "--to", previousFile)
 	if now, err := os.ReadFile(released); err != nil || !bytes.Equal(now, shared) {
 		t.Errorf("the hosts' shared binary has changed: %v", err)
 	}
 }
 
-// underLoad upgrades all machines while clients ask the Service and the site.
-func (u *upgrade) underLoad(file string, binary []byte) {
+// underLoad calls install, which takes all machines to the binary, while clients ask the Service and the site.
+func (u *upgrade) underLoad(binary []byte, install func()) {
 	u.t.Helper()
 	urls := u.awaitPorts()
-	load := harness.StartLoad(20, urls...)
+	// Connections wait while an agent restarts, which takes long on a busy machine.
+	load := harness.StartLoadWithTimeout(20, bound, urls...)
 	askAgain := u.openConnections(urls)
-	u.command(0, "done: 4 upgraded", "--to", file, "--parallel", "2")
+	install()
 	report := load.Stop()
 	u.t.Log(report)
-	// A busy machine may outlast the client's timeout, but it refuses no connection.
-	if strings.Contains(report.String(), "refused") || len(report.Pods) != 4 {
-		u.t.Error("connections did not wait for the next agent")
+	if report.Failed > 0 || len(report.Pods) != 4 {
+		u.t.Error("want an answer to every request, and answers from four pods")
 	}
 	askAgain()
 	u.awaitBinary(binary)
 	u.awaitPorts()
+}
+
+// upgradeWithPause upgrades all machines to this build. It suspends the command once that has restarted two servers, and calls
+// meanwhile with their names. The second one may not be ready yet.
+func (u *upgrade) upgradeWithPause(meanwhile func(upgraded []string)) {
+	t := u.t
+	cmd := u.newCommand("--to", programs.Holt)
+	output, err := cmd.StdoutPipe()
+	testkit.Must(t, err)
+	cmd.Stderr = cmd.Stdout
+	testkit.Must(t, cmd.Start())
+
+	restarting := regexp.MustCompile(`^server (\S+): restarting$`)
+	var upgraded []string
+	var last string
+	for lines := bufio.NewScanner(output); lines.Scan(); {
+		last = lines.Text()
+		t.Log("holt upgrade:", last)
+		match := restarting.FindStringSubmatch(last)
+		if match == nil {
+			continue
+		}
+		upgraded = append(upgraded, match[1])
+		if len(upgraded) == 2 {
+			testkit.Must(t, cmd.Process.Signal(syscall.SIGSTOP))
+			meanwhile(upgraded)
+			testkit.Must(t, cmd.Process.Signal(syscall.SIGCONT))
+		}
+	}
+	testkit.Must(t, cmd.Wait())
+	if len(upgraded) != 3 || last != "done: 4 upgraded" {
+		t.Fatalf("holt upgrade restarted the servers %q, and its last line is %q", upgraded, last)
+	}
 }
 
 // openConnections asks over one connection to each node port, and returns a function that asks over these again.
@@ -139,17 +183,17 @@ func (u *upgrade) openConnections(urls []string) (askAgain func()) {
 // command runs holt upgrade.
 func (u *upgrade) command(exitCode int, says string, args ...string) {
 	u.t.Helper()
-	u.commandOf(programs.Holt, exitCode, says, args...)
-}
-
-func (u *upgrade) commandOf(holt string, exitCode int, says string, args ...string) {
-	u.t.Helper()
-	cmd := exec.CommandContext(within(u.t, 5*bound), holt, append([]string{"upgrade", "--kubeconfig", u.cluster.Local.Kubeconfig()}, args...)...)
+	cmd := u.newCommand(args...)
 	out, err := cmd.CombinedOutput()
 	u.t.Logf("holt upgrade %s:\n%s", args, out)
 	if cmd.ProcessState.ExitCode() != exitCode || !bytes.Contains(out, []byte(says)) {
 		u.t.Fatalf("got %v, want the exit code %d and %q", err, exitCode, says)
 	}
+}
+
+func (u *upgrade) newCommand(args ...string) *exec.Cmd {
+	args = append([]string{"upgrade", "--kubeconfig", u.cluster.Local.Kubeconfig()}, args...)
+	return exec.CommandContext(within(u.t, 5*bound), programs.Holt, args...)
 }
 
 func (u *upgrade) checkRights() {

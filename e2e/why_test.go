@@ -18,7 +18,7 @@ import (
 	"github.com/holt-project/holt/cli/clusterstatus"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -109,7 +109,7 @@ func (p patient) treat() {
 	}
 	p.await("holt status agrees", func(ctx context.Context) error {
 		found, err := p.problems(ctx)
-		agrees := func(f whyapi.Finding) bool { return p.seenBy == briefInStatus || cause.MatchString(f.Cause) }
+		agrees := func(f holtapi.Finding) bool { return p.seenBy == briefInStatus || cause.MatchString(f.Cause) }
 		if p.seenBy != onlyWhy && !slices.ContainsFunc(found, agrees) {
 			return errors.Join(err, fmt.Errorf("it has %+v", found))
 		}
@@ -164,14 +164,14 @@ func (p patient) take(steps []string, printed string) {
 	}
 }
 
-func (p patient) findings(ctx context.Context) ([]whyapi.Finding, error) {
+func (p patient) findings(ctx context.Context) ([]holtapi.Finding, error) {
 	if p.seenBy == onlyStatus {
 		return p.problems(ctx)
 	}
 	kind, name, _ := strings.Cut(p.object, "/")
-	var d whyapi.Diagnosis
+	var d holtapi.Diagnosis
 	query := url.Values{"kind": {kind}, "namespace": {p.name}, "name": {name}}
-	err := p.c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.Path, Query: query.Encode()}, &d)
+	err := p.c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathDiagnosis, Query: query.Encode()}, &d)
 	if err == nil && len(d.Findings)+len(d.Checked) == 0 {
 		err = errors.New("the diagnosis does not say what it has checked")
 	}
@@ -179,21 +179,21 @@ func (p patient) findings(ctx context.Context) ([]whyapi.Finding, error) {
 }
 
 // problems returns what holt status lists for the object.
-func (p patient) problems(ctx context.Context) (found []whyapi.Finding, err error) {
+func (p patient) problems(ctx context.Context) (found []holtapi.Finding, err error) {
 	r, err := clusterstatus.Fetch(ctx, p.c.API)
 	if err != nil {
 		return nil, err
 	}
 	for _, problem := range r.Problems {
 		if problem.Object == p.object && cmp.Or(problem.Namespace, p.name) == p.name {
-			found = append(found, whyapi.Finding{Cause: problem.Reason, Command: problem.Command})
+			found = append(found, holtapi.Finding{Cause: problem.Reason, Command: problem.Command})
 		}
 	}
 	return slices.DeleteFunc(found, aboutSlowness), nil
 }
 
 // aboutSlowness recognizes the warning about a slow machine, which is no part of any mistake.
-func aboutSlowness(f whyapi.Finding) bool { return strings.HasPrefix(f.Command, "holt check") }
+func aboutSlowness(f holtapi.Finding) bool { return strings.HasPrefix(f.Command, "holt check") }
 
 // awaitSite shows that the diagnosis of an Ingress agrees with what a visitor gets.
 func (p patient) awaitSite(works bool) {

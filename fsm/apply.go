@@ -31,9 +31,6 @@ func (s *Store) Apply(index uint64, data []byte) ([]Result, error) {
 		var ev *Event
 		// An op that fails reports that in its Result, and does not stop the later ops.
 		results[i], ev = t.apply(op)
-		if op.User != "" {
-			s.appliedUsers.Store(true)
-		}
 		if ev != nil {
 			ev.User = op.User
 			events = append(events, *ev)

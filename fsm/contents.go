@@ -35,18 +35,9 @@ func ReadContents(r io.Reader) (Contents, error) {
 }
 
 // readContents is like ReadContents, but also passes each object to visit, along with the snapshot's revision.
-// After an error the Contents are incomplete.
 func readContents(r io.Reader, visit func(uint64, snapshotRecord) error) (Contents, error) {
-	return scanContents(r, func(snapshotHeader) error { return nil }, visit)
-}
-
-// scanContents is like readContents, but first passes the header to begin.
-func scanContents(r io.Reader, begin func(snapshotHeader) error, visit func(uint64, snapshotRecord) error) (Contents, error) {
 	c := Contents{Usage: map[string]Usage{}}
 	s, err := scanSnapshot(r, func(items *itemReader, h snapshotHeader) (*state, error) {
-		if err := begin(h); err != nil {
-			return nil, err
-		}
 		c.Revision = h.Revision
 		c.Index = h.Index
 		c.Objects = h.Count

@@ -25,8 +25,8 @@ type Encoder interface {
 // set.
 //
 // Either all pieces of a restore have Data, or all have Objects. Data is limited to MaxStaged in total, and Replace decodes
-// it all at once. Objects has the same limit as the state, and each Stage decodes its own. Release v0.2.0 cannot read a
-// Stage with Objects.
+// it all at once. Objects has the same limit as the state, and each Stage decodes its own. Restores use Objects, but a
+// leader of v0.4.0 stages a small backup as Data, and stored logs contain such pieces.
 type Stage struct {
 	// ID identifies the restore that the piece belongs to.
 	ID string `cbor:"1,keyasint"`

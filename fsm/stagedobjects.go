@@ -206,26 +206,3 @@ func loadStagedObjects(s *Store, h *snapshotStaging, items *itemReader) (*stagin
 	loaded, _ := t.commit() // the second result is the dropped outcomes, not an error
 	return stagedObjects{loaded, h.Snapshot, h.Base}.staging(h.ID), nil
 }
-
-// MayNeedObjectStaging reports whether a build without Stage.Objects may fail on a log with these entries, or on the
-// snapshot before them. The entries must come in log order.
-func MayNeedObjectStaging(entries iter.Seq[[]byte]) bool {
-	// A restore that began before the log's first entry is in the snapshot, where it may be staged as objects. So a restore
-	// command is known to be safe only after the first piece of a restore that uses Data.
-	dataRestoreBegan := false
-	for data := range entries {
-		if !isRestoreCommand(data) {
-			continue
-		}
-		c, _ := decodeRestore(data) // an unreadable command begins nothing
-		stage, isStage := c.(*Stage)
-		if isStage && stage.Offset == 0 && len(stage.Data) > 0 {
-			dataRestoreBegan = true
-		}
-		hasObjects := isStage && len(stage.Objects) > 0
-		if !dataRestoreBegan || hasObjects {
-			return true
-		}
-	}
-	return false
-}

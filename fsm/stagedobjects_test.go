@@ -179,31 +179,3 @@ func TestStagedBytesKeepTheirBound(t *testing.T) {
 		}
 	}
 }
-
-func TestMayNeedObjectStaging(t *testing.T) {
-	begin := fsm.Stage{ID: "r", Data: []byte{1}}
-	more := fsm.Stage{ID: "r", Offset: 1, Data: []byte{1}}
-	end := fsm.Replace{ID: "r"}
-	for name, c := range map[string]struct {
-		log  []fsm.Encoder
-		want bool
-	}{
-		"no restore":         {[]fsm.Encoder{fsm.Command{}}, false},
-		"bytes":              {[]fsm.Encoder{fsm.Command{}, begin, more, end}, false},
-		"objects":            {[]fsm.Encoder{begin, end, fsm.Stage{ID: "o", Objects: []byte{1}}}, true},
-		"begun in the past":  {[]fsm.Encoder{end, begin}, true},
-		"dropped afterwards": {[]fsm.Encoder{fsm.Stage{ID: "r", Drop: true}}, true},
-	} {
-		var entries [][]byte
-		for _, command := range c.log {
-			data, err := command.Encode()
-			if err != nil {
-				t.Fatal(err)
-			}
-			entries = append(entries, data)
-		}
-		if got := fsm.MayNeedObjectStaging(slices.Values(entries)); got != c.want {
-			t.Errorf("%s: %t", name, got)
-		}
-	}
-}

@@ -22,7 +22,6 @@ type Store struct {
 	maxEventBytes int64
 	cache         *encodingCache
 	state         atomic.Pointer[state]
-	appliedUsers  atomic.Bool
 
 	mu             sync.Mutex
 	logs           map[string]*eventLog // by resource; guarded by mu

@@ -10,15 +10,8 @@ import (
 const MaxUser = 256
 
 // setUser is the verb of a marker, which exists only in an encoded command. The marker's Name is the user of the ops that follow
-// it, up to the next marker.
-//
-// The releases v0.1.0 to v0.3.0 exit on an unknown field or format version, but they treat an unknown verb as an op that
-// fails and changes nothing. A marker is therefore safe in any cluster, and after any downgrade. For that to stay true, a
-// marker must never affect the state.
+// it, up to the next marker. A marker never affects the state.
 const setUser Verb = 5
-
-// HasAppliedUsers reports whether the store has applied an op with a user. That is not part of the replicated state.
-func (s *Store) HasAppliedUsers() bool { return s.appliedUsers.Load() }
 
 // withMarkers returns the ops with a marker wherever the user changes. It does not modify ops.
 func withMarkers(ops []Op) []Op {
@@ -46,7 +39,8 @@ func withMarkers(ops []Op) []Op {
 	return marked
 }
 
-// withoutMarkers is the inverse of withMarkers, and works in place. It accepts any marker, because the releases do.
+// withoutMarkers is the inverse of withMarkers, and works in place. It accepts any marker, because an undecodable entry would
+// stop every server.
 func withoutMarkers(ops []Op) []Op {
 	user := ""
 	for i := range ops {

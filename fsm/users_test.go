@@ -17,7 +17,7 @@ func by(user string, op fsm.Op) fsm.Op {
 	return op
 }
 
-// releasedOp is the op of the releases v0.1.0 to v0.3.0. Never add a field to it.
+// releasedOp is the op of log format 2, as v0.4.0 decodes it. Never add a field to it.
 type releasedOp struct {
 	Verb       uint8  `cbor:"1,keyasint"`
 	Resource   string `cbor:"2,keyasint"`
@@ -65,19 +65,6 @@ func TestTheFormatOfUsers(t *testing.T) {
 	decoded, err := fsm.DecodeCommand(data)
 	if diff := cmp.Diff(command, decoded); err != nil || diff != "" {
 		t.Errorf("%v\n%s", err, diff)
-	}
-
-	// A release skips the verbs above Void. What is left must be the command without users.
-	for i := range command.Ops {
-		command.Ops[i].User = ""
-	}
-	anonymous, err := command.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	applied := slices.DeleteFunc(decodeAsReleased(t, data), func(op releasedOp) bool { return op.Verb > uint8(fsm.Void) })
-	if diff := cmp.Diff(decodeAsReleased(t, anonymous), applied); diff != "" {
-		t.Error(diff)
 	}
 }
 

@@ -33,7 +33,7 @@ PEERS_cluster-kubernetes = $(PEERS_cluster) $(PEERS_images) containernetworking-
 bench-programs: build images kubectl $(if $(filter peers-%,$(TABLES)),peers) $(if $(filter dns,$(TABLES)),coredns) \
 		$(if $(filter cluster-volumes,$(TABLES)),suite-storage) $(if $(filter cluster-sized cluster-sleep,$(TABLES)),postgresql) \
 		$(if $(filter cluster-kubernetes,$(TABLES)),peers-node) $(if $(filter console,$(TABLES)),browser) \
-		$(if $(filter volume-backups,$(TABLES)),restic) $(if $(filter cluster-idle,$(TABLES)),bin/holt-v0.3.0)
+		$(if $(filter volume-backups,$(TABLES)),restic) $(if $(filter cluster-idle,$(TABLES)),bin/holt-v0.4.0)
 	$(call install,$(sort $(foreach table,$(TABLES),$(PEERS_$(table)))))
 	go build -ldflags '-s -w' -o bin/bench/ ./e2e/bench/...
 

@@ -4,11 +4,12 @@ E2E_TIMEOUT ?= 60m
 TORTURE     ?= 10m
 KILLS       ?= 50
 
-# The releases that the upgrade tests start from, each built from the repository's history by its own Makefile.
-RELEASED := v0.1.0 v0.2.0 v0.3.0
+# The releases whose clusters and backups this build must take over, each built from the repository's history by its own Makefile.
+RELEASED := v0.1.0 v0.2.0 v0.3.0 v0.4.0
 COMMIT_v0.1.0 := c7fcd8f70867c6a182e86e74b9de386f5f0f904d
 COMMIT_v0.2.0 := 5369ff2b4ac04e812ec42c84d927c05383694912
 COMMIT_v0.3.0 := a9e3102b28710742048ea92a64932a59c8c2fd6f
+COMMIT_v0.4.0 := 3a3559b446555f110f8d648739e343201367f05b
 NEWEST   := $(lastword $(RELEASED))
 
 # -count=1: the binary under test is not among the inputs that go's test cache knows of.
@@ -16,23 +17,29 @@ NEWEST   := $(lastword $(RELEASED))
 E2E = HOLT_TEST_ROOT=1 HOLT_TARGET=$@ $(GO_TEST) -count=1 -p 1 -timeout $(E2E_TIMEOUT)
 
 # The packages of e2e with slow tests. make test has run all tests of the others.
-CLUSTER_PACKAGES := ./e2e ./e2e/addresses ./e2e/backups ./e2e/chaos ./e2e/chaos/operator ./e2e/console ./e2e/networks ./e2e/ssh
+SERIAL_PACKAGES := ./e2e ./e2e/addresses ./e2e/backups ./e2e/chaos ./e2e/chaos/operator
+# These mostly wait, so two of them run at once. Chromium cancels its requests when a network interface appears, but networks and ssh
+# keep theirs in their own namespaces. Those two also copy the machine's mounts, so no package in this list may use loop devices.
+PAIRED_PACKAGES := ./e2e/networks ./e2e/console ./e2e/ssh
 
 smoke: build images kubectl test-packages testreport ## only the smoke test of make test
 	$(E2E) -json -run '^TestSmoke$$' ./e2e $(REPORT)
 
 e2e: e2e-programs testreport ## clusters of several hosts on this machine, and a short chaos run
-	$(E2E) -json -skip '^TestSmoke$$' $(CLUSTER_PACKAGES) $(REPORT)
+	status=0; \
+	$(E2E) -json -skip '^TestSmoke$$' $(SERIAL_PACKAGES) $(REPORT) || status=1; \
+	$(E2E) -json -p 2 $(PAIRED_PACKAGES) $(REPORT) || status=1; \
+	exit $$status
 
 # The tests of ACME start Pebble with go run, which then finds it compiled.
 e2e-programs: build bin/holt-$(NEWEST) images kubectl restic minio helm operator csi devices distribution test-packages postgresql prometheus bin/openssh browser ## all that make e2e runs
 	$(call install,podman buildah sqlite3 busybox-static restic jq openssl)
 	go build -o /dev/null ./internal/testkit/acmetest/pebble
 
-e2e-releases: build released images kubectl test-packages ## upgrades from the older releases, and their backups
-	$(E2E) -v -run '^Test(Upgrade|UpgradeCommandFromV020|BackupOfTheRelease|PushBesideARelease|Rotation)$$' ./e2e
+e2e-releases: build released images kubectl test-packages ## this build takes over a stopped cluster of each release, and restores its backup
+	$(E2E) -v -run '^Test(ReplaceBinaries|BackupOfTheRelease)$$' ./e2e
 
-e2e-networks: build bin/holt-v0.3.0 images kubectl restic test-packages postgresql ## rented servers, 1:1 NAT and homes, with 100 ms of delay and 1 % loss
+e2e-networks: build bin/holt-$(NEWEST) images kubectl restic test-packages postgresql ## rented servers, 1:1 NAT and homes, with 100 ms of delay and 1 % loss
 	$(call install,podman buildah crun python3-pip python3-pg8000)
 	go build -o /dev/null ./internal/testkit/acmetest/pebble
 	HOLT_GUESTBOOK_ENGINE=podman $(E2E) -v -run '^Test' ./e2e/networks

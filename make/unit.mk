@@ -89,9 +89,10 @@ SLOW_WITHOUT_RACE = $$(grep -rlF --include='*_test.go' 'testkit.WithoutRace(' . 
 
 # The race detector is C code, and with cgo on the tests see the shim's packages as the shim is built.
 # By default, a program with the detector sleeps for a second before it exits.
+# ./server takes minutes, so it starts first. Otherwise it would still be running when all other packages have finished.
 unit: test-packages shim testreport restic bin/nginx ## all packages under the race detector, and their slow tests; needs root
 	$(call install,nghttp2-client podman buildah)
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(UNIT_TEST) -race -tags seccomp -timeout 15m $(UNITS) $(REPORT)
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(UNIT_TEST) -race -tags seccomp -timeout 15m ./server $(UNITS) $(REPORT)
 	$(UNIT_TEST) -run $(SLOW_WITHOUT_RACE) $(REPORT)
 	$(UNIT_TEST) -tags failpoints -run Killed ./agent/pods ./agent/image ./agent/devices ./agent/volume/sized ./agent/volume/transfer $(REPORT)
 	(cd packaging/tools && $(UNIT_TEST) .) $(REPORT)

@@ -30,7 +30,7 @@ vm-quickstart: images vm-packages ## the commands of the quickstart on a fresh m
 	$(MAKE) dist ARCHES=amd64
 	e2e/vm/run.sh quickstart
 
-vm-upgrade: released images kubectl vm-packages ## three machines go from the oldest release to this build, under load
+vm-upgrade: bin/holt-v0.4.0 images kubectl vm-packages ## three machines go from the newest release to this build, under load
 	$(MAKE) dist ARCHES=amd64
 	e2e/vm/run.sh upgrade
 

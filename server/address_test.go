@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/backup/recovery"
 )
 
 // moved gives the server another loopback address, and forgets how it has joined.
@@ -30,6 +31,11 @@ func hostPort(c server.Config) string { return netip.AddrPortFrom(c.Bind, c.Port
 // runTogether starts servers that need each other to become ready.
 func runTogether(t *testing.T, servers ...server.Config) (stop func()) {
 	t.Helper()
+	return runTogetherWith(t, server.Run, servers...)
+}
+
+func runTogetherWith(t *testing.T, runner server.Runner, servers ...server.Config) (stop func()) {
+	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	stop = func() {
@@ -40,7 +46,7 @@ func runTogether(t *testing.T, servers ...server.Config) (stop func()) {
 	outcome := make(chan error, 2*len(servers))
 	for _, c := range servers {
 		c.Ready = func() { outcome <- nil }
-		wg.Go(func() { outcome <- fmt.Errorf("server %s has ended: %w", c.Name, server.Run(ctx, c)) })
+		wg.Go(func() { outcome <- fmt.Errorf("server %s has ended: %w", c.Name, runner(ctx, c)) })
 	}
 	for range servers {
 		select {
@@ -78,7 +84,7 @@ func checkAddresses(t *testing.T, servers ...server.Config) {
 func checkStored(t *testing.T, servers ...server.Config) {
 	t.Helper()
 	stored := map[string]string{}
-	err := server.Recover(t.Context(), servers[0], func(s server.Survivor) error {
+	err := recovery.Recover(t.Context(), stoppedServer(servers[0]), func(s recovery.Survivor) error {
 		for _, m := range s.Members {
 			stored[m.Name] = m.Address
 		}
@@ -122,8 +128,8 @@ func TestSoleServerMoves(t *testing.T) {
 	stop()
 	checkStored(t, c)
 
-	agree := func(server.Survivor) error { return nil }
-	if err := server.Recover(t.Context(), c, agree, agree); err != nil { // afterwards only a snapshot has the CA
+	agree := func(recovery.Survivor) error { return nil }
+	if err := recovery.Recover(t.Context(), stoppedServer(c), agree, agree); err != nil { // afterwards only a snapshot has the CA
 		t.Fatal(err)
 	}
 	c = moved(t, c)

@@ -1,12 +1,11 @@
 package server
 
 import (
-	"context"
 	"net/netip"
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/admission/deviceselectors"
 	"github.com/holt-project/holt/server/admission/dynamic"
@@ -14,7 +13,6 @@ import (
 	"github.com/holt-project/holt/server/admission/podsecurity"
 	"github.com/holt-project/holt/server/admission/resourcequota"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers/externalhosts"
 	"github.com/holt-project/holt/server/controllers/gateway"
 	"github.com/holt-project/holt/server/controllers/portclaim"
@@ -32,7 +30,7 @@ type admissionLog interface {
 
 // newAdmission lists the steps that a write has to pass, in the same order as in Kubernetes. reg, store, log and site
 // belong either to the cluster or, for holt plan, to a fork of its state.
-func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, store *fsm.Store, log admissionLog, site sites.Sites,
+func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admissionLog, site sites.Sites,
 	authz *auth.Authorizer, fields *managedfields.Tracker, webhooks *serviceclient.Pool) (admission.Chain, error) {
 	standards, err := podsecurity.New()
 	if err != nil {
@@ -71,6 +69,7 @@ func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, stor
 			admission.OneDefaultPriority(),
 			admission.ClaimResize(),
 			admission.PodResize,
+			admission.AgentRelease,
 			admission.NodeRemoval,
 			admission.RecordInUse,
 			admission.PushedImages,
@@ -82,7 +81,6 @@ func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, stor
 				Services:  cfg.serviceCIDRs(),
 				Balancers: balancerRanges(cfg.LoadBalancerRanges),
 				Servers:   []netip.Addr{cfg.Bind, cfg.sharedIP()},
-				AllKnow:   func(ctx context.Context) error { return raft.AllKnow(ctx, consensus.PodRanges) },
 			}.Step,
 			admission.PodEncryption,
 			admission.Sleep,

@@ -13,16 +13,18 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server"
 )
 
-const (
-	// alertsSpeedup makes a server check its problems five times a second.
-	alertsSpeedup = 50
-	// urlSecret is in the URL of every receiver.
-	urlSecret = "hush-hush"
+// urlSecret is in the URL of every receiver.
+const urlSecret = "hush-hush"
+
+var (
+	// fastAlerts runs a server that checks its problems five times a second.
+	fastAlerts = server.WithFastAlerts(50)
+	// fasterAlerts is for a test that waits for retries.
+	fasterAlerts = server.WithFastAlerts(200)
 )
 
 // inbox is a webhook. Its path /dead fails, /silent never answers, and /heartbeat only counts.
@@ -31,15 +33,15 @@ type inbox struct {
 
 	mu       sync.Mutex
 	requests map[string]int
-	messages map[string][]alertsapi.Message
+	messages map[string][]holtapi.AlertMessage
 }
 
 func newInbox(t *testing.T) *inbox {
-	in := &inbox{requests: map[string]int{}, messages: map[string][]alertsapi.Message{}}
+	in := &inbox{requests: map[string]int{}, messages: map[string][]holtapi.AlertMessage{}}
 	mock := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name := strings.TrimPrefix(r.URL.Path, "/")
 		content, _ := io.ReadAll(r.Body) // an incomplete message is not recorded
-		var message alertsapi.Message
+		var message holtapi.AlertMessage
 		in.mu.Lock()
 		in.requests[name]++
 		if json.Unmarshal(content, &message) == nil {
@@ -67,7 +69,7 @@ func (in *inbox) count(name string) int {
 }
 
 // about returns the alerts that a receiver got about the object.
-func (in *inbox) about(name, object string) (alerts []alertsapi.Alert) {
+func (in *inbox) about(name, object string) (alerts []holtapi.Alert) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for _, message := range in.messages[name] {
@@ -81,11 +83,11 @@ func (in *inbox) about(name, object string) (alerts []alertsapi.Alert) {
 }
 
 // await waits until the receiver has as many alerts about the object as there are states, and then compares them.
-func (in *inbox) await(t *testing.T, name, object string, want ...alertsapi.State) []alertsapi.Alert {
+func (in *inbox) await(t *testing.T, name, object string, want ...holtapi.AlertState) []holtapi.Alert {
 	t.Helper()
 	eventually(t, func() bool { return len(in.about(name, object)) >= len(want) })
 	alerts := in.about(name, object)
-	var got []alertsapi.State
+	var got []holtapi.AlertState
 	for _, alert := range alerts {
 		got = append(got, alert.State)
 	}
@@ -123,7 +125,7 @@ func crashPod(t *testing.T, c apiCaller, namespace, name string) {
 
 func openAlerts(t *testing.T, c apiCaller, name string) int {
 	t.Helper()
-	for _, r := range decoded[alertsapi.Settings](t, c.must(t, "GET", alertsapi.Path, "")).Receivers {
+	for _, r := range decoded[holtapi.AlertSettings](t, c.must(t, "GET", holtapi.PathAlerts, "")).Receivers {
 		if r.Name == name {
 			return r.Open
 		}
@@ -135,36 +137,35 @@ func TestAlertsOfOneServer(t *testing.T) {
 	t.Parallel()
 	in := newInbox(t)
 	c := config(t, "s1")
-	c.SpeedUpAlerts(4 * alertsSpeedup) // this test waits for retries
 	readLog := captureLog(t, &c, slog.LevelDebug)
 	c.AuditLog.Path = filepath.Join(t.TempDir(), "audit.log")
 	c.AuditPolicyFile = filepath.Join(t.TempDir(), "policy.yaml")
 	allSucceed(t, os.WriteFile(c.AuditPolicyFile, []byte("{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: RequestResponse}]}"), 0o600))
-	stop := run(t, c)
+	stop := runWith(t, fasterAlerts, c)
 	admin := adminOf(t, c)
 
-	for _, add := range []alertsapi.Add{{Name: "silent"}, {Name: "dead"}, {Name: "plain", Cluster: "prod"}, {Name: "details", Details: true},
+	for _, add := range []holtapi.AddReceiver{{Name: "silent"}, {Name: "dead"}, {Name: "plain", Cluster: "prod"}, {Name: "details", Details: true},
 		{Name: "shop", Namespaces: []string{"shop"}}} {
 		add.URL = in.urlOf(add.Name)
-		postAlerts(t, admin, alertsapi.PathAdd, add)
+		postAlerts(t, admin, holtapi.PathAlertsAdd, add)
 	}
-	postAlerts(t, admin, alertsapi.PathHeartbeat, alertsapi.SetHeartbeat{URL: in.urlOf("heartbeat")})
+	postAlerts(t, admin, holtapi.PathAlertsHeartbeat, holtapi.SetHeartbeat{URL: in.urlOf("heartbeat")})
 	checkAlertMistakes(t, admin, in)
 
 	admin.must(t, "POST", "/api/v1/namespaces", `{metadata: {name: shop}}`)
-	postAlerts(t, admin, alertsapi.PathSilence, alertsapi.SetSilence{Namespaces: []string{"shop"}, Seconds: 3600})
+	postAlerts(t, admin, holtapi.PathAlertsSilence, holtapi.SetSilence{Namespaces: []string{"shop"}, Seconds: 3600})
 	crashPod(t, admin, "shop", "cart")
 	crashPod(t, admin, "default", "web")
-	if got := in.await(t, "plain", "pod/web", alertsapi.Firing)[0]; strings.Contains(fmt.Sprint(got), password) || got.Command == "" {
+	if got := in.await(t, "plain", "pod/web", holtapi.AlertFiring)[0]; strings.Contains(fmt.Sprint(got), password) || got.Command == "" {
 		t.Errorf("without details: %+v", got)
 	}
-	if got := in.await(t, "details", "pod/web", alertsapi.Firing)[0]; !strings.Contains(got.Reason, password) {
+	if got := in.await(t, "details", "pod/web", holtapi.AlertFiring)[0]; !strings.Contains(got.Output, password) {
 		t.Errorf("with details: %+v", got)
 	}
 	in.awaitHeartbeats(t, 2)
 	in.await(t, "plain", "pod/cart")
-	postAlerts(t, admin, alertsapi.PathUnsilence, alertsapi.Unsilence{})
-	in.await(t, "shop", "pod/cart", alertsapi.Firing)
+	postAlerts(t, admin, holtapi.PathAlertsUnsilence, holtapi.Unsilence{})
+	in.await(t, "shop", "pod/cart", holtapi.AlertFiring)
 	in.await(t, "shop", "pod/web")
 
 	// Lasting problems and retries write nothing. The controllers of a new cluster may still be writing at first.
@@ -175,10 +176,10 @@ func TestAlertsOfOneServer(t *testing.T) {
 		in.awaitHeartbeats(t, 2)
 		return statusOf(t, c).AppliedIndex == before
 	})
-	shown := admin.must(t, "GET", statusapi.Path, "") + admin.must(t, "GET", alertsapi.Path, "") + admin.must(t, "GET", "/metrics", "") +
-		postAlerts(t, admin, alertsapi.PathTest, alertsapi.Selection{Name: "dead"})
+	shown := admin.must(t, "GET", holtapi.PathOverview, "") + admin.must(t, "GET", holtapi.PathAlerts, "") + admin.must(t, "GET", "/metrics", "") +
+		postAlerts(t, admin, holtapi.PathAlertsTest, holtapi.ReceiverSelection{Name: "dead"})
 	for _, want := range []string{"cannot send alerts to the receiver dead", `"cluster":"prod"`, `{"name":"dead","error":"it answered with HTTP 502`,
-		`holt_alert_notifications_total{kind="webhook",result="failed"}`} {
+		`holt_alert_notifications_total{kind="webhook",result="failed"}`, "(exit code 1): wrong password"} {
 		if !strings.Contains(shown, want) {
 			t.Errorf("no route shows %s", want)
 		}
@@ -187,14 +188,14 @@ func TestAlertsOfOneServer(t *testing.T) {
 
 	checkADrillSendsNothing(t, c, in)
 
-	stop = run(t, c)
+	stop = runWith(t, fasterAlerts, c)
 	admin.must(t, "DELETE", "/api/v1/namespaces/default/pods/web?gracePeriodSeconds=0", "")
-	in.await(t, "plain", "pod/web", alertsapi.Firing, alertsapi.Resolved)
-	in.await(t, "shop", "pod/cart", alertsapi.Firing)
+	in.await(t, "plain", "pod/web", holtapi.AlertFiring, holtapi.AlertResolved)
+	in.await(t, "shop", "pod/cart", holtapi.AlertFiring)
 	for _, name := range []string{"silent", "dead", "plain", "details", "shop", "heartbeat"} {
-		postAlerts(t, admin, alertsapi.PathRemove, alertsapi.Selection{Name: name})
+		postAlerts(t, admin, holtapi.PathAlertsRemove, holtapi.ReceiverSelection{Name: name})
 	}
-	if strings.Contains(admin.must(t, "GET", statusapi.Path, ""), "cannot send") {
+	if strings.Contains(admin.must(t, "GET", holtapi.PathOverview, ""), "cannot send") {
 		t.Error("holt status still lists a removed receiver")
 	}
 	stop()
@@ -209,14 +210,13 @@ func TestAlertsOfOneServer(t *testing.T) {
 func checkADrillSendsNothing(t *testing.T, drill server.Config, in *inbox) {
 	// The heartbeat of another cluster shows that enough time has passed.
 	clock := config(t, "clock")
-	clock.SpeedUpAlerts(4 * alertsSpeedup)
-	defer run(t, clock)()
+	defer runWith(t, fasterAlerts, clock)()
 	before := in.count("heartbeat") + in.count("dead")
 	drill.NoControllers = true
-	defer run(t, drill)()
+	defer runWith(t, fasterAlerts, drill)()
 	ticks := newInbox(t)
-	postAlerts(t, adminOf(t, clock), alertsapi.PathHeartbeat, alertsapi.SetHeartbeat{URL: ticks.urlOf("heartbeat")})
-	if code, answer := adminOf(t, drill).try(t, "POST", alertsapi.PathTest, `{"name": "dead"}`); code != http.StatusBadRequest {
+	postAlerts(t, adminOf(t, clock), holtapi.PathAlertsHeartbeat, holtapi.SetHeartbeat{URL: ticks.urlOf("heartbeat")})
+	if code, answer := adminOf(t, drill).try(t, "POST", holtapi.PathAlertsTest, `{"name": "dead"}`); code != http.StatusBadRequest {
 		t.Errorf("a test message in a drill: %d %s", code, answer)
 	}
 	ticks.awaitHeartbeats(t, 2)
@@ -228,16 +228,16 @@ func checkADrillSendsNothing(t *testing.T, drill server.Config, in *inbox) {
 func checkAlertMistakes(t *testing.T, admin apiCaller, in *inbox) {
 	url := in.urlOf("plain")
 	for _, c := range []struct{ path, request, want string }{
-		{alertsapi.PathAdd, `{"url": "` + url + `"}`, "already has this URL"},
-		{alertsapi.PathAdd, `{"url": "` + url + `2", "name": "plain"}`, "already exists"},
-		{alertsapi.PathAdd, `{"url": "` + url + `2", "name": "` + url + `"}`, "invalid name"},
-		{alertsapi.PathAdd, `{"url": "` + url + `2", "namespaces": [""]}`, "invalid namespace"},
-		{alertsapi.PathAdd, `{"url": "` + url + `2", "cluster": "a\nb"}`, "invalid cluster name"},
-		{alertsapi.PathAdd, `{"url": "` + urlSecret + `"}`, "not valid"},
-		{alertsapi.PathHeartbeat, `{"url": "ntfy+` + url + `"}`, "must begin with"},
-		{alertsapi.PathRemove, `{"name": "` + url + `"}`, "no receiver has this name"},
-		{alertsapi.PathTest, `{"name": "other"}`, "no receiver has this name"},
-		{alertsapi.PathSilence, `{"seconds": 0}`, "30 days"},
+		{holtapi.PathAlertsAdd, `{"url": "` + url + `"}`, "already has this URL"},
+		{holtapi.PathAlertsAdd, `{"url": "` + url + `2", "name": "plain"}`, "already exists"},
+		{holtapi.PathAlertsAdd, `{"url": "` + url + `2", "name": "` + url + `"}`, "invalid name"},
+		{holtapi.PathAlertsAdd, `{"url": "` + url + `2", "namespaces": [""]}`, "invalid namespace"},
+		{holtapi.PathAlertsAdd, `{"url": "` + url + `2", "cluster": "a\nb"}`, "invalid cluster name"},
+		{holtapi.PathAlertsAdd, `{"url": "` + urlSecret + `"}`, "not valid"},
+		{holtapi.PathAlertsHeartbeat, `{"url": "ntfy+` + url + `"}`, "must begin with"},
+		{holtapi.PathAlertsRemove, `{"name": "` + url + `"}`, "no receiver has this name"},
+		{holtapi.PathAlertsTest, `{"name": "other"}`, "no receiver has this name"},
+		{holtapi.PathAlertsSilence, `{"seconds": 0}`, "30 days"},
 	} {
 		code, answer := admin.try(t, "POST", c.path, c.request)
 		if code != http.StatusBadRequest || !strings.Contains(answer, c.want) || strings.Contains(answer, urlSecret) {
@@ -257,9 +257,8 @@ func alertingCluster(t *testing.T, in *inbox) (ordered []server.Config, stops ma
 		if i > 0 {
 			c = joining(t, all[0], fmt.Sprint("s", i+1))
 		}
-		c.SpeedUpAlerts(alertsSpeedup)
 		readLog[c.Name] = captureLog(t, &c, slog.LevelInfo)
-		stops[c.Name] = run(t, c)
+		stops[c.Name] = runWith(t, fastAlerts, c)
 		all = append(all, c)
 	}
 	eventually(t, func() bool {
@@ -273,8 +272,8 @@ func alertingCluster(t *testing.T, in *inbox) (ordered []server.Config, stops ma
 	})
 	ordered = leaders(t, all)
 	follower := adminOf(t, ordered[2])
-	postAlerts(t, follower, alertsapi.PathAdd, alertsapi.Add{Name: "plain", URL: in.urlOf("plain")})
-	postAlerts(t, follower, alertsapi.PathHeartbeat, alertsapi.SetHeartbeat{URL: in.urlOf("heartbeat")})
+	postAlerts(t, follower, holtapi.PathAlertsAdd, holtapi.AddReceiver{Name: "plain", URL: in.urlOf("plain")})
+	postAlerts(t, follower, holtapi.PathAlertsHeartbeat, holtapi.SetHeartbeat{URL: in.urlOf("heartbeat")})
 	return ordered, stops, readLog
 }
 
@@ -283,39 +282,28 @@ func TestAlertsSurviveAChangeOfLeader(t *testing.T) {
 	in := newInbox(t)
 	all, stops, _ := alertingCluster(t, in)
 	follower := adminOf(t, all[1])
-	postAlerts(t, follower, alertsapi.PathAdd, alertsapi.Add{Name: "dead", URL: in.urlOf("dead")})
-	postAlerts(t, follower, alertsapi.PathAdd, alertsapi.Add{Name: "apps", URL: in.urlOf("apps"), Namespaces: []string{"default"}})
+	postAlerts(t, follower, holtapi.PathAlertsAdd, holtapi.AddReceiver{Name: "dead", URL: in.urlOf("dead")})
+	postAlerts(t, follower, holtapi.PathAlertsAdd, holtapi.AddReceiver{Name: "apps", URL: in.urlOf("apps"), Namespaces: []string{"default"}})
 	crashPod(t, follower, "default", "web")
 	eventually(t, func() bool { return openAlerts(t, follower, "apps") == 1 })
 	eventually(t, func() bool {
-		return strings.Contains(follower.must(t, "GET", statusapi.Path, ""), "to the receiver dead")
+		return strings.Contains(follower.must(t, "GET", holtapi.PathOverview, ""), "to the receiver dead")
 	})
 
 	stops[all[0].Name]()
-	in.await(t, "plain", "server/"+all[0].Name, alertsapi.Firing)
+	in.await(t, "plain", "server/"+all[0].Name, holtapi.AlertFiring)
 	in.awaitHeartbeats(t, 2)
-	in.await(t, "apps", "pod/web", alertsapi.Firing)
+	in.await(t, "apps", "pod/web", holtapi.AlertFiring)
 	follower.must(t, "DELETE", "/api/v1/namespaces/default/pods/web?gracePeriodSeconds=0", "")
-	in.await(t, "apps", "pod/web", alertsapi.Firing, alertsapi.Resolved)
+	in.await(t, "apps", "pod/web", holtapi.AlertFiring, holtapi.AlertResolved)
 
 	// With a server down, a receiver can still be replaced.
 	eventually(t, func() bool { return openAlerts(t, follower, "apps") == 0 && openAlerts(t, follower, "plain") > 0 })
-	postAlerts(t, follower, alertsapi.PathRemove, alertsapi.Selection{Name: "apps"})
+	postAlerts(t, follower, holtapi.PathAlertsRemove, holtapi.ReceiverSelection{Name: "apps"})
 	if got := strings.Count(follower.must(t, "GET", "/api/v1/namespaces/kube-system/secrets", ""), `"name":"holt-alert-ledger-`); got != 1 {
 		t.Errorf("there are %d ledgers, want only that of the receiver plain", got)
 	}
-	postAlerts(t, follower, alertsapi.PathAdd, alertsapi.Add{URL: in.urlOf("apps")})
-
-	// The first URL is different, because the missing server might run a release that does not protect it.
-	for _, name := range []string{"plain", "dead", "webhook", "heartbeat"} {
-		postAlerts(t, follower, alertsapi.PathRemove, alertsapi.Selection{Name: name})
-	}
-	for _, path := range []string{alertsapi.PathAdd, alertsapi.PathHeartbeat} {
-		code, answer := follower.try(t, "POST", path, `{"url": "`+in.urlOf("plain")+`"}`)
-		if code != http.StatusConflict || !strings.Contains(answer, "would not protect the URL") {
-			t.Errorf("%s: %d %s", path, code, answer)
-		}
-	}
+	postAlerts(t, follower, holtapi.PathAlertsAdd, holtapi.AddReceiver{URL: in.urlOf("apps")})
 }
 
 func TestALostQuorumIsReportedOnce(t *testing.T) {
@@ -326,8 +314,7 @@ func TestALostQuorumIsReportedOnce(t *testing.T) {
 	// Two more servers make it possible for two to survive without a quorum.
 	for _, name := range []string{"s4", "s5"} {
 		c := joining(t, all[0], name)
-		c.SpeedUpAlerts(alertsSpeedup)
-		stops[name] = run(t, c)
+		stops[name] = runWith(t, fastAlerts, c)
 		all = append(all, c)
 	}
 	eventually(t, func() bool {
@@ -338,7 +325,7 @@ func TestALostQuorumIsReportedOnce(t *testing.T) {
 	for _, c := range all[2:] {
 		stops[c.Name]()
 	}
-	if got := in.await(t, "plain", quorum, alertsapi.Firing)[0]; !strings.Contains(got.Reason, "can reach 2 of 5") {
+	if got := in.await(t, "plain", quorum, holtapi.AlertFiring)[0]; !strings.Contains(got.Reason, "can reach 2 of 5") {
 		t.Errorf("the alert is %+v", got)
 	}
 	heartbeats := in.count("heartbeat")
@@ -365,8 +352,8 @@ func TestALostQuorumIsReportedOnce(t *testing.T) {
 	stops[reporter.Name]()
 	eventually(t, func() bool { return hasReported(other) })
 	stops[other.Name]()
-	runTogether(t, all...)
-	in.await(t, "plain", quorum, alertsapi.Firing, alertsapi.Resolved)
+	runTogetherWith(t, fastAlerts, all...)
+	in.await(t, "plain", quorum, holtapi.AlertFiring, holtapi.AlertResolved)
 	in.awaitHeartbeats(t, 2)
-	in.await(t, "plain", quorum, alertsapi.Firing, alertsapi.Resolved)
+	in.await(t, "plain", quorum, holtapi.AlertFiring, holtapi.AlertResolved)
 }

@@ -18,12 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/gossip"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/upgrade"
@@ -42,6 +37,7 @@ import (
 	"github.com/holt-project/holt/server/auth/review"
 	"github.com/holt-project/holt/server/auth/tokens"
 	"github.com/holt-project/holt/server/cluster/bootstrap"
+	"github.com/holt-project/holt/server/cluster/connections"
 	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/consensus/raftlog"
 	"github.com/holt-project/holt/server/console/live"
@@ -55,9 +51,10 @@ import (
 	"github.com/holt-project/holt/server/objects/managedfields"
 	"github.com/holt-project/holt/server/registry"
 	"github.com/holt-project/holt/server/registry/imagesettings"
+	"github.com/holt-project/holt/server/routes"
 	"github.com/holt-project/holt/server/scheduler"
 	"github.com/holt-project/holt/server/sites"
-	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/forward"
 	"github.com/holt-project/holt/server/transport/serviceclient"
 	"github.com/holt-project/holt/server/transport/sitefeed"
 )
@@ -87,70 +84,55 @@ func newAccess(state raftlog.State, issuers *oidc.Authenticator) access {
 	return access{issuers: issuers, tokens: authority, bearers: bearers, authz: authz, reviews: review.NewHandler(authz, roles, time.Now)}
 }
 
-// needsCredentials returns a function that reports whether a path requires authentication. The routes for joining are
-// exempt, because a new machine has only its join token, which these routes check themselves.
+// needsCredentials returns a function that reports whether a path requires authentication.
 func needsCredentials(config *oidc.Authenticator) func(path string) bool {
-	return func(path string) bool {
-		return path != join.PathCA && path != join.PathJoin && !config.AllowsAnonymous(path)
-	}
+	return func(path string) bool { return !config.AllowsAnonymous(path) }
 }
 
-// routes are the paths that a server serves besides the resources. See Extra and Streams of api.Config.
-type routes struct {
-	extra   map[string]http.Handler
-	streams map[string]func(http.ResponseWriter, *http.Request, auth.User)
-}
+// handlers serve the routes in the table of package routes. See Handlers of api.Config.
+type handlers map[string]forward.Handler
 
-// newRoutes lists Holt's own paths. Each path needs a row in routerights_test.go, which says who may call it.
-func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed, reports status.Overview,
-	plans *plan.Handler, upgrader, scrapes http.Handler, users access, c *clients) routes {
+// newHandlers wires most of Holt's own routes.
+func newHandlers(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed, reports status.Overview,
+	plans *plan.Handler, upgrader forward.Handler, scrapes http.Handler, users access, c *clients) handlers {
 	diagnoses := reports.Diagnoses
 	reporter := reports.Reporter
 	joins := newJoins(cfg, m.state(), m.gossip, m.keys)
-	extra := map[string]http.Handler{
-		join.PathCA:           http.HandlerFunc(joins.CA),
-		join.PathJoin:         http.HandlerFunc(joins.Join),
-		join.PathRenew:        http.HandlerFunc(joins.Renew),
-		join.PathRenewAdmin:   http.HandlerFunc(joins.RenewAdmin),
-		join.PathKeys:         http.HandlerFunc(joins.Keys),
-		join.PathMembers:      newMembers(m, cfg.Log),
-		join.PathStatus:       membership.Status(reporter.Own),
-		statusapi.Path:        reports.Handler(),
-		client.PathLeader:     status.Leader(m.state().Linearize),
-		keysapi.PathKeys:      m.keyring.Handler(),
-		whyapi.PathWhy:        explain.Pods(m.state()),
-		whyapi.PathWhyIngress: explain.Ingresses(m.state(), diagnoses),
-		upgrade.Path:          upgrader,
-		pathMetrics:           scrapes,
-	}
-	maps.Copy(extra, m.backups.Routes())
-	maps.Copy(extra, users.tokens.Documents(m.store.View))
 	hub, details := newScreens(cfg, m, site, reporter, diagnoses.Repeated(), users, c)
-	streams := map[string]func(http.ResponseWriter, *http.Request, auth.User){
-		feed.Path:               sites.Stream(siteFeed),
-		planapi.Path:            plans.Serve,
-		statusapi.NamespacePath: reports.NamespaceHandler(users.authz),
-		live.Path:               hub.Serve,
-		detail.Path:             details.Serve,
-		whyapi.Path:             explain.NewDiagnoses(m.state(), diagnoses, users.authz).Serve,
+	own := handlers{
+		join.PathCA:                   forward.Plain(http.HandlerFunc(joins.CA)),
+		join.PathJoin:                 forward.Plain(http.HandlerFunc(joins.Join)),
+		join.PathRenew:                forward.Plain(http.HandlerFunc(joins.Renew)),
+		join.PathRenewAdmin:           forward.Plain(http.HandlerFunc(joins.RenewAdmin)),
+		join.PathKeys:                 forward.Plain(http.HandlerFunc(joins.Keys)),
+		join.PathMembers:              forward.Plain(newMembers(m, cfg.Log)),
+		join.PathStatus:               forward.Plain(membership.Status(reporter.Own)),
+		holtapi.PathOverview:          forward.Plain(reports.Handler()),
+		client.PathLeader:             forward.Plain(status.Leader(m.state().Linearize)),
+		holtapi.PathKeys:              forward.Plain(m.keyring.Handler()),
+		pathMetrics:                   forward.Plain(scrapes),
+		upgrade.Path:                  upgrader,
+		feed.Path:                     {Serve: sites.Stream(siteFeed)},
+		holtapi.PathPlan:              {Serve: plans.Serve},
+		holtapi.PathNamespaceOverview: {Serve: reports.NamespaceHandler(users.authz)},
+		holtapi.PathDiagnosis:         {Serve: explain.NewDiagnoses(m.state(), diagnoses, users.authz).Serve},
+		holtapi.PathImageSettings:     {Serve: imagesettings.New(m.store.View, users.authz, c.agents).Serve},
+		live.Path:                     {Serve: hub.Serve},
+		detail.Path:                   {Serve: details.Serve},
+		detail.UsedByPath:             {Serve: details.ServeUsedBy},
+		detail.DrainPath:              {Serve: details.ServeDrain},
+		detail.ObjectsPath:            {Serve: details.ServeObjects},
 	}
-	streams[imageapi.Path] = imagesettings.New(m.store.View, users.authz, c.agents).Serve
-	streams[detail.UsedByPath] = details.ServeUsedBy
-	streams[detail.DrainPath] = details.ServeDrain
-	streams[detail.ObjectsPath] = details.ServeObjects
-	return routes{extra: extra, streams: streams}
+	maps.Copy(own, m.backups.Routes())
+	for path, document := range users.tokens.Documents(m.store.View) {
+		own[path] = forward.Plain(document)
+	}
+	return own
 }
 
-// earlyPaths are served before the server has caught up, so that nodes can join and an administrator can find out what is
-// wrong even when there is no leader.
-var earlyPaths = []string{join.PathCA, join.PathJoin, join.PathRenew, join.PathMembers, join.PathStatus, statusapi.Path, pathMetrics}
-
 // newAPI wires the API, and registers the metrics that are read at each scrape.
-func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Chain, fields *managedfields.Tracker, own routes,
+func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Chain, fields *managedfields.Tracker, own handlers,
 	observed *observability, denied *denials.Recorder) (http.Handler, error) {
-	if cfg.onRoutes != nil {
-		cfg.onRoutes(own)
-	}
 	apis := catalogSource(m.state(), c.apiServers)
 	docs, err := openapi.New(m.kinds, apis)
 	if err != nil {
@@ -160,18 +142,17 @@ func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Ch
 		Kinds:            m.kinds,
 		Store:            storage.New(m.store, raftlog.Timed{Log: m.log(), Committed: observed.metrics.Committed}, 0),
 		Leadership:       m.raft,
-		Auth:             identifyConnections{auth.Requests{Tokens: users.bearers, View: m.store.View, ClusterID: m.clusterID}},
+		Auth:             connections.Authenticator{Requests: auth.Requests{Tokens: users.bearers, View: m.store.View, ClusterID: m.clusterID}},
 		Authz:            users.authz,
 		Roles:            users.authz,
 		NeedsCredentials: needsCredentials(users.issuers),
-		Start:            api.Start{CaughtUp: m.raft.CaughtUp, Early: earlyPaths},
+		Start:            api.Start{CaughtUp: m.raft.CaughtUp},
 		CutOff:           &m.cutOff,
 		Discovery:        discovery.New(m.kinds, apis),
 		OpenAPI:          docs,
 		Aggregator:       c.apiServers,
-		Extra:            own.extra,
-		Streams:          own.streams,
-		Finite:           append([]string{planapi.Path, imageapi.Path, whyapi.Path, statusapi.NamespacePath}, backupapi.Paths...),
+		Routes:           routes.All,
+		Handlers:         own,
 		Answers:          answers(users.tokens, users.bearers, users.reviews),
 		Measures:         measures(c.usage),
 		Admission:        chain,
@@ -198,8 +179,8 @@ func newJoins(cfg *Config, state raftlog.State, pool *gossip.Pool, keys *encrypt
 	answering := func(ctx context.Context, role, name string) bool {
 		return pool.Answers(ctx, gossip.MemberName(role, name))
 	}
-	joins := membership.NewHandler(state, answering, state.Raft.Members, cfg.Bind, cfg.serviceAddress(KubernetesAddress),
-		cfg.agreed(), keys.Ring, cfg.Log)
+	joins := membership.NewHandler(state, answering, state.Raft.Members, cfg.Bind, cfg.ranges().APIAddress(),
+		cfg.ranges().Shared(), keys.Ring, cfg.Log)
 	joins.VirtualIP = cfg.VirtualIP
 	joins.FloatingIP = cfg.FloatingIP
 	joins.TLSSANs = cfg.TLSSANs
@@ -210,7 +191,7 @@ func newJoins(cfg *Config, state raftlog.State, pool *gossip.Pool, keys *encrypt
 func newMembers(m *member, log *slog.Logger) http.Handler {
 	createOp := func(obj fsm.Value) (fsm.Op, error) { return bootstrap.CreateOp(m.kinds, obj) }
 	removals := membership.Removals{Store: m.store, Raft: m.raft, CreateOp: createOp}
-	group := membership.NewGroup(m.raft.Group(), m.raft.Group(), removals.Add, admin.Allowed, newForwarder(m.raft, m.identity), log)
+	group := membership.NewGroup(m.raft.Group(), m.raft.Group(), removals.Add, log)
 	group.Needed = m.images.CheckRemoval
 	return group.Handler(membership.Members(m.raft, removals.Reason))
 }
@@ -222,7 +203,7 @@ func newPlans(cfg *Config, m *member, authz *auth.Authorizer, fields *managedfie
 		reg := new(*m.kinds)
 		reg.Extend(customresources.NewCatalog(fork, webhooks).Kinds)
 		site := newSites(cfg, reg)
-		chain, err := newAdmission(cfg, m.raft, reg, fork, log, site, authz, fields, webhooks)
+		chain, err := newAdmission(cfg, reg, fork, log, site, authz, fields, webhooks)
 		return plan.Parts{Kinds: reg, Fields: fields, Admission: chain, Authz: authz,
 			Controllers: append(workloadControllers(reg), scheduler.New(), rolloutguard.NewOptimist(), sleepwake.NewPreview(),
 				newLoadBalancers(cfg, site)),

@@ -14,7 +14,6 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/consensus/raftlog"
 	"github.com/holt-project/holt/server/monitoring/metrics"
-	"github.com/holt-project/holt/server/transport/admin"
 )
 
 // backupAddress returns where the scheduled backups are copied to, and the flag that says so. The address may be empty.
@@ -40,7 +39,7 @@ func (c *Config) openBackupLocation() (location.Location, error) {
 
 // newBackups wires the backups of a server. cluster is the cluster's ID.
 func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.Server, keys *encryption.Holder,
-	forwarder admin.Forwarder, meters *metrics.Set) (backup.Service, error) {
+	meters *metrics.Set) (backup.Service, error) {
 	here := backup.Header{
 		Cluster: cluster, Server: cfg.Name, Holt: cfg.Version, Kubernetes: api.DefaultVersion.GitVersion,
 		ClusterCIDR: cfg.clusterCIDRs().String(), ServiceCIDR: cfg.serviceCIDRs().String(),
@@ -66,6 +65,6 @@ func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.S
 	}
 	return backup.Service{Store: store, Handler: &backup.Handler{
 		Saver: saver, Restorer: restorer, Schedule: schedule,
-		Forwarder: forwarder, Members: raft.Members, Allow: admin.Allowed, Log: cfg.Log,
+		Members: raft.Members, Log: cfg.Log,
 	}}, nil
 }

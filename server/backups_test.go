@@ -21,7 +21,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
@@ -405,10 +405,10 @@ func TestSnapshotsAreForAdministrators(t *testing.T) {
 		if _, err := os.Stat(path); !os.IsNotExist(err) {
 			t.Errorf("%s has a file: %v", who.User, err)
 		}
-		if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: snapshotapi.PathRestore, Body: []byte("x")}, nil); !apierrors.IsForbidden(err) {
+		if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: holtapi.PathSnapshotRestore, Body: []byte("x")}, nil); !apierrors.IsForbidden(err) {
 			t.Errorf("%s restores: %v", who.User, err)
 		}
-		if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: snapshotapi.PathPreview, Body: []byte("x")}, nil); !apierrors.IsForbidden(err) {
+		if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: holtapi.PathSnapshotPreview, Body: []byte("x")}, nil); !apierrors.IsForbidden(err) {
 			t.Errorf("%s previews: %v", who.User, err)
 		}
 		if _, err := backup.NewClient(cl).ListOf(t.Context(), c.Name); !apierrors.IsForbidden(err) {

@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -25,8 +25,8 @@ func TestHistoryOfCustomObjectsOutlivesARestart(t *testing.T) {
 			ContentType: "application/apply-patch+yaml", Body: []byte(body)}, nil)
 	}
 	history := func(query string) (lines []string) {
-		var page historyapi.Page
-		testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: historyapi.Path, Query: query}, &page))
+		var page holtapi.HistoryPage
+		testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: holtapi.PathChanges, Query: query}, &page))
 		for _, c := range page.Changes {
 			if c.User != "admin" {
 				t.Errorf("the user of %+v is not admin", c)
@@ -55,7 +55,7 @@ func TestHistoryOfCustomObjectsOutlivesARestart(t *testing.T) {
 	if got := history("type=created,edited,deleted"); fmt.Sprint(got[:len(got)-1]) != fmt.Sprint(want) {
 		t.Errorf("%q", got)
 	}
-	if _, body := bearing(t, c, tokenFor(t, cl), http.MethodGet, historyapi.Path); !strings.Contains(string(body), `"changes":[]`) {
+	if _, body := bearing(t, c, tokenFor(t, cl), http.MethodGet, holtapi.PathChanges); !strings.Contains(string(body), `"changes":[]`) {
 		t.Errorf("a user without rights gets %s", body)
 	}
 }

@@ -1,23 +1,25 @@
 package server
 
 import (
+	"cmp"
 	"log/slog"
 	"net/netip"
-	"path/filepath"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/ports"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/ports"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/join"
-	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth/oidc"
+	"github.com/holt-project/holt/server/backup/recovery"
 	"github.com/holt-project/holt/server/backup/s3"
-	"github.com/holt-project/holt/server/cluster/membership"
+	"github.com/holt-project/holt/server/cluster/credentials"
+	"github.com/holt-project/holt/server/cluster/externalip"
+	"github.com/holt-project/holt/server/cluster/ranges"
+	"github.com/holt-project/holt/server/cluster/serverdir"
 	"github.com/holt-project/holt/server/console/port"
 	"github.com/holt-project/holt/server/controllers/portclaim"
 )
@@ -34,9 +36,6 @@ type Config struct {
 	// ClusterRecord is a file outside DataDir that records which cluster the server belongs to. While the file exists, the
 	// server does not create a new cluster. If it is empty, the server keeps no record. It has no flag.
 	ClusterRecord string
-	// IgnoredListeners is only for Restore and RestoreLocation. It lists addresses of the backup's servers, as IP:PORT, at
-	// which some other program accepts connections.
-	IgnoredListeners []string
 	// Bind is the address at which clients and other nodes reach the server.
 	Bind netip.Addr
 	Port uint16
@@ -121,11 +120,6 @@ type Config struct {
 	Ready func()
 	// Upgrades lets holt upgrade replace the binary of the process. It may be nil.
 	Upgrades *upgrade.Process
-
-	// onRoutes receives the routes that the API is built with, so that a test can check each of them. It may be nil.
-	onRoutes func(routes)
-	// alertsSpeedup shortens the delays of alerts by this factor, for tests.
-	alertsSpeedup int
 }
 
 // Defaults of Config.
@@ -148,33 +142,8 @@ const (
 	DefaultMinVoters          = 3
 )
 
-// Domain is the cluster's DNS domain.
-const Domain = "cluster.local"
-
-// KubernetesAddress and DNSAddress are offsets in the Service range. They give the addresses of the kubernetes Service and
-// of the cluster's DNS server.
-const (
-	KubernetesAddress = 1
-	DNSAddress        = 10
-)
-
 // Issuer is the issuer of service account tokens. It is the URL at which pods reach the API.
-const Issuer = "https://kubernetes.default.svc." + Domain
-
-// AgentPort is the port on which agents serve streams.
-const AgentPort = ports.Kubelet
-
-// The files of a server's data directory. The content of raftDir belongs to package consensus.
-const (
-	identityDir     = "tls"
-	raftDir         = "raft"
-	gossipKeyFile   = "gossip.key"
-	bootstrapFile   = "bootstrap.json"
-	serverTokenFile = "server-token"
-	agentTokenFile  = "agent-token"
-	clusterFile     = "cluster.json"
-	kubeconfigFile  = "admin.kubeconfig"
-)
+const Issuer = "https://kubernetes.default.svc." + ranges.Domain
 
 func (c *Config) address() string {
 	return netip.AddrPortFrom(c.Bind, c.Port).String()
@@ -182,17 +151,21 @@ func (c *Config) address() string {
 
 func (c *Config) url() string { return "https://" + c.address() }
 
-func (c *Config) path(parts ...string) string {
-	return filepath.Join(append([]string{c.DataDir}, parts...)...)
+func (c *Config) dir() serverdir.Dir { return serverdir.Dir(c.DataDir) }
+
+func (c *Config) path(name string) string { return c.dir().Path(name) }
+
+func (c *Config) ranges() ranges.Ranges {
+	return ranges.Ranges{Pods: c.ClusterCIDR, SecondaryPods: c.SecondaryClusterCIDR,
+		Services: c.ServiceCIDR, SecondaryServices: c.SecondaryServiceCIDR}
 }
 
-// serviceAddress is the n-th address of the service range.
-func (c *Config) serviceAddress(n int) netip.Addr {
-	a := c.ServiceCIDR.Masked().Addr()
-	for range n {
-		a = a.Next()
-	}
-	return a
+// SetRanges replaces the address ranges of the flags with those of an existing cluster.
+func (c *Config) SetRanges(r ranges.Ranges) {
+	c.ClusterCIDR = r.Pods
+	c.SecondaryClusterCIDR = r.SecondaryPods
+	c.ServiceCIDR = r.Services
+	c.SecondaryServiceCIDR = r.SecondaryServices
 }
 
 func (c *Config) clusterCIDRs() dualstack.Prefixes {
@@ -203,46 +176,42 @@ func (c *Config) serviceCIDRs() dualstack.Prefixes {
 	return dualstack.Pair(c.ServiceCIDR, c.SecondaryServiceCIDR)
 }
 
-// setRanges replaces the ranges of the flags with those of an existing cluster.
-func (c *Config) setRanges(agreed join.Cluster) {
-	c.ClusterCIDR = agreed.ClusterCIDR
-	c.SecondaryClusterCIDR = agreed.SecondaryClusterCIDR
-	c.ServiceCIDR = agreed.ServiceCIDR
-	c.SecondaryServiceCIDR = agreed.SecondaryServiceCIDR
+func (c *Config) externalIP() externalip.Settings {
+	return externalip.Settings{IP: c.ExternalIP, Bind: c.Bind, ServeAPI: c.ExternalAPI}
 }
 
-// agreed returns the settings that all nodes share. Flags set them for a new cluster; afterwards the data directory does.
-func (c *Config) agreed() join.Cluster {
-	return join.Cluster{ClusterCIDR: c.ClusterCIDR, ServiceCIDR: c.ServiceCIDR,
-		SecondaryClusterCIDR: c.SecondaryClusterCIDR, SecondaryServiceCIDR: c.SecondaryServiceCIDR,
-		DNS: c.serviceAddress(DNSAddress), Domain: Domain}
+// self describes this server for package credentials.
+func (c *Config) self() credentials.Server {
+	return credentials.Server{
+		Name:          c.Name,
+		Dir:           c.dir(),
+		Keyring:       cmp.Or(c.Keyring, c.dir().Keyring()),
+		ClusterRecord: c.ClusterRecord,
+		Bind:          c.Bind,
+		Port:          c.Port,
+		SharedIP:      c.sharedIP(),
+		ExternalIP:    c.ExternalIP,
+		TLSSANs:       c.TLSSANs,
+		Ranges:        c.ranges(),
+		Join:          c.Join,
+		Token:         c.Token,
+		Log:           c.Log,
+	}
 }
 
-// clientURL is the URL in the kubeconfig's default context.
-func (c *Config) clientURL() string {
-	if c.sharedIP().IsValid() {
-		return "https://" + netip.AddrPortFrom(c.sharedIP(), c.Port).String()
+// RestoreTarget describes this server for a restore into its data directory.
+func (c *Config) RestoreTarget() recovery.Target {
+	flags := *c
+	// holt server restore has no flags for these fields, and a restore does not use them.
+	flags.GossipPort = ports.Gossip
+	flags.MinVoters = DefaultMinVoters
+	flags.HeartbeatTimeout = DefaultHeartbeatTimeout
+	flags.ElectionTimeout = DefaultElectionTimeout
+	validate := func(ofBackup ranges.Ranges) error {
+		flags.SetRanges(ofBackup)
+		return flags.validate()
 	}
-	return c.url()
-}
-
-// subject returns all names and addresses under which clients reach this server.
-func (c *Config) subject() pki.Subject {
-	s := membership.ServerSubject(c.Name, c.Bind, c.serviceAddress(KubernetesAddress))
-	if c.sharedIP().IsValid() {
-		s.IPs = append(s.IPs, c.sharedIP().AsSlice())
-	}
-	if c.ExternalIP.IsValid() && c.ExternalIP != c.Bind {
-		s.IPs = append(s.IPs, c.ExternalIP.AsSlice())
-	}
-	for _, name := range c.TLSSANs {
-		if ip, err := netip.ParseAddr(name); err == nil {
-			s.IPs = append(s.IPs, ip.AsSlice())
-		} else {
-			s.DNS = append(s.DNS, name)
-		}
-	}
-	return s
+	return recovery.Target{Server: c.self(), Validate: validate, BackupTo: c.BackupTo, S3: c.S3}
 }
 
 // reservedPorts lists the ports of servers and agents. An agent on a server's machine gossips on GossipPort+1.

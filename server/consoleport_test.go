@@ -148,8 +148,10 @@ func TestConsoleLinks(t *testing.T) {
 			login.must(t, "GET", "/holt/v1/overview", "")
 			login.refused(t, "GET", systemSecrets+"/holt-cluster", "")
 			login.refused(t, "DELETE", systemMaps+"/holt-console-open", "")
-			login.getsStatus(t, 403, "only by name", "DELETE", systemSecrets+"?dryRun=All", "")
-			login.getsStatus(t, 403, "only by name", "POST", systemSecrets, `{metadata: {name: holt-token-a}}`)
+			login.refused(t, "POST", systemSecrets, `{metadata: {name: holt-token-a}}`)
+			if deleted := login.must(t, "DELETE", systemSecrets+"?dryRun=All", ""); strings.Contains(deleted, "holt-") {
+				t.Errorf("the login deletes %.300s", deleted)
+			}
 			login.getsStatus(t, 403, "", "POST", gate.PathLink, "")
 			if list := login.must(t, "GET", "/api/v1/secrets", ""); strings.Contains(list, "holt-") {
 				t.Errorf("the login lists %.300s", list)

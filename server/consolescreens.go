@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/holt-project/holt/internal/gossip"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/console/live"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -30,7 +30,7 @@ func newScreens(cfg *Config, m *member, site sites.Sites, reporter *status.Repor
 		UnreachableSeconds: cfg.UnreachableSeconds,
 		Listeners:          listeners,
 		Members:            func() []live.Member { return liveMembers(m) },
-		Servers:            func(ctx context.Context) []statusapi.Server { return reporter.Servers(ctx, servers) },
+		Servers:            func(ctx context.Context) []holtapi.ServerStatus { return reporter.Servers(ctx, servers) },
 		Measure:            c.usage.Visit,
 		Sites:              site.FeedSources(),
 		Diagnoses:          diagnoses,

@@ -74,15 +74,15 @@ import (
 
 // nodeControllers handle lost nodes. Their writes skip admission webhooks and policies, because a webhook may be running on
 // the very node that was lost.
-func nodeControllers(ctx context.Context, cfg *Config, detector *nodehealth.Detector, fencing *controllers.Agreement,
-	agents peers.AgentPool) []controllers.Controller {
+func nodeControllers(ctx context.Context, cfg *Config, detector *nodehealth.Detector, agents peers.AgentPool) []controllers.Controller {
 	return []controllers.Controller{
 		nodehealth.New(detector, cfg.GossipPort, time.Now()),
 		nodehealth.NewAPIWatch(agents),
-		nodelifecycle.NewFencing(fencing),
+		nodelifecycle.NewFencing(),
 		nodelifecycle.New(ctx, detector, agents.Confirm, cfg.UnreachableSeconds),
 		attachdetach.New(),
 		replicatedvolume.New(),
+		replicatedvolume.NewEncryption(),
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package server runs one server: a member of the Raft group that serves the API and, while it leads, runs the
-// controllers. It reads the configuration and the data directory, and wires the packages below it.
+// controllers. It checks the configuration and wires the packages below it, which have all the logic.
 //
 //	client -> listener -> api -> admission -> consensus -> fsm -> events -> watches, controllers
 //
@@ -12,16 +12,17 @@
 //	kinds        the API's types, with their defaults and validation
 //	objects      queries and rules about stored objects, which many parts share
 //	consensus    Raft and its storage
+//	routes       the table of Holt's own routes: who may call each, and where it runs
 //	auth         authentication and authorization
 //	audit        the audit log
-//	transport    the listener, and connections to other servers, agents and webhooks
+//	transport    the listener, the forwarder, and connections to other servers, agents and webhooks
 //	admission    the checks that the leader runs on a write
 //	controllers  the leader's control loops
 //	scheduler    the placement of pods
 //	api          the Kubernetes API, with CRDs and aggregation
 //	sites        the wiring of Ingress and Gateway API
-//	cluster      bootstrap, membership, keys, upgrades and the virtual IP
-//	backup       backups and restores
+//	cluster      the data directory, credentials, bootstrap, membership, keys, upgrades and the virtual IP
+//	backup       backups, restores and recovery
 //	registry     pushed images
 //	diagnosis    what is wrong, for holt why, holt status and the console
 //	monitoring   metrics, alerts, and the history of changes, metrics and logs
@@ -29,16 +30,15 @@
 //
 // # Start
 //
-//  1. Run checks the Config (validate.go), refuses to replace a cluster whose data is missing (clusterrecord.go), and locks
-//     the data directory, so that only one server uses it at a time.
-//  2. It loads the credentials, or joins a cluster, or creates one (credentials.go). It renews certificates that have
-//     expired or are not valid yet (certificate.go). Then it opens the audit log.
+//  1. Run checks the Config (validate.go).
+//  2. It locks the data directory, and loads the credentials, or joins a cluster, or creates one (credentials.Open). Then it
+//     opens the audit log.
 //  3. It opens the port, Raft and gossip (member.go). While Raft reads the data directory, clients get 503.
 //  4. It builds admission (admission.go) and the API (api.go), starts the background services, and serves. Until the
 //     server has caught up, it serves only the routes for joining and diagnosis.
-//  5. The server becomes a member, catches up and waits to become a voter (membership.Joiner). It updates its certificate
-//     (certificate.go), writes the kubeconfig and the join tokens (adminfiles.go), and reports ready.
-//  6. Scheduled backups, certificate renewal, the kubeconfig's updates and the election for the virtual IP start. The
+//  5. The server becomes a member, catches up and waits to become a voter (membership.Joiner). It updates its certificate,
+//     writes the kubeconfig and the join tokens, and reports ready.
+//  6. Scheduled backups, certificate renewal, the updates of those files and the election for the virtual IP start. The
 //     server also starts to follow the cluster's keys (rotation.go), samples metrics (history.go), and opens the
 //     console's port (consoleport.go).
 //
@@ -54,8 +54,5 @@
 //
 // If the API fails or the cluster rejects the server, the shutdown begins at step 3.
 //
-// connections.go decides which certificates get Holt's own HTTP/2 server, and whose share a connection counts toward.
-//
-// Recover (recover.go) and Restore (restore.go) work on the data directory of a stopped server. The functions in offline.go
-// decode backups and manifests for commands, without any server.
+// Package backup/recovery works on the data directory of a server that is not running.
 package server

@@ -15,9 +15,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/cli/rotate"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/rotateapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
@@ -96,7 +95,7 @@ func TestAnInvalidKubeconfigIsRenewedAlone(t *testing.T) {
 	c := config(t, "s1")
 	stop := run(t, c)
 	keepNote(t, c)
-	testkit.Must(t, rotateKeys(t, c, true, rotateapi.CA)) // the log starts with a CA that is useless now
+	testkit.Must(t, rotateKeys(t, c, true, holtapi.KeyCA)) // the log starts with a CA that is useless now
 	ca := authorityOf(t, c)
 	for _, years := range []int{-2, 1} {
 		stop()
@@ -122,18 +121,23 @@ func TestARemovedServerStaysOutAfterRenewing(t *testing.T) {
 	}
 }
 
-// registeredAgent joins an agent, and registers its Node.
-func registeredAgent(t *testing.T, c server.Config, name string) pki.Identity {
+// joinedAgent joins an agent, but does not register its Node.
+func joinedAgent(t *testing.T, c server.Config, name string) pki.Identity {
 	t.Helper()
 	token, err := pki.ParseToken(readToken(t, c, "agent-token"))
 	testkit.Must(t, err)
 	id, _, err := join.Join(t.Context(), api(t, c).Servers(), join.Applicant{Token: token, Name: name, Address: "192.0.2.9"})
 	testkit.Must(t, err)
+	return id
+}
+
+// registerNode creates the Node of the agent with this identity.
+func registerNode(t *testing.T, c server.Config, name string, id pki.Identity) {
+	t.Helper()
 	cert, err := pki.ParseCertificate(id.CertPEM)
 	testkit.Must(t, err)
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{pki.MachineAnnotation: pki.MachineID(cert)}}}
 	testkit.Must(t, api(t, c).Create(t.Context(), corev1.SchemeGroupVersion.WithResource("nodes"), node))
-	return id
 }
 
 // readNodeAs reads the Node n1 as a running agent does.
@@ -153,7 +157,8 @@ func TestAnExpiredCertificateIsOnlyGoodForItsRenewal(t *testing.T) {
 	c := config(t, "s1")
 	run(t, c)
 	ca := authorityOf(t, c)
-	agent := registeredAgent(t, c, "n1")
+	agent := joinedAgent(t, c, "n1")
+	registerNode(t, c, "n1", agent)
 	own, err := pki.LoadIdentity(filepath.Join(c.DataDir, "tls"))
 	testkit.Must(t, err)
 	for _, years := range []int{-2, 1} {
@@ -192,10 +197,11 @@ func TestAnAgentThatMissedARotationLearnsIt(t *testing.T) {
 	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
-	agent := registeredAgent(t, c, "n1")
+	agent := joinedAgent(t, c, "n1")
 	expired := reissue(t, authorityOf(t, c), agent, yearsFromNow(-2))
-	testkit.Must(t, rotate.Run(t.Context(), rotate.Options{Keys: []string{rotateapi.CA}, Force: true, UserAgent: "test",
-		Kubeconfig: filepath.Join(c.DataDir, "admin.kubeconfig"), Confirm: func() bool { return true }, Out: io.Discard}))
+	// The Node comes after the rotation, which would otherwise wait for the silent agent in each phase.
+	testkit.Must(t, rotateKeys(t, c, true, holtapi.KeyCA))
+	registerNode(t, c, "n1", agent)
 	// The server's alert can get lost if the connection is reset first, and agents retry in that case.
 	eventually(t, func() bool { return client.IsUnknownAuthority(readNodeAs(t, c, agent)) })
 	csr, _, err := pki.NewRequest()

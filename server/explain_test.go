@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
 )
 
@@ -33,19 +33,13 @@ func TestWhy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var e whyapi.Explanation
-	if err := cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: "/holt/v1/why/default/p"}, &e); err != nil || e.Status != "There are no nodes." {
-		t.Errorf("%v %+v", err, e)
-	}
-	if err := cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: "/holt/v1/why/default/q"}, &e); !apierrors.IsNotFound(err) {
-		t.Errorf("a pod that is not there: %v", err)
-	}
+	const path = holtapi.PathDiagnosis + "?kind=pod&namespace=default&name=p"
 	token := tokenFor(t, cl)
-	ask := func(path string) int {
+	ask := func() int {
 		code, _ := bearing(t, c, token, http.MethodGet, path)
 		return code
 	}
-	if code := ask("/holt/v1/why/default/p"); code != http.StatusForbidden {
+	if code := ask(); code != http.StatusForbidden {
 		t.Errorf("without a right to the pod: %d", code)
 	}
 	err := cl.Create(t.Context(), rbacv1.SchemeGroupVersion.WithResource("rolebindings"), &rbacv1.RoleBinding{
@@ -56,15 +50,11 @@ func TestWhy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return ask("/holt/v1/why/default/p") == http.StatusOK }) // once the roles are aggregated
-	_, body := bearing(t, c, token, http.MethodGet, "/holt/v1/why/default/p")
-	if err := json.Unmarshal(body, &e); err != nil || e.Name != "p" {
+	eventually(t, func() bool { return ask() == http.StatusOK }) // once the roles are aggregated
+	_, body := bearing(t, c, token, http.MethodGet, path)
+	var d holtapi.Diagnosis
+	if err := json.Unmarshal(body, &d); err != nil || d.Placement == nil || d.Placement.Status != "There are no nodes." {
 		t.Errorf("%v: %s", err, body)
-	}
-	for _, path := range []string{"/holt/v1/why/kube-system/p", "/holt/v1/why/default/p/log", "/holt/v1/why/default", "/holt/v1/why/", "/holt/v1/why/default/../p"} {
-		if code := ask(path); code == http.StatusOK {
-			t.Errorf("%s is answered", path)
-		}
 	}
 }
 
@@ -124,10 +114,6 @@ func TestDiagnosisFollowsTheCallersRights(t *testing.T) {
 				t.Errorf("without %s, the answer has %q", later.resources, later.reveals)
 			}
 		}
-	}
-	_, body := bearing(t, c, token, http.MethodGet, "/holt/v1/why-ingress/default/site")
-	if text := string(body); !strings.Contains(text, `"topic":"endpoints"`) || strings.Contains(text, "hidden") || strings.Contains(text, "line 1") {
-		t.Errorf("the older route answers %s", text)
 	}
 	for query, want := range map[string]int{"kind=pod&namespace=default&name=q": http.StatusNotFound, "kind=pod&namespace=kube-system&name=q": http.StatusForbidden,
 		"kind=node&namespace=default&name=q": http.StatusForbidden, "kind=secret&namespace=default&name=users": http.StatusBadRequest, "kind=pod&name=p": http.StatusBadRequest} {

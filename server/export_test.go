@@ -1,20 +1,17 @@
 package server
 
 import (
-	"maps"
-	"net/http"
+	"context"
+
+	"github.com/holt-project/holt/server/monitoring/alerts/triage"
 )
 
-// OnRoutes makes the server call report with the paths that it serves besides the resources. The handler of a stream is nil.
-func (c *Config) OnRoutes(report func(map[string]http.Handler)) {
-	c.onRoutes = func(own routes) {
-		all := maps.Clone(own.extra)
-		for path := range own.streams {
-			all[path] = nil
-		}
-		report(all)
+// Runner is Run, or a variant of it with a test hook.
+type Runner func(context.Context, Config) error
+
+// WithFastAlerts runs a server whose alerts have their delays shortened by the factor.
+func WithFastAlerts(factor triage.Speedup) Runner {
+	return func(ctx context.Context, c Config) error {
+		return runWithHooks(ctx, c, testHooks{alertsSpeedup: factor})
 	}
 }
-
-// SpeedUpAlerts shortens the delays of alerts by the factor.
-func (c *Config) SpeedUpAlerts(factor int) { c.alertsSpeedup = factor }

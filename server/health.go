@@ -28,7 +28,7 @@ func newReports(cfg *Config, m *member, site sites.Sites, reporter *status.Repor
 		PodRanges:    cfg.clusterCIDRs(),
 		NoSites:      site.Off,
 		HostClaims:   site.HostClaims(),
-		DNS:          cfg.serviceAddress(DNSAddress),
+		DNS:          cfg.ranges().DNSAddress(),
 		Listens:      c.services.Listens,
 		Mounted:      c.usage.Volumes,
 		Observed:     observed.New(),

@@ -7,24 +7,24 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/monitoring/history/changes"
 	"github.com/holt-project/holt/server/monitoring/history/logs"
 	"github.com/holt-project/holt/server/monitoring/history/series"
+	"github.com/holt-project/holt/server/transport/forward"
 	"github.com/holt-project/holt/server/transport/peers"
 )
 
 // newHistory adds the history's routes to own, and returns the services that record changes and sample metrics.
-func newHistory(cfg *Config, m *member, authz auth.Rules, podLogs *logs.Handler, own routes) (record, sample service) {
+func newHistory(cfg *Config, m *member, authz auth.Rules, podLogs *logs.Handler, own handlers) (record, sample service) {
 	past := newChanges(cfg, m, authz)
 	metrics := newSeries(cfg, m, authz)
-	own.streams[historyapi.Path] = past.Serve
-	own.streams[series.Path] = metrics.Serve
-	own.streams[series.CopyPath] = metrics.ServeCopy
-	own.streams[logsapi.Path] = podLogs.Serve
+	own[holtapi.PathChanges] = forward.Handler{Serve: past.Serve}
+	own[series.Path] = forward.Handler{Serve: metrics.Serve}
+	own[series.CopyPath] = forward.Handler{Serve: metrics.ServeCopy}
+	own[holtapi.PathLogs] = forward.Handler{Serve: podLogs.Serve}
 	return past.Run, metrics.Run
 }
 

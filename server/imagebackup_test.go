@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/images"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"

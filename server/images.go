@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/backup/location"
@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/server/registry/blobs"
 	"github.com/holt-project/holt/server/registry/imagebackup"
 	"github.com/holt-project/holt/server/registry/replica"
+	"github.com/holt-project/holt/server/transport/forward"
 	"github.com/holt-project/holt/server/transport/peers"
 )
 
@@ -50,11 +51,11 @@ func newImageUploader(cfg *Config, m *member) (*imagebackup.Uploader, error) {
 }
 
 // newRegistry adds the routes of pushed images to own, and returns the service that keeps their files.
-func newRegistry(cfg *Config, m *member, authz auth.Rules, own routes) service {
+func newRegistry(cfg *Config, m *member, authz auth.Rules, own handlers) service {
 	self := m.ownAPI(cfg)
-	r := &registry.Registry{Replica: m.images, Authz: authz, Writer: self, AllStore: m.raft.Group().AllStore}
-	own.streams[images.Path] = r.Serve
-	own.streams[replica.Path] = m.images.ServePeer
+	r := &registry.Registry{Replica: m.images, Authz: authz, Writer: self}
+	own[images.Path] = forward.Handler{Serve: r.Serve}
+	own[replica.Path] = forward.Handler{Serve: m.images.ServePeer}
 	return func(ctx context.Context) {
 		defer self.Close()
 		defer r.Close()

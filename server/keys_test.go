@@ -19,7 +19,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/cluster/keyring"
@@ -42,10 +42,10 @@ func three(t *testing.T) (all []server.Config, stops []func()) {
 	return all, stops
 }
 
-func report(t *testing.T, cl *client.Client) keysapi.Report {
+func report(t *testing.T, cl *client.Client) holtapi.KeyReport {
 	t.Helper()
-	var r keysapi.Report
-	if err := cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: keysapi.PathKeys}, &r); err != nil {
+	var r holtapi.KeyReport
+	if err := cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: holtapi.PathKeys}, &r); err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -53,15 +53,15 @@ func report(t *testing.T, cl *client.Client) keysapi.Report {
 
 func rotateRing(t *testing.T, cl *client.Client) string {
 	t.Helper()
-	var r keysapi.Rotation
-	if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: keysapi.PathKeys}, &r); err != nil {
+	var r holtapi.KeyRotation
+	if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: holtapi.PathKeys}, &r); err != nil {
 		t.Fatal(err)
 	}
 	return r.Primary
 }
 
 func drop(ctx context.Context, cl *client.Client, id string) error {
-	return cl.Do(ctx, client.Request{Method: http.MethodDelete, Path: keysapi.PathKeys + "/" + id}, nil)
+	return cl.Do(ctx, client.Request{Method: http.MethodDelete, Path: holtapi.PathKeys + "/" + id}, nil)
 }
 
 // settled waits until the servers use only this key.
@@ -312,8 +312,8 @@ func TestAFollowersBackupsKeepAKey(t *testing.T) {
 	settled(t, cl, 2, second)
 	eventually(t, func() bool { return backedUpWith(second) })
 
-	var r keysapi.Report
-	testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: keysapi.PathKeys, Query: "backups=true"}, &r))
+	var r holtapi.KeyReport
+	testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: holtapi.PathKeys, Query: "backups=true"}, &r))
 	stores := r.BackupStores()
 	if len(stores) != 2 || len(stores[0].Keys) != 0 || stores[0].Error != "" || stores[1].Keys[first] != 1 || stores[1].Keys[second] != 1 {
 		t.Errorf("only the follower has a schedule, but the backups are %+v", stores)
@@ -321,7 +321,7 @@ func TestAFollowersBackupsKeepAKey(t *testing.T) {
 	if err := drop(t.Context(), cl, first); !apierrors.IsConflict(err) || !strings.Contains(err.Error(), "1 of the backups at s2:") {
 		t.Errorf("before the export: %v", err)
 	}
-	marks := keysapi.Marks{Exported: []string{first}}
-	testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: keysapi.PathMarks, Query: marks.Query()}, nil))
+	marks := holtapi.KeyMarks{Exported: []string{first}}
+	testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: holtapi.PathKeyMarks, Query: marks.Query()}, nil))
 	testkit.Must(t, drop(t.Context(), cl, first))
 }

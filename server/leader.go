@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/nodehealth"
 	"github.com/holt-project/holt/server/controllers/sleepwake"
 	"github.com/holt-project/holt/server/controllers/storagemigration"
+	"github.com/holt-project/holt/server/controllers/upgradedefaults"
 	"github.com/holt-project/holt/server/controllers/writer"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/monitoring/metrics"
@@ -54,15 +55,13 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 			return
 		}
 		detector := nodehealth.NewDetector(c.agentPool)
-		fencing := controllers.NewAgreement()
-		sleepSupport := controllers.NewAgreement()
+		defaultsSupport := controllers.NewAgreement()
 		wg.Go(func() { detector.Run(ctx) })
-		wg.Go(func() {
-			followSupport(ctx, m.raft, map[consensus.Feature]*controllers.Agreement{consensus.FencingWitnesses: fencing, consensus.Sleep: sleepSupport})
-		})
-		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, fencing, c.agentPool)...)
+		wg.Go(func() { followSupport(ctx, m.raft, consensus.SafeDefaults, defaultsSupport) })
+		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, c.agentPool)...)
+		run(newWriter(chain.Builtin()), upgradedefaults.New(defaultsSupport))
 		run(newWriter(chain), workloadControllers(m.kinds)...)
-		run(waker.Writer, sleepwake.New(ctx, waker, sleepSupport, c.usage.Activity, newNextPodCheck(ctx, diagnoses)))
+		run(waker.Writer, sleepwake.New(ctx, waker, c.usage.Activity, newNextPodCheck(ctx, diagnoses)))
 		run(newWriter(chain), otherControllers(ctx, cfg, m.kinds, issuer, chain.Dynamic, c, meters.Scheduler())...)
 		run(newWriter(chain.Builtin()), externalhosts.New(externalhosts.Config{SitesOff: site.Off,
 			Servers: func() []netip.Addr { return serverAddresses(m.raft.Members(), cfg.sharedIP()) }}))
@@ -107,13 +106,11 @@ func serverAddresses(members []consensus.Member, virtualIP netip.Addr) (addrs []
 // leader notices the first older server.
 const supportInterval = time.Second
 
-// followSupport keeps the agreements up to date until ctx is canceled.
-func followSupport(ctx context.Context, raft *consensus.Server, agreements map[consensus.Feature]*controllers.Agreement) {
+// followSupport keeps the agreement on a feature up to date until ctx is canceled.
+func followSupport(ctx context.Context, raft *consensus.Server, feature consensus.Feature, agreement *controllers.Agreement) {
 	for ctx.Err() == nil {
 		members := raft.Group().Observe(ctx)
-		for feature, agreement := range agreements {
-			agreement.Set(supportOf(members, feature))
-		}
+		agreement.Set(supportOf(members, feature))
 		sleep.UntilBeat(ctx, supportInterval)
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 	"github.com/holt-project/holt/cli/credentials"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"

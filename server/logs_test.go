@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 	"github.com/holt-project/holt/internal/testkit"
 )
 

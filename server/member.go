@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/netip"
 	"time"
@@ -19,6 +20,8 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/cluster/connections"
+	"github.com/holt-project/holt/server/cluster/credentials"
 	"github.com/holt-project/holt/server/cluster/floatingip"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/cluster/virtualip"
@@ -28,7 +31,6 @@ import (
 	"github.com/holt-project/holt/server/monitoring/metrics"
 	"github.com/holt-project/holt/server/registry/imagebackup"
 	"github.com/holt-project/holt/server/registry/replica"
-	"github.com/holt-project/holt/server/transport/admin"
 	"github.com/holt-project/holt/server/transport/listener"
 	"github.com/holt-project/holt/server/transport/peers"
 )
@@ -59,25 +61,25 @@ type member struct {
 	floatingIP    *floatingip.Service
 }
 
-// openMember opens the ports and the Raft storage. If it fails, it leaves nothing open.
-func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, meters *metrics.Set) (*member, error) {
+// openMember opens the ports and the Raft storage.
+func openMember(cfg *Config, creds credentials.Credentials, issuers *oidc.Authenticator, meters *metrics.Set) (*member, error) {
 	reg := kinds.Builtin()
-	keys := encryption.NewHolder(creds.ring)
+	keys := encryption.NewHolder(creds.Ring)
 	store := fsm.New(reg.Schema(), 0)
 	identity, err := pki.NewHolder(creds.Identity)
 	if err != nil {
 		return nil, err
 	}
-	port, err := listener.Open(cfg.address(), identity.ServerTLS(listener.Protocols...), identity.ClientTLS, isServer, cfg.Log)
+	port, err := listener.Open(cfg.address(), identity.ServerTLS(listener.Protocols...), identity.ClientTLS, connections.IsServer, cfg.Log)
 	if err != nil {
 		return nil, err
 	}
 	cluster := creds.Trust().ClusterID()
 	// Until Raft is open, clients are told that the server is starting. That is a best effort, and cannot fail the start.
-	stopAnswering := answerWhileOpening(port, api.Config{NeedsCredentials: needsCredentials(issuers), Log: cfg.Log})
+	stopAnswering := port.AnswerWhileOpening(newOpeningAPI(issuers, cfg.Log), cfg.Log)
 	raft, err := consensus.Open(consensus.Config{
-		Name: cfg.Name, Address: cfg.address(), Cluster: cluster, DataDir: cfg.path(raftDir),
-		Transport: port.Streams(), Bootstrap: creds.initial != nil, Keys: keys, Needs: neededFeatures, Log: cfg.Log,
+		Name: cfg.Name, Address: cfg.address(), Cluster: cluster, DataDir: cfg.dir().Raft(),
+		Transport: port.Streams(), Bootstrap: creds.Initial != nil, Keys: keys, Log: cfg.Log,
 		DiskReserve: consensus.DefaultDiskReserve, Decode: decoderOf(reg),
 		Timing: consensus.Timing{Heartbeat: cfg.HeartbeatTimeout, Election: cfg.ElectionTimeout},
 	}, store)
@@ -86,18 +88,17 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 		err = fmt.Errorf("%w: choose another directory with --data-dir; do not delete this one, which may hold the only copy of that state", err)
 	}
 	if err != nil {
-		return nil, errors.Join(withKeyAdvice(err, cfg.Keyring), port.Close())
+		return nil, errors.Join(keyring.WithAdvice(err, cfg.Keyring), port.Close())
 	}
 	rotation := keyring.New(keyring.Config{Name: cfg.Name, Path: cfg.Keyring, Keys: keys, Store: store, Cluster: raft,
-		Disk: raft, Encode: reg.ByStore("secrets").Encode, Transport: peers.Transport(identity.ClientTLS),
-		Forwarder: newForwarder(raft, identity), Log: cfg.Log})
+		Disk: raft, Encode: reg.ByStore("secrets").Encode, Transport: peers.Transport(identity.ClientTLS), Log: cfg.Log})
 	pool, err := gossip.Start(gossip.Config{Name: gossip.MemberName(pki.RoleServer, cfg.Name), Address: cfg.Bind.String(),
-		Port: int(cfg.GossipPort), Keys: creds.gossipKeys, Note: cfg.externalNote()}, cfg.Log)
+		Port: int(cfg.GossipPort), Keys: creds.GossipKeys, Note: cfg.externalIP().GossipNote()}, cfg.Log)
 	if err != nil {
 		err = fmt.Errorf("%w; if an agent on this machine is using the port, add %s to the agent's --join and restart the agent", err, cfg.url())
 		return nil, errors.Join(err, raft.Close(context.Background()), port.Close())
 	}
-	backups, err := newBackups(cfg, cluster, store, raft, keys, newForwarder(raft, identity), meters)
+	backups, err := newBackups(cfg, cluster, store, raft, keys, meters)
 	if err != nil {
 		return nil, errors.Join(err, pool.Close(), raft.Close(context.Background()), port.Close())
 	}
@@ -138,12 +139,7 @@ func (m *member) agents(direct http.RoundTripper) *peers.Agents {
 	return &peers.Agents{Transport: direct, Tunnels: &m.tunnels, TLS: m.identity.PeerTLS}
 }
 
-// newForwarder returns a Forwarder with its own connections to the other servers.
-func newForwarder(raft *consensus.Server, identity *pki.Holder) admin.Forwarder {
-	return admin.Forwarder{Leader: raft.Leader, LeaderOverdue: raft.LeaderOverdue, Transport: peers.Transport(identity.ClientTLS)}
-}
-
-// ownAPI returns a new client for this server's own API. The API forwards writes to the leader, whichever release that runs.
+// ownAPI returns a new client for this server's own API. The API forwards writes to the leader.
 func (m *member) ownAPI(cfg *Config) *client.Client {
 	c, _ := client.NewFollowing([]string{cfg.url()}, m.identity.ClientTLS, "holt/"+cfg.Version) // fails only for an empty list
 	return c
@@ -160,33 +156,17 @@ func (m *member) close() error {
 	return errors.Join(m.raft.Close(ctx), m.gossip.Close(), m.port.Close())
 }
 
-// isServer reports whether a TLS peer is a server of this cluster.
-func isServer(c tls.ConnectionState) bool {
-	return len(c.PeerCertificates) > 0 && auth.FromCertificate(c.PeerCertificates[0]).In(auth.ServersGroup)
+// certificateHolder returns the client of a new connection, if the API accepts its certificate.
+func (m *member) certificateHolder(state tls.ConnectionState) (listener.Client, bool) {
+	return connections.CertificateHolder(auth.Requests{View: m.store.View, ClusterID: m.clusterID}, state)
 }
 
-// openingAfter is how long connections wait for the real API. Most servers have read their data directory by then.
-const openingAfter = time.Second
-
-// answerWhileOpening tells clients that the server is reading its data directory, until stop is called.
-func answerWhileOpening(l *listener.Listener, cfg api.Config) (stop func()) {
-	cfg.Start.CaughtUp = func(context.Context) error {
+// newOpeningAPI returns the handler that tells clients that the server is reading its data directory.
+func newOpeningAPI(issuers *oidc.Authenticator, log *slog.Logger) http.Handler {
+	caughtUp := func(context.Context) error {
 		return fmt.Errorf("%w: it is reading its data directory; see its log for progress", consensus.ErrCatchingUp)
 	}
-	web := listener.NewHTTPServer(api.Opening(cfg), cfg.Log)
-	served := make(chan struct{})
-	web.CloseAfterAnswers()
-	timer := time.AfterFunc(openingAfter, func() {
-		defer close(served)
-		_ = web.Serve(l.BorrowAPI()) // returns when the server is shut down
-	})
-	return func() {
-		defer web.CancelRequests()
-		if !timer.Stop() {
-			web.Shutdown()
-			<-served
-		}
-	}
+	return api.Opening(api.Config{NeedsCredentials: needsCredentials(issuers), Start: api.Start{CaughtUp: caughtUp}, Log: log})
 }
 
 // openVirtualIP lets the port listen on the virtual IP too. It returns nil if the server has no virtual IP. If it fails, the

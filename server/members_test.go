@@ -16,8 +16,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/memberapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/backup/recovery"
 )
 
 // patience ends a test that hangs. No test asserts a speed.
@@ -73,13 +74,13 @@ func endsWith(t *testing.T, ended <-chan error, text string) {
 	}
 }
 
-func members(t *testing.T, c *client.Client) map[string]memberapi.MemberStatus {
+func members(t *testing.T, c *client.Client) map[string]holtapi.MemberStatus {
 	t.Helper()
-	var l memberapi.MemberList
+	var l holtapi.MemberList
 	if err := c.Do(t.Context(), client.Request{Method: http.MethodGet, Path: "/holt/v1/members"}, &l); err != nil {
 		t.Fatal(err)
 	}
-	byName := map[string]memberapi.MemberStatus{}
+	byName := map[string]holtapi.MemberStatus{}
 	for _, m := range l.Members {
 		byName[m.Name] = m
 	}
@@ -107,7 +108,7 @@ func TestServersComeAndGo(t *testing.T) {
 	checkOnlyAdministrators(t, first)
 
 	transfer := func(to string) error {
-		return at.Do(t.Context(), client.Request{Method: http.MethodPost, Path: "/holt/v1/members/transfer", Body: memberapi.TransferRequest{To: to}}, nil)
+		return at.Do(t.Context(), client.Request{Method: http.MethodPost, Path: "/holt/v1/members/transfer", Body: holtapi.TransferRequest{To: to}}, nil)
 	}
 	remove := func(name string) error {
 		return at.Do(t.Context(), client.Request{Method: http.MethodDelete, Path: "/holt/v1/members/" + name}, nil)
@@ -170,6 +171,10 @@ func TestLastServerStays(t *testing.T) {
 	}
 }
 
+func stoppedServer(c server.Config) recovery.StoppedServer {
+	return recovery.StoppedServer{DataDir: c.DataDir, Keyring: c.Keyring, Log: c.Log}
+}
+
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	first := config(t, "s1")
@@ -183,8 +188,8 @@ func TestRecover(t *testing.T) {
 	if err := api(t, third).Get(t.Context(), configMaps, "default", "kept", &corev1.ConfigMap{}); err != nil { // it has it now
 		t.Fatal(err)
 	}
-	agree := func(s server.Survivor) error { return nil }
-	if err := server.Recover(t.Context(), third, agree, agree); err == nil || !strings.Contains(err.Error(), "in use by another server") {
+	agree := func(s recovery.Survivor) error { return nil }
+	if err := recovery.Recover(t.Context(), stoppedServer(third), agree, agree); err == nil || !strings.Contains(err.Error(), "in use by another server") {
 		t.Errorf("while it runs: %v", err)
 	}
 	for _, stop := range stops {
@@ -192,18 +197,18 @@ func TestRecover(t *testing.T) {
 	}
 	elsewhere := third
 	elsewhere.DataDir = t.TempDir()
-	if err := server.Recover(t.Context(), elsewhere, agree, agree); err == nil || !strings.Contains(err.Error(), "not the data directory of a server") {
+	if err := recovery.Recover(t.Context(), stoppedServer(elsewhere), agree, agree); err == nil || !strings.Contains(err.Error(), "not the data directory of a server") {
 		t.Errorf("an empty folder: %v", err)
 	}
 	if left, err := os.ReadDir(elsewhere.DataDir); err != nil || len(left) > 0 {
 		t.Errorf("the empty folder has %v now, %v", left, err)
 	}
 	refused := errors.New("no")
-	if err := server.Recover(t.Context(), third, func(server.Survivor) error { return refused }, agree); !errors.Is(err, refused) {
+	if err := recovery.Recover(t.Context(), stoppedServer(third), func(recovery.Survivor) error { return refused }, agree); !errors.Is(err, refused) {
 		t.Errorf("without consent: %v", err)
 	}
-	var told server.Survivor
-	if err := server.Recover(t.Context(), third, func(s server.Survivor) error {
+	var told recovery.Survivor
+	if err := recovery.Recover(t.Context(), stoppedServer(third), func(s recovery.Survivor) error {
 		told = s
 		return nil
 	}, agree); err != nil {

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
 )
 
 // The node's agent has no gossip, and talks to a follower only.
@@ -39,7 +39,7 @@ func TestTheLeaderAsksWhetherAnyServerHearsANode(t *testing.T) {
 		case len(node.Status.Conditions) == 0 || fence.Lost(node): // a stall of this test may have cost the node
 			node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Now()}}
 			failed = agent.Update(t.Context(), siteNodes, node, "status")
-		case len(node.Status.Conditions) == 2 && node.Status.Conditions[1].Type == "GossipUnavailable" && fence.Agreed(node):
+		case len(node.Status.Conditions) == 2 && node.Status.Conditions[1].Type == "GossipUnavailable" && node.Annotations[fence.AgreedAnnotation] == fence.Version:
 			return
 		}
 	}

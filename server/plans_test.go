@@ -22,19 +22,19 @@ import (
 
 	"github.com/holt-project/holt/cli/manifests"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
-func planOf(t *testing.T, cl *client.Client, text string) (r planapi.Report, err error) {
-	objects, err := manifests.Read([]string{"-"}, false, strings.NewReader(text), planapi.MaxRequest)
+func planOf(t *testing.T, cl *client.Client, text string) (r holtapi.PlanReport, err error) {
+	objects, err := manifests.Read([]string{"-"}, false, strings.NewReader(text), holtapi.MaxPlanRequest)
 	if err == nil {
-		err = cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: planapi.Path, Body: planapi.Request{Objects: objects, Namespace: "new"}}, &r)
+		err = cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: holtapi.PathPlan, Body: holtapi.PlanRequest{Objects: objects, Namespace: "new"}}, &r)
 	}
 	return r, err
 }
 
 // awaitPlan asks again if the client has hung up after a late ping. The abandoned plan keeps its place for a moment.
-func awaitPlan(t *testing.T, cl *client.Client, text string) (r planapi.Report, err error) {
+func awaitPlan(t *testing.T, cl *client.Client, text string) (r holtapi.PlanReport, err error) {
 	t.Helper()
 	eventually(t, func() bool {
 		r, err = planOf(t, cl, text)
@@ -117,13 +117,13 @@ func TestAPlanOfAnEdit(t *testing.T) {
 		{"  b:", "\tb:", "tab", ""},
 		{"two\n", "two\n---\nkind: Pod\n", "second document", ""},
 	} {
-		var r planapi.Report
-		edit := &planapi.Edit{Before: before, After: strings.ReplaceAll(before, c.old, c.new)}
+		var r holtapi.PlanReport
+		edit := &holtapi.PlanEdit{Before: before, After: strings.ReplaceAll(before, c.old, c.new)}
 		eventually(t, func() bool {
-			return cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: planapi.Path, Body: planapi.Request{Edit: edit}}, &r) == nil
+			return cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: holtapi.PathPlan, Body: holtapi.PlanRequest{Edit: edit}}, &r) == nil
 		})
 		o := r.Objects[0]
-		if got := fmt.Sprintln(o.Action, o.Fields, o.Reason); !strings.Contains(got, c.want) || cmp.Or(o.Patch, &planapi.Patch{}).Body != c.patch {
+		if got := fmt.Sprintln(o.Action, o.Fields, o.Reason); !strings.Contains(got, c.want) || cmp.Or(o.Patch, &holtapi.PlanPatch{}).Body != c.patch {
 			t.Errorf("%q to %q: %s, patch %v", c.old, c.new, got, o.Patch)
 		}
 	}
@@ -145,13 +145,13 @@ func TestAPlanOfNewObjects(t *testing.T) {
 		"# a comment":                                                  "refused the YAML contains no object",
 		"words":                                                        "refused a manifest must have an apiVersion and a kind",
 	} {
-		var r planapi.Report
+		var r holtapi.PlanReport
 		eventually(t, func() bool {
-			return cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: planapi.Path, Body: planapi.Request{Create: text}}, &r) == nil
+			return cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: holtapi.PathPlan, Body: holtapi.PlanRequest{Create: text}}, &r) == nil
 		})
 		got := ""
 		for _, o := range r.Objects {
-			got += fmt.Sprintf("%s %s%s;", o.Action, o.Reason, cmp.Or(o.Post, &planapi.Post{}).Path)
+			got += fmt.Sprintf("%s %s%s;", o.Action, o.Reason, cmp.Or(o.Post, &holtapi.PlanPost{}).Path)
 		}
 		if !strings.HasPrefix(got, want) {
 			t.Errorf("%q: got %s, want %s", text, got, want)

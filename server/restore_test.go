@@ -19,12 +19,11 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/recovery"
 	"github.com/holt-project/holt/server/backup/s3/s3test"
 )
 
@@ -60,7 +59,7 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 	next.DataDir = filepath.Join(t.TempDir(), "data")
 	refused := func(c server.Config, file []byte, keys encryption.Ring, want string) {
 		t.Helper()
-		if _, err := server.Restore(ctx, c, bytes.NewReader(file), keys); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := recovery.Restore(ctx, c.RestoreTarget(), bytes.NewReader(file), keys); !strings.Contains(fmt.Sprint(err), want) {
 			t.Fatalf("got %v, want %q", err, want)
 		}
 		if left, _ := os.ReadDir(next.DataDir); len(left) > 1 { // the lock
@@ -75,12 +74,12 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 	refused(next, file[:len(file)-1], keys, backup.ErrDamaged.Error())
 
 	// As after a crash just before the last step.
-	_, err := server.Restore(ctx, next, bytes.NewReader(file), keys)
+	_, err := recovery.Restore(ctx, next.RestoreTarget(), bytes.NewReader(file), keys)
 	testkit.Must(t, errors.Join(err, os.Rename(next.DataDir+"/raft", next.DataDir+"/raft.new")))
 	if err := server.Run(ctx, next); !strings.Contains(fmt.Sprint(err), "run holt server restore again") {
 		t.Fatalf("a start after an interrupted restore: %v", err)
 	}
-	_, err = server.Restore(ctx, next, bytes.NewReader(file), keys)
+	_, err = recovery.Restore(ctx, next.RestoreTarget(), bytes.NewReader(file), keys)
 	testkit.Must(t, err)
 	run(t, next)
 
@@ -99,6 +98,7 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 	third := joining(t, first, "s3") // with the old token
 	run(t, third)
 	testkit.Must(t, api(t, third).Create(ctx, configMaps, note("later")))
+	run(t, joining(t, next, "s4")) // with the token that the restored server has written
 	sameState(t, []server.Config{next, third})
 }
 
@@ -117,11 +117,11 @@ func TestALargeRestoreIsInterrupted(t *testing.T) {
 	file, _ := saved(t, cl)
 	testkit.Must(t, cl.Create(t.Context(), configMaps, note("later")))
 	send := func(ctx context.Context, body func() (io.ReadCloser, error)) error {
-		return cl.Do(ctx, client.Request{Method: http.MethodPost, Path: snapshotapi.PathRestore, Body: body}, nil)
+		return cl.Do(ctx, client.Request{Method: http.MethodPost, Path: holtapi.PathSnapshotRestore, Body: body}, nil)
 	}
 	staged := func() bool { // a backup's digest leaves out what is staged
 		before := statusOf(t, ordered[1])
-		body, err := cl.Stream(t.Context(), client.Request{Method: http.MethodGet, Path: snapshotapi.PathSave})
+		body, err := cl.Stream(t.Context(), client.Request{Method: http.MethodGet, Path: holtapi.PathSnapshotSave})
 		if err != nil {
 			return true
 		}
@@ -174,22 +174,22 @@ func TestStatusWarnsOfKeysThatWereNeverExported(t *testing.T) {
 		cl := api(t, c)
 		want := func(when string, warning bool) {
 			t.Helper()
-			report, err := cl.Fetch(t.Context(), statusapi.Path)
+			report, err := cl.Fetch(t.Context(), holtapi.PathOverview)
 			testkit.Must(t, err)
 			if bytes.Contains(report, []byte("never been exported")) != warning ||
 				bytes.Contains(report, []byte("keyring.json")) { // the advice must not overwrite a key ring
 				t.Errorf("S3 %q, %s: %s", c.SnapshotS3, when, report)
 			}
 		}
-		mark := func(m keysapi.Marks) {
-			testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: keysapi.PathMarks, Query: m.Query()}, nil))
+		mark := func(m holtapi.KeyMarks) {
+			testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: holtapi.PathKeyMarks, Query: m.Query()}, nil))
 		}
 		for _, key := range []func() string{ringOf(t, c).Primary, func() string { return rotateRing(t, cl) }} {
 			ids := []string{key()}
 			want("with a new key", c.SnapshotS3 != "")
-			mark(keysapi.Marks{Saved: ids})
+			mark(holtapi.KeyMarks{Saved: ids})
 			want("after a save", true)
-			mark(keysapi.Marks{Exported: ids})
+			mark(holtapi.KeyMarks{Exported: ids})
 			want("after the export", false)
 		}
 	}

@@ -1,7 +1,6 @@
 package server_test
 
 import (
-	"bytes"
 	"crypto/rand"
 	"fmt"
 	"io/fs"
@@ -19,21 +18,23 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/selectednode"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/selectednode"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/restic"
 	"github.com/holt-project/holt/internal/restic/restictest"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/amend/totalloss"
 	"github.com/holt-project/holt/server/backup/location"
+	"github.com/holt-project/holt/server/backup/recovery"
 	"github.com/holt-project/holt/server/backup/s3"
-	"github.com/holt-project/holt/server/backup/s3/s3test"
 	"github.com/holt-project/holt/server/backup/volumes"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/backup/volumes/repository"
+	"github.com/holt-project/holt/server/registry/imagebackup"
 )
 
 // backupAt returns the name of a scheduled backup in its cluster's directory.
@@ -158,12 +159,12 @@ func TestRestoreAfterTheLossOfEveryMachine(t *testing.T) {
 	next.SnapshotS3Keep = 1
 	next.VolumeBackups = volumebackup.DefaultPolicy
 	next.ServiceCIDR = netip.PrefixFrom(next.Bind, 24).Masked() // invalid, but the backup's ranges replace it
-	with := func(keys encryption.Ring) server.LocationRestore {
-		return server.LocationRestore{ReadKeys: func() (encryption.Ring, error) { return keys, nil }}
+	with := func(keys encryption.Ring) recovery.LocationRestore {
+		return recovery.LocationRestore{ReadKeys: func() (encryption.Ring, error) { return keys, nil }}
 	}
-	rejected := func(c server.Config, request server.LocationRestore, want string) {
+	rejected := func(c server.Config, request recovery.LocationRestore, want string) {
 		t.Helper()
-		if _, err := server.RestoreLocation(ctx, c, request); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := recovery.RestoreLocation(ctx, c.RestoreTarget(), request); !strings.Contains(fmt.Sprint(err), want) {
 			t.Fatalf("got %v, want %q", err, want)
 		}
 	}
@@ -188,7 +189,7 @@ func TestRestoreAfterTheLossOfEveryMachine(t *testing.T) {
 	}
 	partial := with(old.keys)
 	partial.IgnoreUnreadable = true
-	restored, err := server.RestoreLocation(ctx, next, partial)
+	restored, err := recovery.RestoreLocation(ctx, next.RestoreTarget(), partial)
 	if err != nil || len(restored.Warnings) != 1 {
 		t.Fatalf("got %+v and %v", restored, err)
 	}
@@ -196,9 +197,9 @@ func TestRestoreAfterTheLossOfEveryMachine(t *testing.T) {
 
 	// As after a crash just before the last step.
 	testkit.Must(t, os.Rename(next.DataDir+"/raft", next.DataDir+"/raft.new"))
-	restored, err = server.RestoreLocation(ctx, next, with(old.keys))
+	restored, err = recovery.RestoreLocation(ctx, next.RestoreTarget(), with(old.keys))
 	testkit.Must(t, err)
-	if c := restored.Claims; restored.Repeated || len(c) != 2 || c[0].Outcome != server.ClaimLost || c[1].Outcome != server.ClaimRestored {
+	if c := restored.Claims; restored.Repeated || len(c) != 2 || c[0].Outcome != totalloss.Lost || c[1].Outcome != totalloss.Restore {
 		t.Errorf("got %+v", restored)
 	}
 	run(t, next)
@@ -213,9 +214,9 @@ func TestRestoreAfterTheLossOfEveryMachine(t *testing.T) {
 		t.Errorf("the claim is %+v", claim)
 	}
 
-	keysAreGone := server.LocationRestore{ReadKeys: func() (encryption.Ring, error) { return encryption.Ring{}, fs.ErrNotExist }}
-	for _, request := range []server.LocationRestore{with(old.keys), keysAreGone} {
-		if restored, err := server.RestoreLocation(ctx, next, request); err != nil || !restored.Repeated {
+	keysAreGone := recovery.LocationRestore{ReadKeys: func() (encryption.Ring, error) { return encryption.Ring{}, fs.ErrNotExist }}
+	for _, request := range []recovery.LocationRestore{with(old.keys), keysAreGone} {
+		if restored, err := recovery.RestoreLocation(ctx, next.RestoreTarget(), request); err != nil || !restored.Repeated {
 			t.Errorf("a repeated restore: got %+v and %v", restored, err)
 		}
 	}
@@ -231,7 +232,8 @@ func TestDataCheck(t *testing.T) {
 	cluster.backUp(db)
 	file := cluster.saveState()
 	cluster.stop()
-	check := server.DataCheck{BackupChoice: server.BackupChoice{Keys: cluster.keys}, Address: file, Volumes: true, Images: true}
+	check := recovery.DataCheck{BackupChoice: recovery.BackupChoice{Keys: cluster.keys}, Address: file, Volumes: true, Images: true,
+		VerifyImages: imagebackup.Verify}
 	results := func() (all []string) {
 		checked, err := check.Run(t.Context(), file)
 		testkit.Must(t, err)
@@ -265,70 +267,5 @@ func TestDataCheck(t *testing.T) {
 	check.Address = filepath.Join(t.TempDir(), "copy")
 	if _, err := check.Run(t.Context(), file); !strings.Contains(fmt.Sprint(err), "need the location") {
 		t.Errorf("a file outside the location: %v", err)
-	}
-}
-
-func TestFindBackup(t *testing.T) {
-	t.Parallel()
-	ctx := t.Context()
-	c := config(t, "old")
-	stop := run(t, c)
-	file, header := saved(t, api(t, c))
-	stop()
-	keys := ringOf(t, c)
-	encryptedWith := func(ring encryption.Ring) []byte {
-		f, err := backup.Open(bytes.NewReader(file))
-		testkit.Must(t, err)
-		body, err := f.Body(keys)
-		testkit.Must(t, err)
-		var plain, out bytes.Buffer
-		_, err = plain.ReadFrom(body)
-		testkit.Must(t, err)
-		testkit.Must(t, backup.Write(&out, header, ring, &plain))
-		return out.Bytes()
-	}
-
-	const (
-		address = "s3://bucket/holt"
-		own     = "aaaaaaaaaaaaaaaa"
-		other   = "bbbbbbbbbbbbbbbb"
-	)
-	store := s3test.New(t).Config
-	root, err := location.Open(store, address)
-	testkit.Must(t, err)
-	day := func(n int) time.Time { return time.Date(2020, 1, n, 0, 0, 0, 0, time.UTC) }
-	otherKeys := newRing(t)
-	for name, content := range map[string][]byte{
-		own + "/" + backupAt(day(2)):   file,
-		own + "/" + backupAt(day(3)):   file,
-		own + "/" + backupAt(day(4)):   file[:len(file)-1],
-		own + "/" + backupAt(day(5)):   encryptedWith(newRing(t)),
-		other + "/" + backupAt(day(6)): encryptedWith(otherKeys),
-	} {
-		testkit.Must(t, root.Write(ctx, name, content))
-	}
-	bothKeys, err := keys.With(otherKeys)
-	testkit.Must(t, err)
-	for _, test := range []struct {
-		choice server.BackupChoice
-		want   string
-	}{
-		{server.BackupChoice{Keys: keys}, own + "/" + backupAt(day(3)) + ", 2 skipped"},
-		{server.BackupChoice{Keys: keys, At: day(3).Add(-time.Second)}, own + "/" + backupAt(day(2)) + ", 0 skipped"},
-		{server.BackupChoice{Keys: keys, At: day(1)}, "pass a --restore-at of 2020-01-02T00:00:00Z or later"},
-		{server.BackupChoice{Keys: otherKeys}, other + "/" + backupAt(day(6)) + ", 0 skipped"},
-		{server.BackupChoice{Keys: newRing(t)}, "the keys open no backup"},
-		{server.BackupChoice{Keys: bothKeys}, "choose one with --restore-cluster"},
-		{server.BackupChoice{Keys: bothKeys, Cluster: "bbb"}, other + "/" + backupAt(day(6)) + ", 0 skipped"},
-		{server.BackupChoice{Keys: keys, Cluster: "ccc"}, "has only these clusters"},
-		{server.BackupChoice{Keys: keys, Cluster: other}, "no backup of the cluster's state can be used"},
-	} {
-		found, err := server.FindBackup(ctx, store, address, test.choice)
-		if got := fmt.Sprintf("%s, %d skipped, %v", found.Address, len(found.Skipped), err); !strings.Contains(got, test.want) {
-			t.Errorf("got %s\nwant %s", got, test.want)
-		}
-	}
-	if !server.IsLocation(ctx, store, address) || server.IsLocation(ctx, store, root.Address(own+"/"+backupAt(day(2)))) {
-		t.Error("IsLocation confuses the location and a file")
 	}
 }

@@ -20,13 +20,13 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/recovery"
 )
 
 var (
@@ -55,7 +55,7 @@ func createBoundClaim(t *testing.T, cl *client.Client, name string) {
 	})
 }
 
-func effectsOf(plan snapshotapi.Plan) (text string) {
+func effectsOf(plan holtapi.RestorePlan) (text string) {
 	for _, effect := range plan.Effects {
 		text += fmt.Sprintf("%s:%s ", effect.Kind, effect.Claim)
 	}
@@ -104,8 +104,7 @@ func checkProtectedRestore(t *testing.T, megabytes int) {
 
 	done, err := backups.Restore(ctx, file, encryption.Ring{})
 	testkit.Must(t, err)
-	isLarge := done.After > fsm.RevisionJump
-	if effectsOf(*done.Volumes) != want || isLarge != (megabytes > 0) {
+	if effectsOf(*done.Volumes) != want || done.After <= fsm.RevisionJump {
 		t.Errorf("the answer is %+v with %+v", done, done.Volumes)
 	}
 	sameState(t, all)
@@ -224,8 +223,8 @@ func TestARecoveryTreatsTheSurvivorsStateLikeABackup(t *testing.T) {
 	stopFirst()
 	stopSecond()
 
-	agree := func(server.Survivor) error { return nil }
-	testkit.Must(t, server.Recover(t.Context(), survivor, agree, agree))
+	agree := func(recovery.Survivor) error { return nil }
+	testkit.Must(t, recovery.Recover(t.Context(), stoppedServer(survivor), agree, agree))
 	run(t, survivor)
 	var recovered corev1.PersistentVolumeClaim
 	testkit.Must(t, api(t, survivor).Get(t.Context(), restoredClaims, "default", "rescued", &recovered))

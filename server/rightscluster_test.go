@@ -20,11 +20,10 @@ import (
 
 	shim "github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/agent/streams"
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
-	"github.com/holt-project/holt/server/registry"
 )
 
 const rbacGroup = "/apis/rbac.authorization.k8s.io/v1"
@@ -34,9 +33,9 @@ var wildcard = regexp.MustCompile(`\{\w+\}`)
 
 // rightsCluster is a server and the port of the agent n1, with a caller for each column of the table of routes.
 type rightsCluster struct {
-	admin, node               apiCaller
-	callers                   []namedCaller
-	serverRoutes, agentRoutes []string
+	admin, node apiCaller
+	callers     []namedCaller
+	agentRoutes []string
 }
 
 type namedCaller struct {
@@ -49,16 +48,7 @@ func newRightsCluster(t *testing.T) *rightsCluster {
 	c := &rightsCluster{}
 	cfg := config(t, "s1")
 	cfg.Console.Port = 16444
-	var handlers map[string]http.Handler
-	cfg.OnRoutes(func(all map[string]http.Handler) { handlers = all })
 	run(t, cfg)
-	for path, handler := range handlers {
-		c.serverRoutes = append(c.serverRoutes, path)
-		c.serverRoutes = append(c.serverRoutes, muxPatterns(handler)...)
-	}
-	for _, endpoint := range registry.Endpoints() {
-		c.serverRoutes = append(c.serverRoutes, "registry "+endpoint)
-	}
 	c.admin = adminOf(t, cfg)
 	c.startAgent(t, cfg)
 	c.addCallers(t, cfg)
@@ -143,7 +133,9 @@ func agentPortConfig(t *testing.T) streams.Config {
 	cfg := streams.Config{
 		LogDir: t.TempDir(), Allow: streams.FromServer, Metrics: answer, Stats: answer, Probes: answer, PodLogs: answer,
 		Sites: answer, Volumes: succeed, VolumeData: succeed, Backups: succeed, Pods: noPods, RunningPods: noPods,
-		ImageSettings:  func(context.Context, imageapi.Request) (imageapi.Settings, error) { return imageapi.Settings{}, nil },
+		ImageSettings: func(context.Context, holtapi.ImageRequest) (holtapi.ImageSettings, error) {
+			return holtapi.ImageSettings{}, nil
+		},
 		Settings:       map[string]any{},
 		AuthorizeToken: func(context.Context, string, string) error { return apierrors.NewUnauthorized("no token is valid") },
 	}

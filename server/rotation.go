@@ -5,18 +5,18 @@ import (
 	"errors"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/rotateapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/api/aggregator"
 	"github.com/holt-project/holt/server/auth/tokens"
+	"github.com/holt-project/holt/server/cluster/credentials"
 	"github.com/holt-project/holt/server/cluster/rotation"
-	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/apiservice"
 	"github.com/holt-project/holt/server/controllers/rootca"
 	"github.com/holt-project/holt/server/controllers/tokensecret"
-	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
+	"github.com/holt-project/holt/server/transport/forward"
 	"github.com/holt-project/holt/server/transport/peers"
 )
 
@@ -27,24 +27,26 @@ func keyControllers(issuer *tokens.Authority) []controllers.Controller {
 }
 
 // newRotation wires the route of holt rotate.
-func newRotation(cfg *Config, m *member, agents *peers.Agents, issuer *tokens.Authority) *rotation.Handler {
+func newRotation(cfg *Config, m *member, agents *peers.Agents, issuer *tokens.Authority) forward.Handler {
 	h := &rotation.Handler{Store: m.store, Secrets: m.kinds.ByStore("secrets"), Linearize: m.log().Linearize, Propose: m.raft.Propose,
-		Members: m.raft.Members, Forwarder: newForwarder(m.raft, m.identity), Agents: agents, Log: cfg.Log}
+		Members: m.raft.Members, Servers: m.servers(), Agents: agents, Log: cfg.Log}
 	if !cfg.NoControllers {
 		h.Controllers = append(keyControllers(issuer), rootca.New())
 	}
-	return h
+	handler := forward.Plain(h)
+	handler.Admit = h.Admit
+	return handler
 }
 
 // newFollower wires the service that switches this server to the cluster's current keys.
-func newFollower(cfg *Config, m *member, renewal *certificateRenewal) *rotation.Follower {
+func newFollower(cfg *Config, m *member, renewal *credentials.Renewal) *rotation.Follower {
 	use := func(ctx context.Context, keys join.Keys) error {
 		gossipErr := m.gossip.SetKeys(keys.Gossip)
 		if gossipErr == nil {
-			gossipErr = cfg.saveGossipKeys(keys.Gossip)
+			gossipErr = cfg.dir().SaveGossipKeys(keys.Gossip)
 		}
 		// The certificate does not depend on the gossip keys, so update it even if they failed.
-		identityErr := m.identity.Follow(ctx, keys.Trust, renewal.sign, renewal.save)
+		identityErr := renewal.Follow(ctx, keys.Trust)
 		return errors.Join(gossipErr, identityErr)
 	}
 	return &rotation.Follower{Store: m.store, Linearize: m.log().Linearize, Use: use, Disconnect: m.identity.Disconnect,
@@ -56,21 +58,8 @@ func newFollower(cfg *Config, m *member, renewal *certificateRenewal) *rotation.
 func keysRevision(v fsm.View) uint64 {
 	secret, found := v.Get(clusterkeys.Key)
 	state, err := rotation.Load(v)
-	if !found || err != nil || state.Phase != rotateapi.None {
+	if !found || err != nil || state.Phase != holtapi.PhaseNone {
 		return 0
 	}
 	return secret.Revision
-}
-
-// neededFeatures returns the features that a server needs to be a member of this cluster. That keeps out older releases,
-// which would mistake a cluster with a rotated CA for another cluster, or ignore its additional pod ranges.
-func neededFeatures(v fsm.View) (needed []consensus.Feature) {
-	// If the keys cannot be loaded, as before the bootstrap, the CA counts as never rotated.
-	if cluster, err := clusterkeys.Load(v); err == nil && cluster.NeedsRotation() {
-		needed = append(needed, consensus.KeyRotation)
-	}
-	if _, ok := v.Get(kinds.PodRangesKey); ok {
-		needed = append(needed, consensus.PodRanges)
-	}
-	return needed
 }

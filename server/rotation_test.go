@@ -19,9 +19,9 @@ import (
 
 	"github.com/holt-project/holt/cli/rotate"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/jointoken"
+	"github.com/holt-project/holt/internal/contract/cluster/jointoken"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/rotateapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
@@ -65,13 +65,21 @@ func TestEachKeyIsRotatedAlone(t *testing.T) {
 	run(t, c)
 	createRobot(t, c)
 	for key, want := range map[string]string{
-		rotateapi.Gossip: "holt-cluster/gossip.key",
-		rotateapi.Token:  "holt-service-account-keys/keys.pem robot/token",
-		rotateapi.CA: "holt-cluster/ca.crt holt-cluster/ca.key holt-cluster/ca.lineage holt-front-proxy/ca.crt holt-front-proxy/ca.key " +
+		holtapi.KeyGossip: "holt-cluster/gossip.key",
+		holtapi.KeyToken:  "holt-service-account-keys/keys.pem robot/token",
+		holtapi.KeyCA: "holt-cluster/ca.crt holt-cluster/ca.key holt-cluster/ca.lineage holt-front-proxy/ca.crt holt-front-proxy/ca.key " +
 			"robot/ca.crt",
 	} {
 		before := keysOf(t, c)
+		token, err := pki.NewToken(pki.RoleAgent, "")
+		testkit.Must(t, err)
+		stolen := jointoken.Secret(token, time.Time{})
+		testkit.Must(t, api(t, c).Create(t.Context(), secrets, stolen))
 		testkit.Must(t, rotateKeys(t, c, true, key))
+		err = api(t, c).Get(t.Context(), secrets, stolen.Namespace, stolen.Name, &corev1.Secret{})
+		if stays := err == nil; stays != (key == holtapi.KeyToken) {
+			t.Errorf("after the rotation of %s, the join token stays: %t", key, stays)
+		}
 		for field, value := range keysOf(t, c) {
 			old := before[field]
 			if stays := old != "" && strings.Contains(value, old); stays == strings.Contains(want, field) {
@@ -88,10 +96,10 @@ func TestServersAfterRotations(t *testing.T) {
 	stopFirst := run(t, first)
 	firstCA, err := api(t, first).Fetch(t.Context(), join.PathCA)
 	testkit.Must(t, err)
-	if err := rotateKeys(t, first, false, rotateapi.CA, rotateapi.Gossip); err == nil || !strings.Contains(err.Error(), "--yes") {
+	if err := rotateKeys(t, first, false, holtapi.KeyCA, holtapi.KeyGossip); err == nil || !strings.Contains(err.Error(), "--yes") {
 		t.Fatalf("without a confirmation: %v", err)
 	}
-	if err := rotateKeys(t, first, true, rotateapi.Token); err == nil || !strings.Contains(err.Error(), "is under way") {
+	if err := rotateKeys(t, first, true, holtapi.KeyToken); err == nil || !strings.Contains(err.Error(), "is under way") {
 		t.Errorf("a second rotation: %v", err)
 	}
 	second := config(t, "s2")
@@ -99,7 +107,10 @@ func TestServersAfterRotations(t *testing.T) {
 	second.Join = api(t, first).Servers()
 	stopSecond := run(t, second) // in phase 2, with a token of the old CA
 	testkit.Must(t, rotateKeys(t, second, true))
-	testkit.Must(t, rotateKeys(t, first, true, rotateapi.Keys...))
+	testkit.Must(t, rotateKeys(t, first, true, holtapi.RotatableKeys...))
+	eventually(t, func() bool {
+		return api(t, first).Get(t.Context(), secrets, "kube-system", tokenSecret(t, first), &corev1.Secret{}) == nil
+	})
 
 	stopSecond()
 	second.Bind = config(t, "").Bind
@@ -117,15 +128,6 @@ func TestServersAfterRotations(t *testing.T) {
 	if err != nil || bytes.Equal(current, firstCA) {
 		t.Fatalf("a client that has only the first CA: %v", err)
 	}
-
-	token, err := pki.NewToken(pki.RoleServer, "")
-	testkit.Must(t, err)
-	testkit.Must(t, api(t, first).Create(t.Context(), secrets, jointoken.Secret(token, time.Time{})))
-	released := join.Request{TokenID: token.ID, Secret: token.Secret, Role: token.Role, Name: "s3", Address: "127.0.0.3"}
-	err = pod.Do(t.Context(), client.Request{Method: http.MethodPost, Path: join.PathJoin, Body: released}, nil)
-	if err == nil || !strings.Contains(err.Error(), "install the version that the servers run") {
-		t.Errorf("a server of a release: %v", err)
-	}
 }
 
 func TestBackupsAroundARotation(t *testing.T) {
@@ -139,7 +141,7 @@ func TestBackupsAroundARotation(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "state")
 	_, err := backup.NewClient(api(t, c)).Save(t.Context(), file, false, false)
 	testkit.Must(t, err)
-	testkit.Must(t, rotateKeys(t, c, true, rotateapi.Keys...))
+	testkit.Must(t, rotateKeys(t, c, true, holtapi.RotatableKeys...))
 	after := keysOf(t, c)
 	admin := api(t, c)
 

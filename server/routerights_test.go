@@ -4,6 +4,9 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/holt-project/holt/server/registry"
+	"github.com/holt-project/holt/server/routes"
 )
 
 // callers is a set of the identities that call each route. Roles other than cluster-admin are bound in the namespace default,
@@ -31,8 +34,8 @@ const (
 	monitors         = clusterAdmin | monitor
 )
 
-// routeRow says who may send a request. route is spelled as in its registration, with a prefix for the
-// endpoints of the registry. request is a method and a path. It defaults to the route, with x for each wildcard.
+// routeRow says who may send a request. For the agent and for the endpoints of the registry, route is spelled as in its
+// registration. request is a method and a path. It defaults to the route, with x for each wildcard.
 type routeRow struct {
 	route   string
 	allowed callers
@@ -47,10 +50,11 @@ const (
 
 var serverRoutes = []routeRow{
 	{"/holt/v1/ca", everyone, ""},
+	{"HEAD /holt/v1/ca", everyone, ""},
 	{"/holt/v1/join", everyone, "POST /holt/v1/join"}, // the handler checks the join token
 	{"/holt/v1/leader", loggedIn, ""},
-	{"GET /holt/v1/leader", loggedIn, ""},
 	{"/metrics", monitors, ""},
+	{"/metrics/slis", monitors, ""},
 	{"/.well-known/openid-configuration", users &^ withoutRoles, ""}, // for all service accounts
 	{"/openid/v1/jwks", users &^ withoutRoles, ""},
 
@@ -71,7 +75,6 @@ var serverRoutes = []routeRow{
 	{"/holt/v1/volume-backups/forget", clusterAdmin, "POST /holt/v1/volume-backups/forget?namespace=default"},
 
 	{"/holt/v1/overview", clusterAdmin, ""},
-	{"GET /holt/v1/overview", clusterAdmin, ""},
 	{"/holt/v1/namespace-overview", viewers, "GET /holt/v1/namespace-overview?namespace=default"},
 	{"/holt/v1/diagnosis", viewers, "GET /holt/v1/diagnosis?kind=pod&namespace=default&name=gone"},
 	{"/holt/v1/history/changes", viewers, "GET /holt/v1/history/changes?kind=Pod&namespace=default&name=gone"},
@@ -80,9 +83,6 @@ var serverRoutes = []routeRow{
 	{"/holt/v1/console/drain", clusterAdmin, "GET /holt/v1/console/drain?node=gone"},
 	{"/holt/v1/console/link", withoutRoles, "POST /holt/v1/console/link"}, // the other users are service accounts
 	// These count as a get of the object, and show only an object that exists.
-	{"/holt/v1/why/", viewers, "GET /holt/v1/why/default/web"},
-	{"/holt/v1/why/", viewers | node, "GET /holt/v1/why/default/gone"},
-	{"/holt/v1/why-ingress/", viewers, "GET /holt/v1/why-ingress/default/gone"},
 	// These leave out of their answers whatever the user may not read or write.
 	{"/holt/v1/history/changes", users, ""},
 	{"/holt/v1/history/metrics", users, ""},
@@ -107,9 +107,7 @@ var serverRoutes = []routeRow{
 	{"GET /holt/v1/keys/backups", noRole, ""},
 	{"POST /holt/v1/keys/marks", noRole, ""},
 	{"DELETE /holt/v1/keys/{id}", noRole, ""},
-	{"GET /holt/v1/keys", noRole, ""},
 	{"/holt/v1/alerts", noRole, ""},
-	{"GET /holt/v1/alerts", noRole, ""},
 	{"GET /holt/v1/alerts/outage", noRole, ""},
 	{"POST /holt/v1/alerts/add", noRole, ""},
 	{"POST /holt/v1/alerts/remove", noRole, ""},
@@ -117,10 +115,12 @@ var serverRoutes = []routeRow{
 	{"POST /holt/v1/alerts/silence", noRole, ""},
 	{"POST /holt/v1/alerts/unsilence", noRole, ""},
 	{"POST /holt/v1/alerts/heartbeat", noRole, ""},
+	{"/holt/v1/rotation", noRole, ""},
 	{"/holt/v1/rotation", noRole, "POST /holt/v1/rotation"},
 	{"/holt/v1/rotation/progress", noRole, "POST /holt/v1/rotation/progress"},
 	{"/holt/v1/snapshot", noRole, ""},
 	{"/holt/v1/snapshot/preview", noRole, "POST /holt/v1/snapshot/preview"},
+	{"/holt/v1/snapshot/restore", noRole, ""},
 	{"/holt/v1/snapshot/restore", noRole, "POST /holt/v1/snapshot/restore"},
 	{"/holt/v1/snapshots", noRole, ""},
 	{"/holt/v1/snapshots/stored", noRole, ""},
@@ -212,7 +212,7 @@ func TestWhoMayCallEachRoute(t *testing.T) {
 	t.Parallel()
 	c := newRightsCluster(t)
 	t.Run("server", func(t *testing.T) {
-		checkEachRouteHasARow(t, c.serverRoutes, serverRoutes)
+		checkRowsCoverTheTable(t)
 		c.checkRows(t, "", serverRoutes)
 	})
 	t.Run("agent", func(t *testing.T) {
@@ -220,6 +220,32 @@ func TestWhoMayCallEachRoute(t *testing.T) {
 		c.checkRows(t, "/api/v1/nodes/n1/proxy", agentRoutes)
 	})
 	t.Run("a node cannot turn its mirror pod into an ordinary pod", c.checkMirrorOpensNoImage)
+}
+
+func checkRowsCoverTheTable(t *testing.T) {
+	hasRow := map[*routes.Route]bool{}
+	var registryRows []routeRow
+	for _, row := range serverRoutes {
+		method, target := row.methodAndPath()
+		path, _, _ := strings.Cut(target, "?")
+		if len(routes.All.At(path)) == 0 {
+			t.Errorf("the route %q is not in the table; remove its row", row.route)
+		}
+		hasRow[routes.All.Find(method, path)] = true
+		if strings.HasPrefix(row.route, "registry ") {
+			registryRows = append(registryRows, row)
+		}
+	}
+	for i, route := range routes.All {
+		if !hasRow[&routes.All[i]] {
+			t.Errorf("the route %s %s has no row; add one to routerights_test.go", route.Method, route.Path)
+		}
+	}
+	var endpoints []string
+	for _, endpoint := range registry.Endpoints() {
+		endpoints = append(endpoints, "registry "+endpoint)
+	}
+	checkEachRouteHasARow(t, endpoints, registryRows)
 }
 
 func checkEachRouteHasARow(t *testing.T, registered []string, rows []routeRow) {

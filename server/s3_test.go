@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/s3/s3test"
 )
@@ -43,7 +43,7 @@ func TestScheduledBackupsToS3(t *testing.T) {
 	})
 	eventually(t, func() bool {
 		return shows("/metrics", `holt_backup_failing{target="s3"} 1`) && shows("/metrics", `holt_backup_failing{target="disk"} 0`) &&
-			shows(statusapi.Path, "the backup could not be copied to its location")
+			shows(holtapi.PathOverview, "the backup could not be copied to its location")
 	})
 
 	const old = "holt-20000101T000000Z.snapshot"

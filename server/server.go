@@ -8,11 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
-	"github.com/holt-project/holt/internal/holtapi/rotateapi"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
-	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/kernel"
 	"github.com/holt-project/holt/internal/linux/memory"
 	"github.com/holt-project/holt/internal/sleep"
@@ -22,7 +21,9 @@ import (
 	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth/oidc"
+	"github.com/holt-project/holt/server/backup/recovery"
 	"github.com/holt-project/holt/server/cluster/bootstrap"
+	"github.com/holt-project/holt/server/cluster/credentials"
 	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/cluster/upgrades"
 	"github.com/holt-project/holt/server/consensus"
@@ -31,10 +32,12 @@ import (
 	"github.com/holt-project/holt/server/controllers/sleepwake"
 	"github.com/holt-project/holt/server/diagnosis/status"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/monitoring/alerts/triage"
 	"github.com/holt-project/holt/server/monitoring/metrics"
 	"github.com/holt-project/holt/server/monitoring/usage"
 	"github.com/holt-project/holt/server/objects/managedfields"
 	"github.com/holt-project/holt/server/sites"
+	"github.com/holt-project/holt/server/transport/forward"
 	"github.com/holt-project/holt/server/transport/listener"
 	"github.com/holt-project/holt/server/transport/peers"
 	"github.com/holt-project/holt/server/transport/serviceclient"
@@ -51,10 +54,22 @@ const (
 // service is a loop that runs until its context is canceled.
 type service = func(context.Context)
 
+// testHooks let this package's tests change one server in ways that a user cannot. Run passes the zero value.
+type testHooks struct {
+	// alertsSpeedup shortens the delays of alerts by this factor.
+	alertsSpeedup triage.Speedup
+}
+
 // Run runs a server until ctx is canceled.
-func Run(ctx context.Context, cfg Config) error {
+func Run(ctx context.Context, cfg Config) error { return runWithHooks(ctx, cfg, testHooks{}) }
+
+func runWithHooks(ctx context.Context, cfg Config, hooks testHooks) error {
 	sleep.Stagger()
-	useRestoredRanges(&cfg)
+	// A restored server gets the ranges of its backup before the validation, because the default ranges may contain the new
+	// machine's address.
+	if restored, ok := recovery.RestoredRanges(cfg.dir()); ok {
+		cfg.SetRanges(restored)
+	}
 	if err := cfg.validate(); err != nil {
 		return err
 	}
@@ -62,28 +77,12 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	// Check before locking, which would create files in the mount point of a missing disk.
-	if err := checkDataNotLost(&cfg); err != nil {
-		return err
-	}
-	release, err := datadir.Lock(cfg.DataDir, "server")
+	creds, release, err := credentials.Open(ctx, cfg.self())
 	if err != nil {
 		return err
 	}
 	defer release()
-	consensus.MakeRoomToStart(cfg.path(raftDir))
-	if err := checkRestoreFinished(&cfg); err != nil {
-		return err
-	}
-	createsCluster := len(cfg.Join) == 0 && hasNoData(&cfg)
-	creds, err := cfg.loadCredentials(ctx) // sets the cluster's address ranges; cfg does not change after this
-	if err != nil {
-		return err
-	}
-	if createsCluster {
-		logNewCluster(&cfg, creds.Trust())
-	}
-	recordCluster(&cfg, creds.Trust())
+	cfg.SetRanges(creds.Ranges) // cfg does not change after this
 	observed, err := openObservability(&cfg)
 	if err != nil {
 		return err
@@ -92,14 +91,14 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return errors.Join(err, observed.close())
 	}
-	err = serve(ctx, &cfg, creds, m, issuers, observed)
+	err = serve(ctx, &cfg, creds, m, issuers, observed, hooks)
 	return errors.Join(err, m.close(), observed.close())
 }
 
 // serve builds the other parts on top of the member, and runs them until ctx is canceled, the API fails, or the cluster
 // rejects the server. The caller must close m and observed, whether or not serve fails.
-func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issuers *oidc.Authenticator,
-	observed *observability) error {
+func serve(ctx context.Context, cfg *Config, creds credentials.Credentials, m *member, issuers *oidc.Authenticator,
+	observed *observability, hooks testHooks) error {
 	c := newClients(m, cfg.Log)
 	defer c.services.Close()
 	site := newSites(cfg, m.kinds)
@@ -112,11 +111,11 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 
 	users := newAccess(m.state(), issuers)
 	fields := managedfields.New()
-	chain, err := newAdmission(cfg, m.raft, m.kinds, m.store, m.log(), site, users.authz, fields, c.services)
+	chain, err := newAdmission(cfg, m.kinds, m.store, m.log(), site, users.authz, fields, c.services)
 	if err != nil {
 		return err
 	}
-	if err := openExternalIP(cfg, m.port); err != nil {
+	if err := cfg.externalIP().Listen(m.port, cfg.Port); err != nil {
 		return err
 	}
 	virtualIP, err := openVirtualIP(cfg, m.port)
@@ -126,7 +125,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	if virtualIP != nil {
 		defer virtualIP.Close() // if the address cannot be removed, it expires
 	}
-	alerter, alertLoop, err := newAlerts(cfg, m, observed.metrics)
+	alerter, alertLoop, err := newAlerts(cfg, m, observed.metrics, hooks.alertsSpeedup)
 	if err != nil {
 		return err
 	}
@@ -155,16 +154,16 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	podLogs := newLogs(cfg, m, users.authz, c.agents)
 	reports := newReports(cfg, m, site, reporter, c, podLogs, chain)
 	observeApps := newObserver(cfg, m, site, reports.Diagnoses.Observed)
-	own := newRoutes(cfg, m, site, siteFeed, reports, plans, upgrader, observed.metrics.Handler(cfg.Log), users, c)
-	kubeconfig := &adminKubeconfig{cfg: cfg, store: m.store, members: m.raft.Members}
-	renewal := &certificateRenewal{cfg: cfg, store: m.store, identity: m.identity, writeKubeconfig: kubeconfig.write}
+	own := newHandlers(cfg, m, site, siteFeed, reports, plans, upgrader, observed.metrics.Handler(cfg.Log), users, c)
+	kubeconfig := credentials.NewKubeconfig(cfg.self(), m.store, m.raft.Members)
+	renewal := credentials.NewRenewal(cfg.self(), m.store, m.identity, kubeconfig)
 	follower := newFollower(cfg, m, renewal)
-	own.extra[rotateapi.Path] = newRotation(cfg, m, c.agents, users.tokens)
-	own.extra[join.PathProgress] = follower
-	own.extra[alertsapi.Path] = alerter.Handler()
+	own[holtapi.PathRotation] = newRotation(cfg, m, c.agents, users.tokens)
+	own[join.PathProgress] = forward.Plain(follower)
+	own[holtapi.PathAlerts] = forward.Plain(alerter.Handler())
 	// A webhook may itself depend on a sleeping app, so these writes do not pass webhooks.
 	waker := sleepwake.NewWaker(m.store.View, m.newWriter(chain.Builtin(), fields))
-	own.extra[appsleep.WakePath] = waker.Handler(newForwarder(m.raft, m.identity))
+	own[appsleep.WakePath] = forward.Plain(waker)
 	recordChanges, sampleMetrics := newHistory(cfg, m, users.authz, podLogs, own)
 	consolePort := newConsolePort(cfg, m, users, own)
 	keepImages := newRegistry(cfg, m, users.authz, own)
@@ -189,17 +188,23 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		Store:        m.store,
 		Raft:         m.raft,
 		Keys:         m.keys,
-		SecretsFile:  cfg.path(bootstrapFile),
+		SecretsFile:  cfg.dir().Bootstrap(),
 		Sites:        !cfg.NoSites,
 		NoHistory:    cfg.NoHistory,
 		Console:      cfg.Console.Port != 0,
 		Encryption:   cfg.PodEncryption,
 		ServiceCIDRs: cfg.serviceCIDRs(),
-		ServiceIP:    cfg.serviceAddress(KubernetesAddress),
+		ServiceIP:    cfg.ranges().APIAddress(),
 		Port:         int32(cfg.Port),
 		Log:          cfg.Log,
-	}, creds.initial)
+	}, creds.Initial)
 	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics, volumeBackups, waker, reports.Diagnoses)
+	ownAPI, err := client.NewFollowing([]string{cfg.url()}, m.identity.ClientTLS, "holt/"+cfg.Version)
+	if err != nil {
+		return err
+	}
+	defer ownAPI.Close()
+	tokenFiles := newTokenFiles(cfg, m, ownAPI)
 	joiner := &membership.Joiner{
 		Name:              cfg.Name,
 		Address:           cfg.address(),
@@ -208,9 +213,9 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		Store:             m.store,
 		Raft:              m.raft,
 		TLS:               m.identity.ClientTLS,
-		CheckCertificate:  renewal.checkDates,
-		UpdateCertificate: renewal.matchConfig,
-		WriteFiles:        func() error { return writeAdminFiles(cfg, m.store, boot, kubeconfig) },
+		CheckCertificate:  renewal.CheckDates,
+		UpdateCertificate: renewal.MatchConfig,
+		WriteFiles:        func(ctx context.Context) error { return writeAdminFiles(ctx, cfg, boot, kubeconfig, tokenFiles) },
 		Ready:             cfg.Ready,
 		Log:               cfg.Log,
 	}
@@ -227,15 +232,18 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		siteFeed.Run,
 		issuers.Run,
 		reporter.Run,
-		alertLoop(reports),
+		alertLoop(reports, volumeBackups),
 		customKinds.Run,
 		recordChanges,
 		keepImages,
 		func(ctx context.Context) { storage.ExpireHistory(ctx, m.store) },
 		memory.ForServer().Run,
 	}
-	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run, sampleMetrics, observeApps, recordDenials, consolePort(handler),
-		competeFor(virtualIP, m.raft, cfg.GossipPort, creationTime(creds.Trust())), m.floatingIP.Hold}
+	onceReady := []service{m.backups.Run, renewal.Run, follower.Run, kubeconfig.Run, sampleMetrics, observeApps, recordDenials, consolePort(handler),
+		competeFor(virtualIP, m.raft, cfg.GossipPort, credentials.CreationTime(creds.Trust())), m.floatingIP.Hold}
+	if !cfg.NoControllers { // a restore drill must not change the state that it checks
+		onceReady = append(onceReady, tokenFiles.Run)
+	}
 	return runServices(ctx, m, web, joiner, atStart, onceReady, cfg.Log)
 }
 

@@ -61,11 +61,16 @@ func free(t *testing.T, bind netip.Addr) uint16 {
 // run starts a server and waits until it is ready. stop ends it; the end of the test does too.
 func run(t *testing.T, c server.Config) (stop func()) {
 	t.Helper()
+	return runWith(t, server.Run, c)
+}
+
+func runWith(t *testing.T, runner server.Runner, c server.Config) (stop func()) {
+	t.Helper()
 	ready := make(chan struct{})
 	done := make(chan error, 1)
 	c.Ready = func() { close(ready) }
 	ctx, cancel := context.WithCancel(t.Context())
-	go func() { done <- server.Run(ctx, c) }()
+	go func() { done <- runner(ctx, c) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -173,6 +178,9 @@ func TestOneServer(t *testing.T) {
 	}
 	if err := cl.Get(ctx, secrets, "kube-system", token, &corev1.Secret{}); !apierrors.IsNotFound(err) {
 		t.Errorf("a revoked token after a restart: %v", err)
+	}
+	if err := cl.Get(ctx, secrets, "kube-system", tokenSecret(t, c), &corev1.Secret{}); err != nil {
+		t.Errorf("the token that replaces the revoked one: %v", err)
 	}
 }
 

@@ -150,10 +150,8 @@ func TestOnlyServingNodesGetTheSecretsOfSites(t *testing.T) {
 	expect()
 
 	allSucceed(t, admin.Create(ctx, accounts, &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "robot"}}))
-	for _, path := range []string{feed.Path, "/holt/v1/why-ingress/default/foreign"} {
-		if code, _ := bearing(t, c, tokenFor(t, admin), http.MethodGet, path); code != http.StatusForbidden {
-			t.Errorf("a service account gets %d at %s", code, path)
-		}
+	if code, _ := bearing(t, c, tokenFor(t, admin), http.MethodGet, feed.Path); code != http.StatusForbidden {
+		t.Errorf("a service account gets %d at %s", code, feed.Path)
 	}
 }
 

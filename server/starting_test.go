@@ -10,7 +10,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server"
 )
@@ -56,7 +56,7 @@ func TestAServerThatHasNotCaughtUpServesOnlyDiagnosis(t *testing.T) {
 	if answer, err := cl.Fetch(ctx, list); !apierrors.IsServiceUnavailable(err) || !strings.Contains(err.Error(), "is waiting for a leader") {
 		t.Errorf("a list before the server has caught up: %s, %v", answer, err)
 	}
-	if report := await(statusapi.Path); !strings.Contains(string(report), "is not serving clients") {
+	if report := await(holtapi.PathOverview); !strings.Contains(string(report), "is not serving clients") {
 		t.Errorf("holt status: %s", report)
 	}
 	run(t, second)

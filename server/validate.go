@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -11,10 +12,10 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
-	"github.com/holt-project/holt/server/cluster/keyring"
 )
 
 // validate reports all errors at once. It also sets the default paths, and turns the entries of Join into URLs.
@@ -27,7 +28,7 @@ func (c *Config) validate() error {
 		errs = errors.Join(errs, errors.New("--data-dir must not be empty"))
 	}
 	if c.Keyring == "" {
-		c.Keyring = c.path(keyring.File)
+		c.Keyring = c.dir().Keyring()
 	}
 	if !dualstack.IsHost(c.Bind) {
 		errs = errors.Join(errs, errors.New("--bind must be the address at which other nodes reach this server"))
@@ -41,7 +42,7 @@ func (c *Config) validate() error {
 	if c.SnapshotDir == "" {
 		c.SnapshotDir = c.path("snapshots")
 	}
-	errs = errors.Join(errs, c.validateRanges(), c.validateGroup(), c.validateAudit(), c.validateClientAddresses(), c.validateNetwork(),
+	errs = errors.Join(errs, c.ranges().Validate(c.Bind), c.validateGroup(), c.validateAudit(), c.validateClientAddresses(), c.validateNetwork(),
 		c.validateLoadBalancers(), c.validateBackups(), c.Console.Validate(), c.validateFloatingIP())
 	c.Join = slices.Clone(c.Join)
 	for i, s := range c.Join {
@@ -83,42 +84,6 @@ func (c *Config) validateGroup() error {
 	return errs
 }
 
-func (c *Config) validateRanges() error {
-	pods := c.clusterCIDRs()
-	services := c.serviceCIDRs()
-	errs := errors.Join(validateRangeFlag("--cluster-cidr", pods, 64, c.Bind), validateRangeFlag("--service-cidr", services, 120, c.Bind))
-	if len(pods) != len(services) {
-		errs = errors.Join(errs, errors.New("--cluster-cidr and --service-cidr must have the same IP families: either both are dual-stack, or neither is"))
-	}
-	if slices.ContainsFunc(pods, func(p netip.Prefix) bool { return slices.ContainsFunc(services, p.Overlaps) }) {
-		errs = errors.Join(errs, errors.New("--cluster-cidr and --service-cidr must not overlap"))
-	}
-	return errs
-}
-
-// validateRangeFlag checks the ranges of one flag. bitsIPv6 is the longest IPv6 prefix that the flag takes.
-func validateRangeFlag(flag string, ranges dualstack.Prefixes, bitsIPv6 int, bind netip.Addr) error {
-	for i, r := range ranges {
-		a := r.Addr()
-		badIPv4 := a.Is4() && r.Bits() > 24
-		badIPv6 := a.Is6() && (r.Bits() > bitsIPv6 || a.Is4In6() || !a.IsGlobalUnicast())
-		switch {
-		case !r.IsValid() || badIPv4 || badIPv6:
-			return fmt.Errorf("%s %s: must be an IPv4 range with a prefix of /24 or shorter, "+
-				"or a routable IPv6 range with a prefix of /%d or shorter", flag, r, bitsIPv6)
-		case a.Is6() && r != r.Masked():
-			return fmt.Errorf("%s %s: the address is not the first in its range; write %s, or use a longer prefix", flag, r, r.Masked())
-		case r.Contains(bind):
-			return fmt.Errorf("%s %s: must not contain this server's address %s", flag, r, bind)
-		case i == 0 && bind.IsValid() && a.Is4() != bind.Is4():
-			return fmt.Errorf("%s %s: the first range must be %s to match --bind %s", flag, ranges, dualstack.Family(bind), bind)
-		case i > 0 && a.Is4() == ranges[0].Addr().Is4():
-			return fmt.Errorf("%s %s: a pair must have one IPv4 and one IPv6 range", flag, ranges)
-		}
-	}
-	return nil
-}
-
 func (c *Config) validateClientAddresses() error {
 	var errs error
 	if ip := c.VirtualIP; ip.IsValid() && (!dualstack.IsHost(ip) || ip.Is4() != c.Bind.Is4() || ip == c.Bind) {
@@ -128,6 +93,22 @@ func (c *Config) validateClientAddresses() error {
 		if _, err := netip.ParseAddr(name); err != nil && len(validation.IsDNS1123Subdomain(name)) > 0 {
 			errs = errors.Join(errs, fmt.Errorf("--tls-san %q: must be an IP address or a lowercase DNS name, without a scheme or port", name))
 		}
+	}
+	return errs
+}
+
+// validateNetwork checks the external address and the encryption, and sets the default of the latter.
+func (c *Config) validateNetwork() error {
+	var errs error
+	c.PodEncryption = cmp.Or(c.PodEncryption, nodenet.EncryptAuto)
+	if err := c.PodEncryption.Validate(); err != nil {
+		errs = fmt.Errorf("--pod-encryption: %w", err)
+	}
+	if ip := c.ExternalIP; ip.IsValid() && (!ip.IsGlobalUnicast() || !dualstack.IsHost(ip) || ip.Is4() != c.Bind.Is4()) {
+		errs = errors.Join(errs, fmt.Errorf("--node-external-ip %s: must be the machine's public address, in the same IP family as --bind", ip))
+	}
+	if c.ExternalAPI && !c.ExternalIP.IsValid() {
+		errs = errors.Join(errs, errors.New("--external-api needs --node-external-ip on the server itself, and not only in its agent's configuration"))
 	}
 	return errs
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // newVolumeBackups wires the backups of volumes, adds their routes to own, and makes holt keys drop wait for them.
-func newVolumeBackups(cfg *Config, m *member, agents volumes.Agents, authz auth.Rules, own routes) (*volumes.Service, error) {
+func newVolumeBackups(cfg *Config, m *member, agents volumes.Agents, authz auth.Rules, own handlers) (*volumes.Service, error) {
 	config := volumes.Config{
 		Name:      cfg.Name,
 		URL:       cfg.url(),
@@ -27,7 +27,7 @@ func newVolumeBackups(cfg *Config, m *member, agents volumes.Agents, authz auth.
 		SaveState: m.saveStateAndImages,
 		Agents:    agents,
 		Authz:     authz,
-		Forwarder: newForwarder(m.raft, m.identity),
+		Leader:    m.raft.Leader,
 		Log:       cfg.Log,
 	}
 	if cfg.BackupTo != "" {
@@ -38,7 +38,7 @@ func newVolumeBackups(cfg *Config, m *member, agents volumes.Agents, authz auth.
 		config.Location = root.Cluster(m.clusterID)
 	}
 	service := volumes.New(config)
-	maps.Copy(own.streams, service.Routes())
+	maps.Copy(own, service.Routes())
 	m.keyring.Release = func(ctx context.Context, id string) error {
 		err := service.ReleaseKey(ctx, id)
 		if errors.Is(err, volumes.ErrKeyPending) {

@@ -7,9 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/restic"
 	"github.com/holt-project/holt/internal/restic/restictest"
 	"github.com/holt-project/holt/server"
@@ -39,7 +38,7 @@ func TestAFollowerServesTheBackupsOfVolumes(t *testing.T) {
 	}
 	admin := adminOf(t, leaders(t, all)[1])
 	admin.await(t, "/api/v1/namespaces/kube-system/configmaps/"+volumebackup.SettingsName, `\"used\":true`)
-	admin.getsStatus(t, http.StatusOK, `"done":true`, "POST", backupapi.PathState, "")
+	admin.getsStatus(t, http.StatusOK, `"done":true`, "POST", holtapi.PathVolumeBackupState, "")
 	states, err := filepath.Glob(dir + "/*/s?/holt-*.snapshot")
 	if err != nil || len(states) == 0 {
 		t.Fatalf("the state is not in the directory: %v", err)
@@ -53,7 +52,7 @@ func TestAFollowerServesTheBackupsOfVolumes(t *testing.T) {
 	allSucceed(t, volumes.NewStore(cluster, restic.Runner{}).Catalog.Add(t.Context(), &earlier))
 	client := api(t, all[0])
 	old := ringOf(t, all[0]).Primary()
-	admin.must(t, "POST", keysapi.PathMarks+"?"+keysapi.Marks{Exported: []string{old}}.Query(), "")
+	admin.must(t, "POST", holtapi.PathKeyMarks+"?"+holtapi.KeyMarks{Exported: []string{old}}.Query(), "")
 	settled(t, client, len(all), rotateRing(t, client))
 	if err := drop(t.Context(), client, old); err == nil || !strings.Contains(err.Error(), "repositor") {
 		t.Errorf("the drop does not wait for the repository: %v", err)
@@ -61,7 +60,7 @@ func TestAFollowerServesTheBackupsOfVolumes(t *testing.T) {
 
 	admin.await(t, rbacGroup+"/clusterroles/admin", "persistentvolumeclaims")
 	tenant := (&rightsCluster{admin: admin}).account(t, "default", rbacGroup+"/namespaces/default/rolebindings", "admin")
-	list := backupapi.PathList + "?namespace=default"
+	list := holtapi.PathVolumeBackups + "?namespace=default"
 	admin.getsStatus(t, http.StatusOK, `"grant"`, "GET", list, "")
 	if got := tenant.await(t, list, "["); strings.Contains(got, earlier.ID) {
 		t.Errorf("the tenant sees %s", got)

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
 	"github.com/holt-project/holt/internal/linux/neighbor"
 	"github.com/holt-project/holt/internal/linux/neighbor/grace"
 )
@@ -311,7 +311,7 @@ func (a *Announcer) refresh(p placement) {
 	}
 	if err == nil && (ad.election == nil || p.link != ad.link) {
 		a.leave(ad)
-		// leave cannot fail. If enter fails, the node stays out of the election.
+		// If enter fails, the node stays out of the election.
 		err = a.enter(ip, ad, p.link)
 	}
 	switch {

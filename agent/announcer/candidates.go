@@ -13,7 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 

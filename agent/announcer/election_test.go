@@ -47,9 +47,6 @@ func TestElectionSettlesAfterAnyFaults(t *testing.T) {
 		rapid.SyncTest(t, func(t *rapid.T) {
 			faults := neighbortest.Faults{Suppresses: rapid.Bool().Draw(t, "suppresses"), Loss: rapid.SampledFrom([]float64{0, 0.2, 1}).Draw(t, "loss")}
 			n := newNetwork(faults, 5, 1)
-			for _, m := range n.machines {
-				m.Released = faults == neighbortest.Faults{} && rapid.Bool().Draw(t, "released")
-			}
 			for range 20 {
 				m := n.machines[rapid.IntRange(0, len(n.machines)-1).Draw(t, "node")]
 				m.Cut = rapid.Bool().Draw(t, "cut")
@@ -116,19 +113,13 @@ func (n *network) restart(i int) {
 func TestAddressWaitsForTheNextAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(neighbortest.Faults{}, 3, 1)
-		n.machines[0].Released = true
-		n.machines[1].Released = true
-		for _, released := range []bool{false, false, true, false} { // upgrade, restart, rollback, upgrade
+		for range 2 {
 			n.expect(t, time.Minute, "before the restart", 0)
 			n.restart(0)
 			if holders, _ := n.run(8 * time.Second); len(holders) > 0 {
 				t.Fatalf("%v hold the address while the agent restarts", holders)
 			}
 			n.start(0)
-			n.machines[0].Released = released
-			if released {
-				n.machines[0].announcer.pacers[false].opens = time.Time{} // that release asks at once
-			}
 			n.expect(t, time.Second, "the next agent has started", 0)
 		}
 		n.run(time.Minute)
@@ -226,15 +217,14 @@ func (n *network) untilAnnounced(t *testing.T) time.Duration {
 
 func TestClientsLearnOfATakeoverAtOnce(t *testing.T) {
 	// Rank 1 takes over in its eighth tick. A standby asks a holder without frames in every second or third tick.
-	for released, ticks := range map[bool]time.Duration{false: 8, true: 10} {
+	for dropsFrames, ticks := range map[bool]time.Duration{false: 8, true: 10} {
 		for phase := range time.Duration(announceEvery) {
 			synctest.Test(t, func(t *testing.T) {
-				n := newNetwork(neighbortest.Faults{}, 3, 1)
-				n.machines[0].Released = released
+				n := newNetwork(neighbortest.Faults{DropsFrames: dropsFrames}, 3, 1)
 				n.expect(t, 10*time.Second+phase*tick, "at the start", 0)
 				n.machines[0].killed = true
 				if took := n.untilAnnounced(t); took > ticks*tick || n.events("Announced") > 1 {
-					t.Errorf("released %t, phase %d: the announcement takes %s, after %d takeovers", released, phase, took, n.events("Announced"))
+					t.Errorf("frames dropped %t, phase %d: the announcement takes %s, after %d takeovers", dropsFrames, phase, took, n.events("Announced"))
 				}
 			})
 		}

@@ -11,8 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/neighbor"
 )
 
-// route returns the link by which the node would reach the address, and the node's own address there. After an error,
-// neither result may be used.
+// route returns the link by which the node would reach the address, and the node's own address there.
 func route(address netip.Addr) (link neighbor.Link, source netip.Addr, err error) {
 	routes, err := netlink.RouteGet(address.AsSlice())
 	if err != nil {

@@ -29,8 +29,6 @@ func (s speakers) admit(now time.Time, m neighbor.Message) bool {
 		s[m.Peer] = speaker{m.Sender, now}
 	case m.Marked || m.Kind == neighbor.Reply:
 		return !speaks
-	case m.Kind == neighbor.Probe || m.Kind == neighbor.Announcement: // the machine was rolled back to release v0.2.0
-		delete(s, m.Peer)
 	}
 	return true
 }

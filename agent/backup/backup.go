@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/volume/shadow"
 	"github.com/holt-project/holt/agent/volume/sized"
 	"github.com/holt-project/holt/agent/volume/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 

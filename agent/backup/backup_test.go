@@ -26,7 +26,7 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/agent/volume/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/linux/loop/looptest"
 	"github.com/holt-project/holt/internal/testkit"
 )

@@ -1,5 +1,5 @@
 // Package backup is the agent's part in the backups of volumes. It runs the jobs that the leader sends (see
-// internal/contract/volumebackup), and has no schedule of its own.
+// internal/contract/volumes/volumebackup), and has no schedule of its own.
 //
 //	volume -> shadow copy, finished while its pods are paused -> restic -> this agent -> leader
 //	pod's backup command -> restic
@@ -13,6 +13,7 @@
 //   - restic never reads a volume that a pod can change, so it neither sees half a transaction nor follows a pod's symlink.
 //   - All volumes of a job are finished during one pause, and nothing is copied before it is known that the pods can be paused.
 //   - A command that fails or prints nothing fails the job, and the leader stores no snapshot of a failed job.
+//   - A command's error output goes only into Failure.Output, and never into a message or a log.
 //   - Shadow copies give way before the disk gets close to its eviction threshold, even in the middle of a backup.
 //
 // Any goroutine may use a Service. Run is called once.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/volume"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
@@ -25,7 +25,7 @@ const (
 	// node from backing up other volumes.
 	dumpSilence = 30 * time.Minute
 	dumpTimeout = 12 * time.Hour
-	// maxStderr is how many bytes from the end of a command's error output go into an error.
+	// maxStderr is how many bytes from the end of a command's error output are reported.
 	maxStderr = 300
 )
 
@@ -226,10 +226,11 @@ func (s *Service) runCommand(ctx context.Context, d dump, to io.Writer) error {
 		if stdout.written == 0 {
 			cause = ""
 		}
-		return failf(cause, "the backup command of pod %s failed with exit code %d%s", d.pod.Name, result.ExitCode, stderr.quote())
+		message := fmt.Sprintf("the backup command of pod %s failed with exit code %d", d.pod.Name, result.ExitCode)
+		return &volumebackup.Failure{Cause: cause, Message: message, Output: stderr.text}
 	case stdout.written == 0:
-		return failf(volumebackup.CauseCostly, "the backup command of pod %s printed nothing%s; it must write the backup to its standard output",
-			d.pod.Name, stderr.quote())
+		message := fmt.Sprintf("the backup command of pod %s printed nothing to its standard output, where it must write the backup", d.pod.Name)
+		return &volumebackup.Failure{Cause: volumebackup.CauseCostly, Message: message, Output: stderr.text}
 	}
 	return nil
 }
@@ -240,13 +241,4 @@ type tailWriter struct{ text string }
 func (t *tailWriter) Write(p []byte) (int, error) {
 	t.text = plaintext.Tail(t.text+string(p), maxStderr)
 	return len(p), nil
-}
-
-// quote returns the text for use in a sentence, with a leading space.
-func (t *tailWriter) quote() string {
-	text := strings.TrimSpace(t.text)
-	if text == "" {
-		return ""
-	}
-	return fmt.Sprintf(" (%q)", text)
 }

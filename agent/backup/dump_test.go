@@ -16,7 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/shim/protocol"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -124,7 +124,7 @@ func TestABadCommandFailsTheJob(t *testing.T) {
 		cause   volumebackup.Cause
 		want    string
 	}{
-		{"echo starting up >&2; exit 2", "", `failed with exit code 2 ("starting up")`},
+		{"echo starting up >&2; exit 2", "", "failed with exit code 2"},
 		{"yes | head -c 1000000; exit 1", volumebackup.CauseCostly, "failed with exit code 1"},
 		{"true", volumebackup.CauseCostly, "printed nothing"},
 		{"echo half; kill -9 $$", "", "was interrupted"},
@@ -132,6 +132,18 @@ func TestABadCommandFailsTheJob(t *testing.T) {
 	} {
 		f.setCommand(c.command)
 		wantFailure(t, f.tryBackUp("data"), c.cause, "pod db", c.want)
+	}
+}
+
+func TestTheErrorOutputOfACommandIsNotInTheMessage(t *testing.T) {
+	f := newFixture(t, t.TempDir())
+	f.startShim()
+	for _, command := range []string{"echo hunter2 >&2; exit 2", "echo hunter2 >&2"} {
+		f.setCommand(command)
+		failure := f.tryBackUp("data")
+		if failure == nil || strings.Contains(failure.Message, "hunter2") || failure.Output != "hunter2\n" || !failure.OutputIsSeparate {
+			t.Errorf("%s: got %#v", command, failure)
+		}
 	}
 }
 

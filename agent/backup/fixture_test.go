@@ -29,10 +29,11 @@ import (
 	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/agent/volume/transfer"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	routes "github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	routes "github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/linux/loop/looptest"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/restic"
@@ -183,9 +184,10 @@ func (d devices) borrow(ctx context.Context, name string) (string, context.Conte
 // noTrash is a transfer.Inventory without any trash.
 type noTrash struct{}
 
-func (noTrash) Keep(routes.Kind, string) error                { return nil }
-func (noTrash) MakeRoom(context.Context, string, func() bool) {}
-func (noTrash) Bytes(string) int64                            { return 0 }
+func (noTrash) Keep(routes.Kind, string) error                              { return nil }
+func (noTrash) MakeRoom(context.Context, string, func() bool)               {}
+func (noTrash) PutReplaced(context.Context, string, volumedata.Label) error { return nil }
+func (noTrash) Bytes(string) int64                                          { return 0 }
 
 // fixture is the node "a" with real transfers and a real restic. Each volume has the name of its claim, and all volumes share
 // one repository.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 )
 
 // reportInterval is how often a job's progress is sent to the leader.
@@ -90,9 +90,10 @@ func (r *reporter) finish(result volumebackup.Result, err error) {
 		r.send(volumebackup.Update{Result: &result})
 		return
 	}
-	failure := &volumebackup.Failure{Message: err.Error()}
+	failure := &volumebackup.Failure{Message: err.Error(), OutputIsSeparate: true}
 	if known, ok := errors.AsType[*volumebackup.Failure](err); ok {
 		failure.Cause = known.Cause
+		failure.Output = known.Output
 	}
 	r.send(volumebackup.Update{Failure: failure})
 }

@@ -15,7 +15,7 @@ import (
 
 	agentvolume "github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/shadow"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/dirtree"
 	"github.com/holt-project/holt/internal/sleep"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/volume/diskimage"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/testkit"
 )
 

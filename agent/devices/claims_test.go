@@ -14,9 +14,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/grpc"
+	"github.com/holt-project/holt/agent/grpc/grpctest"
 	"github.com/holt-project/holt/agent/plugins"
-	"github.com/holt-project/holt/internal/grpc"
-	"github.com/holt-project/holt/internal/grpc/grpctest"
 	"github.com/holt-project/holt/internal/testkit"
 )
 

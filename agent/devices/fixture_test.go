@@ -22,10 +22,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/devices"
+	"github.com/holt-project/holt/agent/grpc"
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/grpc"
 	"github.com/holt-project/holt/internal/testkit"
 )
 

@@ -14,8 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/devices"
+	"github.com/holt-project/holt/agent/grpc/grpctest"
 	"github.com/holt-project/holt/agent/plugins"
-	"github.com/holt-project/holt/internal/grpc/grpctest"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )

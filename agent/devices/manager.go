@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/pods/oci"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 )
 
 // Config describes the node.

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/devices/deviceplugin"
-	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/agent/grpc"
 	"github.com/holt-project/holt/internal/podrules"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/agent/grpc"
 )
 
 type listedPod struct {

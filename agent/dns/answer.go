@@ -9,7 +9,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/holt-project/holt/internal/contract/dnssettings"
+	"github.com/holt-project/holt/internal/contract/network/dnssettings"
 )
 
 // maxAliases bounds a chain of CNAME records.

@@ -13,7 +13,7 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/holt-project/holt/internal/contract/dnssettings"
+	"github.com/holt-project/holt/internal/contract/network/dnssettings"
 )
 
 const (
@@ -149,8 +149,7 @@ func (f *forwarder) askInTurn(ctx context.Context, q question) *dns.Msg {
 }
 
 // ask puts the question to one resolver. It falls back to a query without EDNS, and to TCP for a long answer. It returns
-// the error of the last exchange, or dns.ErrId if the reply answers another question. The reply is valid only without an
-// error.
+// the error of the last exchange, or dns.ErrId if the reply answers another question.
 func (f *forwarder) ask(ctx context.Context, q question, resolver netip.AddrPort) (*dns.Msg, error) {
 	query := new(dns.Msg).SetQuestion(q.name, q.qtype).SetEdns0(maxUDPSize, q.dnssec)
 	query.CheckingDisabled = q.checkingDisabled

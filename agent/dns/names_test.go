@@ -13,7 +13,7 @@ import (
 
 	"github.com/holt-project/holt/agent/dns"
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/internal/contract/dnssettings"
+	"github.com/holt-project/holt/internal/contract/network/dnssettings"
 )
 
 // expect asks "TYPE name" and compares the records' data, or the error code. @ stands for the namespace shop.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/holt-project/holt/internal/contract/dnssettings"
+	"github.com/holt-project/holt/internal/contract/network/dnssettings"
 )
 
 // recordSet holds the records of one name. A name without records exists if names below it do.

@@ -12,7 +12,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/internal/contract/dnssettings"
+	"github.com/holt-project/holt/internal/contract/network/dnssettings"
 )
 
 const (

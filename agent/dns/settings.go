@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/dnssettings"
+	"github.com/holt-project/holt/internal/contract/network/dnssettings"
 )
 
 // FollowSettings watches the administrator's ConfigMap, and passes it to Configure until ctx ends.

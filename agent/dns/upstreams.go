@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 )
 
 const (

@@ -18,7 +18,7 @@ import (
 
 	"github.com/holt-project/holt/agent/eviction"
 	"github.com/holt-project/holt/agent/pods/status"
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 )
 
 const gib = 1 << 30
@@ -35,6 +35,9 @@ type machine struct {
 	pods   []taker
 	ended  []string
 	events []string
+	// measured, unless nil, has the disk usage of the pods as of the last MeasureDisks.
+	measured map[string]uint64
+	volumeDisk
 }
 
 func (m *machine) Node() nodestats.Node {
@@ -46,8 +49,9 @@ func (m *machine) Node() nodestats.Node {
 	}
 	available := 10*gib - used
 	capacity := uint64(10 * gib)
-	free := 10*gib - m.disk - m.unused - m.logs - m.trash*gib
-	disk := &nodestats.FS{AvailableBytes: &free, CapacityBytes: &capacity}
+	free := 10*gib - m.disk - m.unused - m.logs - m.trash*gib - uint64(m.volumesUse().Bytes)
+	disk := &nodestats.FS{AvailableBytes: &free, CapacityBytes: &capacity,
+		Inodes: new(uint64(totalInodes)), InodesFree: new(uint64(totalInodes - m.volumesUse().Inodes))}
 	return nodestats.Node{Memory: &nodestats.Memory{AvailableBytes: &available, WorkingSetBytes: &used},
 		FS: disk, Runtime: &nodestats.Runtime{ImageFS: disk}}
 }
@@ -57,9 +61,22 @@ func (m *machine) Look() *nodestats.Summary {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range m.pods {
+		if m.measured != nil {
+			p.disk = m.measured[p.name]
+		}
 		s.Pods = append(s.Pods, p.usage())
 	}
 	return s
+}
+
+func (m *machine) MeasureDisks(context.Context) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.pods {
+		if m.measured != nil {
+			m.measured[p.name] = p.disk
+		}
+	}
 }
 
 func (m *machine) list() []*corev1.Pod {
@@ -139,15 +156,21 @@ func (m *machine) images() (unused uint64) {
 
 // watch runs a manager, in virtual time, while the test does.
 func (m *machine) watch(t *testing.T, s eviction.Settings) *eviction.Manager {
+	return m.watchUntil(t.Context(), t, s)
+}
+
+func (m *machine) watchUntil(ctx context.Context, t *testing.T, s eviction.Settings) *eviction.Manager {
 	e, err := eviction.New(s, eviction.Parts{Meter: m, Pods: m, List: m.list, PruneImages: m.prune, Changed: func() {},
+		VolumeRecords: machineVolumes{m}, VolumeFiles: machineVolumes{m}, WarnOfClaim: machineVolumes{m}.warn,
 		EmptyTrash: m.emptyTrash,
+		HoldInodes: machineVolumes{m}.holdInodes,
 		DropLogs:   func() { m.set(func() { m.logs = 0 }) },
 		Event:      func(_, reason, message string) { m.set(func() { m.events = append(m.events, reason+": "+message) }) },
 	}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -6,18 +6,34 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 )
 
 // observation is the available amount and the capacity of one signal.
-type observation struct{ available, capacity int64 }
+type observation struct {
+	available, capacity int64
+	// lowered is the threshold while a volume on the signal's disk is stopped. Otherwise it is zero.
+	lowered int64
+}
+
+// required returns how much must be available. With addMinReclaim, the minimum reclaim is added to the threshold.
+func (o observation) required(t Threshold, addMinReclaim bool) int64 {
+	amount := t.Value.Of(o.capacity)
+	if addMinReclaim {
+		amount += t.Reclaim.Of(o.capacity)
+	}
+	if o.lowered > 0 {
+		return min(amount, o.lowered)
+	}
+	return amount
+}
 
 // observe returns the signals of a measurement. Signals that were not measured are left out.
 func observe(n nodestats.Node) map[Signal]observation {
 	out := map[Signal]observation{}
 	put := func(signal Signal, available, capacity *uint64) {
 		if available != nil && capacity != nil {
-			out[signal] = observation{int64(*available), int64(*capacity)}
+			out[signal] = observation{available: int64(*available), capacity: int64(*capacity)}
 		}
 	}
 	if m := n.Memory; m != nil && m.AvailableBytes != nil && m.WorkingSetBytes != nil {
@@ -34,7 +50,7 @@ func observe(n nodestats.Node) map[Signal]observation {
 		put(ImageFSInodesFree, fs.InodesFree, fs.Inodes)
 	}
 	if p := n.PIDs; p != nil && p.Most != nil && p.Used != nil {
-		out[PIDAvailable] = observation{*p.Most - *p.Used, *p.Most}
+		out[PIDAvailable] = observation{available: *p.Most - *p.Used, capacity: *p.Most}
 	}
 	return out
 }
@@ -55,14 +71,7 @@ func observationFor(t Threshold, observed map[Signal]observation) (observation, 
 // met reports whether the threshold is crossed. With addMinReclaim, the minimum reclaim is added to the threshold.
 func met(t Threshold, observed map[Signal]observation, addMinReclaim bool) bool {
 	o, ok := observationFor(t, observed)
-	if !ok {
-		return false
-	}
-	want := t.Value.Of(o.capacity)
-	if addMinReclaim {
-		want += t.Reclaim.Of(o.capacity)
-	}
-	return o.available < want
+	return ok && o.available < o.required(t, addMinReclaim)
 }
 
 // pressure follows the thresholds over time.
@@ -101,6 +110,9 @@ func (p *pressure) update(observed map[Signal]observation, now time.Time) []Thre
 	p.starved = starved
 	return starved
 }
+
+// forget ends a condition's transition period.
+func (p *pressure) forget(condition corev1.NodeConditionType) { delete(p.seen, condition) }
 
 func order(s Signal) int {
 	return slices.Index([]Signal{MemoryAvailable, NodeFSAvailable, ImageFSAvailable, NodeFSInodesFree, ImageFSInodesFree, PIDAvailable}, s)

@@ -13,12 +13,12 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/agent/eviction"
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 )
 
 // taker is a pod that requests and takes so many MiB of memory and of the disk.
 type taker struct {
-	name             string
+	name, claim      string
 	priority         int32
 	request, memory  int64
 	disk, files, ids uint64
@@ -29,6 +29,10 @@ func (k taker) pod() *corev1.Pod {
 	p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: k.name, UID: types.UID(k.name), Annotations: k.annotations}}
 	p.Spec.Priority = &k.priority
 	p.Spec.Containers = []corev1.Container{{Name: "main"}}
+	if k.claim != "" {
+		p.Spec.Volumes = []corev1.Volume{{Name: "data"}}
+		p.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: k.claim}
+	}
 	if k.request > 0 {
 		q := *resource.NewQuantity(k.request<<20, resource.BinarySI)
 		p.Spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceMemory: q, corev1.ResourceEphemeralStorage: q}

@@ -87,8 +87,7 @@ func DefaultHard() []string {
 	return []string{"memory.available<100Mi", "nodefs.available<10%", "nodefs.inodesFree<5%", "imagefs.available<15%", "imagefs.inodesFree<5%"}
 }
 
-// Thresholds parses the settings. The error lists every invalid setting. If there is an error, the thresholds must not be
-// used.
+// Thresholds parses the settings. The error lists every invalid setting.
 func (s Settings) Thresholds() ([]Threshold, error) {
 	var errs []error
 	graces := map[Signal]time.Duration{}

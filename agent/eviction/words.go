@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -25,7 +25,7 @@ func message(t Threshold, observed observation, pod *corev1.Pod, usage nodestats
 	short := kinds[t.Signal].resource
 	var out strings.Builder
 	fmt.Fprintf(&out, "The node was low on resource: %s. Threshold quantity: %s, available: %s. ", short,
-		formatAmount(short, t.Value.Of(observed.capacity)), formatAmount(short, observed.available))
+		formatAmount(short, observed.required(t, false)), formatAmount(short, observed.available))
 	if own := pod.Spec.Resources; short == corev1.ResourceMemory && own != nil {
 		if request, ok := own.Requests[short]; ok {
 			fmt.Fprintf(&out, "Pod %s was using %s, request is %s, has larger consumption of %s. ", pod.Name,

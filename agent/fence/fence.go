@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -36,11 +36,10 @@ type Config struct {
 	UpdateNode func(context.Context, *corev1.Node) error
 	// Pod reads a pod from the API in the same way as Node.
 	Pod func(ctx context.Context, namespace, name string) (*corev1.Pod, error)
-	// Pods returns this node's pods, Nodes all Nodes, and Cached its own Node or nil. They come from caches, which are
-	// complete once all of Synced are closed.
+	// Pods returns this node's pods, and Nodes all Nodes. They come from caches, which are complete once all of Synced are
+	// closed.
 	Pods   func() []*corev1.Pod
 	Nodes  func() []*corev1.Node
-	Cached func(name string) *corev1.Node
 	Synced []<-chan struct{}
 	// Confirm asks a witness.
 	Confirm fence.Confirm
@@ -71,16 +70,10 @@ func New(cfg Config, log *slog.Logger) *Fence {
 	return f
 }
 
-// fenced reports whether the pod needs a permit. Until all servers know the annotation of unfenced pods, a leader may
-// take any exclusive pod for dead.
-func (f *Fence) fenced(pod *corev1.Pod) bool {
-	return fence.Fenced(pod) || fence.Exclusive(pod) && !fence.Agreed(f.cfg.Cached(f.cfg.Name))
-}
-
 // Await waits until the pod may run, and returns its deadline as a time since boot. It returns zero for a pod that needs no
 // permit. It retries after every failure, so it returns an error only when ctx is canceled.
 func (f *Fence) Await(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
-	for f.fenced(pod) {
+	for fence.Fenced(pod) {
 		asked, err := f.permit.askServers(ctx, interval)
 		if err == nil {
 			err = f.check(ctx, pod)
@@ -138,7 +131,7 @@ func (f *Fence) whileFencing(ctx context.Context, period time.Duration, ask func
 	for ctx.Err() == nil {
 		// The next beat is chosen first, so that a slow answer does not lengthen the period.
 		next := sleep.NextBeat(time.Now(), period)
-		if slices.ContainsFunc(f.cfg.Pods(), f.fenced) {
+		if slices.ContainsFunc(f.cfg.Pods(), fence.Fenced) {
 			ask()
 		}
 		sleep.For(ctx, time.Until(next))
@@ -155,7 +148,7 @@ func (f *Fence) renew(ctx context.Context) {
 	for _, pod := range f.cfg.Pods() {
 		deadline := max(began+fence.Term(pod), f.extended)
 		switch {
-		case f.fenced(pod):
+		case fence.Fenced(pod):
 			if permitted && deadline > f.cfg.Now() {
 				until[pod] = deadline
 			}
@@ -179,7 +172,7 @@ func (f *Fence) Extend(ctx context.Context, began, downtime time.Duration) {
 	f.extended = began + downtime
 	until := map[*corev1.Pod]time.Duration{}
 	for _, pod := range f.cfg.Pods() {
-		if f.fenced(pod) {
+		if fence.Fenced(pod) {
 			until[pod] = began + max(downtime, fence.Term(pod))
 		}
 	}

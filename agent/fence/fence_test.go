@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/fence"
-	rules "github.com/holt-project/holt/internal/contract/fence"
+	rules "github.com/holt-project/holt/internal/contract/nodes/fence"
 )
 
 // witnessDelay is how long a witness takes for its yes.
@@ -29,7 +29,6 @@ type world struct {
 	mu        sync.Mutex // guards what follows
 	ready     corev1.ConditionStatus
 	cut       bool
-	agreed    string
 	witnesses string            // the Node's annotation
 	others    []string          // the other nodes
 	silent    []string          // of the other nodes
@@ -69,11 +68,6 @@ func (w *world) now() time.Duration { return time.Since(w.begun) }
 
 func (w *world) fence() *fence.Fence {
 	return fence.New(fence.Config{Now: w.now, Pods: w.list,
-		Cached: func(string) *corev1.Node {
-			n := &corev1.Node{}
-			w.set(func() { n.Annotations = map[string]string{rules.AgreedAnnotation: w.agreed} })
-			return n
-		},
 		Node: func(ctx context.Context) (*corev1.Node, error) {
 			select {
 			case <-time.After(w.slow):
@@ -86,7 +80,7 @@ func (w *world) fence() *fence.Fence {
 				return nil, errors.New("no server answers")
 			}
 			n := &corev1.Node{}
-			n.Annotations = map[string]string{rules.Annotation: rules.Version, rules.AgreedAnnotation: w.agreed, rules.WitnessesAnnotation: w.witnesses}
+			n.Annotations = map[string]string{rules.Annotation: rules.Version, rules.WitnessesAnnotation: w.witnesses}
 			n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: w.ready}}
 			return n, nil
 		},
@@ -131,6 +125,7 @@ func (w *world) fence() *fence.Fence {
 func TestRenewsWhileServersSayYes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
+		w.silent = w.others // so that only a server can say yes
 		go w.fence().Run(t.Context())
 		for range 20 {
 			time.Sleep(3 * time.Second)
@@ -215,7 +210,8 @@ func TestAPodThatIsLeftAloneLives(t *testing.T) {
 func TestAnUnfencedPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
-		w.pods[0].Annotations = map[string]string{rules.UnfencedAnnotation: "BoundToNode"}
+		unfenced := w.pods[0].DeepCopy()
+		unfenced.Annotations = map[string]string{rules.UnfencedAnnotation: "BoundToNode"}
 		f := w.fence()
 		go f.Run(t.Context())
 		for i, step := range []struct {
@@ -224,14 +220,10 @@ func TestAnUnfencedPod(t *testing.T) {
 		}{
 			{func() {}, true},
 			{func() {
-				w.agreed = rules.Version
+				w.pods = []*corev1.Pod{unfenced}
 				w.cut = true
 			}, false},
 			{func() { w.until["db-0"] = time.Hour }, false}, // a shim that started with an earlier answer of Await
-			{func() {
-				w.agreed = ""
-				w.cut = false
-			}, true},
 		} {
 			w.set(step.change)
 			time.Sleep(5 * time.Second)
@@ -258,7 +250,7 @@ func TestAPodThatWasReplacedDoesNotStart(t *testing.T) {
 	}
 }
 
-// A leader asks the witnesses that the Node names, and an older leader asks no witness.
+// A leader asks the witnesses that the Node names.
 func TestWitnessesCountOnlyIfTheLeaderAsksThem(t *testing.T) {
 	// After a write without an answer, the Node may have the old list or the new one.
 	joinUnanswered := func(silent ...string) func(*world) {
@@ -278,14 +270,12 @@ func TestWitnessesCountOnlyIfTheLeaderAsksThem(t *testing.T) {
 			w.witnesses = ""
 			w.writeErr = errors.New("conflict")
 		}, false},
-		"both lists vouch":           {joinUnanswered("c"), true},
-		"only the old list vouches":  {joinUnanswered("b", "c"), false},
-		"only the new list vouches":  {joinUnanswered("a"), false},
-		"an older server has joined": {func(w *world) { w.agreed = "" }, false},
+		"both lists vouch":          {joinUnanswered("c"), true},
+		"only the old list vouches": {joinUnanswered("b", "c"), false},
+		"only the new list vouches": {joinUnanswered("a"), false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld()
-			w.agreed = rules.Version
 			go w.fence().Run(t.Context())
 			time.Sleep(5 * time.Second)
 			w.set(func() { c.change(w) })

@@ -12,7 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
 )
 
 const (
@@ -101,7 +101,7 @@ func (p *permit) askServers(ctx context.Context, maxAge time.Duration) (time.Dur
 func (p *permit) appoint(ctx context.Context, node *corev1.Node) error {
 	var wanted fence.Witnesses
 	var usable bool
-	if fence.Agreed(node) && p.synced() {
+	if p.synced() {
 		wanted, usable = fence.ChooseWitnesses(p.cfg.Name, p.cfg.Nodes())
 	}
 	if !usable {

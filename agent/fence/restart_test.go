@@ -8,7 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	rules "github.com/holt-project/holt/internal/contract/fence"
+	rules "github.com/holt-project/holt/internal/contract/nodes/fence"
 )
 
 func TestPodsOutliveARestartOnlyIfItIsAnnounced(t *testing.T) {

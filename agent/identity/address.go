@@ -2,7 +2,6 @@ package identity
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/url"
 	"time"
@@ -39,17 +38,11 @@ func (c *Config) moveCertificate(ctx context.Context, id pki.Identity, servers [
 	}
 	defer api.Close()
 	sign := signer(api, url.Values{join.RenewAddress: {c.NodeIP.String()}})
-	save := func(next pki.Identity) error {
-		if join.Address(next) != c.NodeIP {
-			return errors.New("the server is too old to change a node's address: upgrade the servers")
-		}
-		return c.saveIdentity(next)
-	}
 	began := time.Now()
 	var warned time.Time
 	for {
 		// A rejection by the server is final. Any other error is retried, and logged at most once per moveLogInterval.
-		err := holder.Renew(ctx, sign, save)
+		err := holder.Renew(ctx, sign, c.saveIdentity)
 		switch {
 		case err == nil:
 			c.Log.Warn("the node's address has changed, and its certificate has been updated", "address", c.NodeIP, "before", before)

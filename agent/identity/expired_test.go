@@ -28,8 +28,8 @@ type fakeServer struct {
 const (
 	renewing = iota
 	leaderless
-	tooOld // it ignores Request.Renew
-	rejecting
+	rejecting // it accepts only a join with a token
+	rejectingAll
 )
 
 func newFakeServer(t *testing.T, ca *pki.Authority, state int32) *fakeServer {
@@ -60,14 +60,12 @@ func (f *fakeServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case f.state.Load() == leaderless:
 		w.WriteHeader(http.StatusServiceUnavailable)
-	case f.state.Load() == rejecting:
+	case f.state.Load() == rejectingAll, f.state.Load() == rejecting && req.TokenID == "":
 		w.WriteHeader(http.StatusConflict)
 		_ = json.NewEncoder(w).Encode(join.Refusal{Error: "the name is taken"})
-	case f.state.Load() == tooOld && req.TokenID == "":
-		w.WriteHeader(http.StatusUnauthorized)
 	default:
 		cert, _ := f.ca.Sign(req.CSR, nodeSubject, time.Now()) // the agent rejects an empty certificate
-		_ = json.NewEncoder(w).Encode(join.Grant{Certificate: cert})
+		_ = json.NewEncoder(w).Encode(join.Grant{Certificate: cert, Trust: &pki.Trust{AuthorityPEM: f.ca.CertPEM}})
 	}
 }
 
@@ -100,7 +98,7 @@ func savedIsValid(t *testing.T, c Config) bool {
 
 func TestOneServerThatRenewsIsEnough(t *testing.T) {
 	for _, years := range []int{-2, 1} {
-		c, _ := joined(t, years, tooOld, leaderless, renewing)
+		c, _ := joined(t, years, rejecting, leaderless, renewing)
 		id, err := Open(t.Context(), c)
 		testkit.Must(t, err)
 		if !id.Valid() || !savedIsValid(t, c) {
@@ -109,10 +107,10 @@ func TestOneServerThatRenewsIsEnough(t *testing.T) {
 	}
 }
 
-func TestOldServersNeedAToken(t *testing.T) {
-	c, servers := joined(t, -2, tooOld)
+func TestARejectedRenewalNeedsAToken(t *testing.T) {
+	c, servers := joined(t, -2, rejecting)
 	_, err := Open(t.Context(), c)
-	if err == nil || !strings.Contains(err.Error(), "too old") || !strings.Contains(err.Error(), "holt token create --role agent") {
+	if err == nil || !strings.Contains(err.Error(), "the name is taken") || !strings.Contains(err.Error(), "holt token create --role agent") {
 		t.Errorf("without a token: %v", err)
 	}
 	fingerprint, err := pki.Fingerprint(servers[0].ca.CertPEM)
@@ -125,8 +123,8 @@ func TestOldServersNeedAToken(t *testing.T) {
 	}
 }
 
-func TestAnAgentWithASlowClockStartsWithOldServers(t *testing.T) {
-	c, _ := joined(t, 1, tooOld)
+func TestAnAgentWithASlowClockStartsDespiteARejection(t *testing.T) {
+	c, _ := joined(t, 1, rejecting)
 	_, err := Open(t.Context(), c)
 	testkit.Must(t, err)
 }
@@ -167,7 +165,7 @@ func TestARunningAgentRenewsWhenTheServersReturn(t *testing.T) {
 func TestALateRejectionStopsTheAgent(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	_, done := startWithoutLeader(ctx, t, tooOld)
+	_, done := startWithoutLeader(ctx, t, rejecting)
 	if err := <-done; err == nil || !strings.Contains(err.Error(), "holt token create --role agent") {
 		t.Errorf("got %v, want the advice to use a token", err)
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/compat"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
@@ -97,8 +98,7 @@ func (i *Identity) store(g join.Grant) error {
 	return err
 }
 
-// loadOrJoin loads the saved identity and grant, or joins the cluster if it needs new ones. After an error, neither result
-// may be used.
+// loadOrJoin loads the saved identity and grant, or joins the cluster if it needs new ones.
 func (c *Config) loadOrJoin(ctx context.Context) (pki.Identity, join.Grant, error) {
 	id, err := pki.LoadIdentity(c.data(identityDir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -139,7 +139,7 @@ func (c *Config) loadOrJoin(ctx context.Context) (pki.Identity, join.Grant, erro
 // same, and the server's advice would make such a node give up its name, so a rejection first asks to check the disk.
 func (c *Config) joinAsNew(ctx context.Context) (pki.Identity, join.Grant, error) {
 	id, g, err := c.joinCluster(ctx, nil)
-	if errors.Is(err, join.ErrRefused) {
+	if errors.Is(err, join.ErrRefused) && !errors.Is(err, compat.ErrTooOld) {
 		err = fmt.Errorf("%s has no node identity; if this machine has joined before, first check that its data disk is mounted "+
 			"and that --data-dir is correct; otherwise, %w", c.DataDir, err)
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 func TestOnlyARejectedAgentWithoutAnIdentityIsToldToCheckItsDisk(t *testing.T) {
-	c, servers := joined(t, -2, rejecting)
+	c, servers := joined(t, -2, rejectingAll)
 	fingerprint, err := pki.Fingerprint(servers[0].ca.CertPEM)
 	testkit.Must(t, err)
 	token, err := pki.NewToken(pki.RoleAgent, fingerprint)

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/sleep"
@@ -45,7 +43,7 @@ func (i *Identity) KeepKeys(ctx context.Context, api *client.Client) {
 	for sleep.For(ctx, wait) {
 		err := i.FollowKeys(ctx, api, 0)
 		switch {
-		case err == nil, apierrors.IsNotFound(err), apierrors.IsForbidden(err): // released servers do not rotate
+		case err == nil:
 			wait = followInterval
 		case client.IsUnknownAuthority(err):
 			i.cfg.Log.Error(join.ErrMissedRotation.Error())

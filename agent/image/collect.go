@@ -47,7 +47,7 @@ func (s *Store) Collect(ctx context.Context) error {
 }
 
 // free removes unused images until it has freed bytesToFree. It starts with the layers that failed pulls left behind for
-// their next attempt. It stops at the first failure. With an error, freed is an estimate that includes layers that could
+// their next attempt. With an error, freed is an estimate that includes layers that could
 // not be deleted.
 func (s *Store) free(ctx context.Context, bytesToFree int64) (freed int64, err error) {
 	freed, err = s.catalog.sweep()

@@ -13,8 +13,8 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
-	"github.com/holt-project/holt/internal/contract/images"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
 // Servers provides access to the images that the cluster's servers store. The zero value has no servers.
@@ -24,8 +24,6 @@ type Servers struct {
 	// Transport presents the node's certificate.
 	Transport http.RoundTripper
 }
-
-var errOldServer = errors.New("the server is too old to store images")
 
 // failover sends each request of one pull to the servers in turn, until a server has the content. It follows no redirect.
 type failover struct {
@@ -132,11 +130,6 @@ func (f *failover) ask(server string, req *http.Request) (*http.Response, error)
 
 // responseError converts a server's response to an error. It returns nil for a successful response.
 func responseError(resp *http.Response) error {
-	isRegistry := resp.Header.Get("Docker-Distribution-Api-Version") != ""
-	rejected := resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusForbidden
-	if rejected && !isRegistry {
-		return errOldServer
-	}
 	err := transport.CheckError(resp, http.StatusOK, http.StatusPartialContent)
 	if answer, ok := errors.AsType[*transport.Error](err); ok {
 		answer.Request = nil // keeps the URL out of the text
@@ -159,8 +152,6 @@ func summarizeFailures(failures []error) error {
 		return problem.Errorf(problem.ImageNotPushed, "%w in the cluster's registry; upload it with holt push, or check its name", ErrNotFound)
 	case anyIs(ErrUnauthorized):
 		return problem.Errorf(problem.RegistryDeniedNode, "%w: the servers denied this node access", ErrUnauthorized)
-	case anyIs(errOldServer):
-		return problem.Errorf(problem.RegistryUnsupported, "%w: upgrade every server, then run holt push SOURCE", ErrNoServer)
 	}
 	return problem.Errorf(problem.RegistryUnavailable, "%w; see holt status", ErrNoServer)
 }

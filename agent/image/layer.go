@@ -154,7 +154,6 @@ type verifier struct {
 func (v *verifier) Read(p []byte) (int, error) {
 	n, err := v.rc.Read(p)
 	v.seen += int64(n)
-	// Writing to a hash never fails.
 	_, _ = v.hash.Hash().Write(p[:n])
 	if v.size >= 0 && v.seen > v.size {
 		return n, fmt.Errorf("%w: blob %s is longer than the expected %d bytes", ErrCorrupt, v.want, v.size)

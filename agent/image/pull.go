@@ -16,7 +16,7 @@ import (
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/imagefile"
 	"github.com/holt-project/holt/internal/plaintext"
 )
@@ -310,7 +310,7 @@ func isPermanent(err error) bool {
 	return isAnyOf(classify(err), ErrNotFound, ErrUnauthorized, ErrTooLarge, errBlocked, errRateLimited)
 }
 
-// classify converts a registry's error response to ErrNotFound or ErrUnauthorized. It returns other errors unchanged.
+// classify converts a registry's error response to ErrNotFound or ErrUnauthorized.
 func classify(err error) error {
 	var response *transport.Error
 	if !errors.As(err, &response) {

@@ -10,15 +10,14 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/opencontainers/go-digest"
 
-	"github.com/holt-project/holt/internal/contract/images"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
 // Namespace is the namespace of a pod. The UID distinguishes it from an earlier namespace of the same name.
 type Namespace struct{ Name, UID string }
 
-// access returns an entry that looks like a Secret's, so that an older agent does not offer the image to all pods after a
-// rollback.
+// access returns the entry that lets only this namespace use the image. It has the form of a Secret's entry.
 func (n Namespace) access(ref name.Reference) access {
 	return access{Repository: repoName(ref), Secret: "namespace " + n.UID, Sum: n.UID}
 }

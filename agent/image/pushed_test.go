@@ -18,7 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/static"
 
 	"github.com/holt-project/holt/agent/image"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -54,11 +54,6 @@ func withServers(t *testing.T, handlers ...http.HandlerFunc) image.Options {
 
 func answering(code int) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
-}
-
-func oldServer(w http.ResponseWriter, _ *http.Request) {
-	clear(w.Header())
-	w.WriteHeader(http.StatusForbidden)
 }
 
 func pullAs(t *testing.T, s *image.Store, ref string, auth image.Auth) image.Image {
@@ -100,7 +95,6 @@ func TestAPullGoesOnAtAnotherServer(t *testing.T) {
 			_, _ = w.Write(bytes.ReplaceAll(blob(req), []byte("a"), []byte("b")))
 		}},
 		"redirects":   {fault: http.RedirectHandler("/elsewhere", http.StatusFound).ServeHTTP},
-		"is old":      {fault: oldServer},
 		"lacks it":    {fault: answering(http.StatusNotFound)},
 		"lags behind": {fault: answering(http.StatusForbidden)},
 		"is cut off":  {fault: answering(http.StatusServiceUnavailable)},
@@ -144,7 +138,6 @@ func TestAFailedPullOfAPushedImageNamesTheNextStep(t *testing.T) {
 		{shopApp, shop, answering(http.StatusNotFound), image.ErrNotFound, "app:1: image not found in the cluster's registry; upload it with holt push", problem.ImageNotPushed},
 		{shopApp, shop, answering(http.StatusForbidden), image.ErrUnauthorized, "the servers denied this node access", problem.RegistryDeniedNode},
 		{shopApp, shop, answering(http.StatusServiceUnavailable), image.ErrNoServer, "holt status", problem.RegistryUnavailable},
-		{shopApp, shop, oldServer, image.ErrNoServer, "upgrade every server", problem.RegistryUnsupported},
 		{shopApp, podOf("shop", ""), unasked, image.ErrNoServer, "holt status", problem.RegistryUnavailable},
 		{shopApp, blog, unasked, image.ErrUnauthorized, "holt push -n blog", problem.ImageInOtherNamespace},
 		{shopApp, image.Auth{}, unasked, image.ErrUnauthorized, "start a pod that uses the image in the namespace shop", ""},

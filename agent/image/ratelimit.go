@@ -23,7 +23,7 @@ type rateLimitRetry struct {
 }
 
 // RoundTrip repeats a request that gets status 429. It gives up with errRateLimited after the last attempt, or if the
-// registry asks for too long a wait. Other responses and errors are returned unchanged.
+// registry asks for too long a wait.
 func (r rateLimitRetry) RoundTrip(req *http.Request) (*http.Response, error) {
 	for n := 1; ; n++ {
 		resp, err := r.next.RoundTrip(req)

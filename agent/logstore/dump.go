@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/shim/crilog"
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 )
 
 // Dump returns the whole logs of living and deleted pods, merged by time. It opens all files first, so it returns the logs as

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 )
 
 const maxRequest = 1 << 20

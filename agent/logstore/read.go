@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/shim/crilog"
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 )
 
 // maxDisorder bounds how much older a record can be than the records before it, since stdout and stderr are written in
@@ -55,8 +55,8 @@ func (s *Store) Read(ctx context.Context, request podlogs.Read) podlogs.Answer {
 	return r.answer
 }
 
-// open opens a pod's live logs, or the copy kept after its deletion if there are none. Any other error from the live logs
-// is returned. It fails with os.ErrNotExist for an unknown pod.
+// open opens a pod's live logs, or the copy kept after its deletion if there are none.
+// It fails with os.ErrNotExist for an unknown pod.
 func (s *Store) open(id podlogs.ID, notBefore time.Time) (*podLogs, error) {
 	if strings.ContainsAny(id.Namespace+id.Name+id.UID, "/_") {
 		return nil, errors.New("the pod's name or UID is invalid")
@@ -156,8 +156,7 @@ func (t *tail) visit(raw []byte) {
 	if t.newest.Time.IsZero() {
 		t.newest = podlogs.Cursor{Time: line.Time, Sum: crc32.ChecksumIEEE(raw)}
 	}
-	// A cursor from the time of an older agent has no checksum.
-	atCursor := line.Time.Equal(t.after.Time) && (t.after.Sum == 0 || t.after.Sum == crc32.ChecksumIEEE(raw))
+	atCursor := line.Time.Equal(t.after.Time) && t.after.Sum == crc32.ChecksumIEEE(raw)
 	t.complete = atCursor || line.Time.Before(t.since.Add(-maxDisorder))
 	tooNew := !t.until.IsZero() && line.Time.After(t.until)
 	if t.complete || line.Time.Before(t.since) || tooNew {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/agent/logstore"
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 	"github.com/holt-project/holt/internal/testkit/releasedata"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/holt-project/holt/agent/shim/crilog"
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 )
 
 // overlap is how far a search looks into the next piece of a long line. It leaves room for colors within the text.

@@ -13,7 +13,7 @@ import (
 	"k8s.io/utils/keymutex"
 
 	"github.com/holt-project/holt/agent/nodepaths"
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 )
 
 // DirName is the store's directory in the agent's data directory.

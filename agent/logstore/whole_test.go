@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 	"github.com/holt-project/holt/internal/testkit"
 )
 

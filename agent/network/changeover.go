@@ -7,9 +7,10 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/agent/network/wireguard"
-	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -23,26 +24,42 @@ const (
 // changeover moves the pairs that exchange plain pod traffic to WireGuard, each after its first handshake.
 type changeover struct {
 	// awaited is the result of awaitedPeer.
-	awaited     atomic.Pointer[string]
+	awaited atomic.Pointer[string]
+	// trial is the one whose peers SetPeers has received, and passed is the result of PassedTrial.
+	trial       string
+	passed      atomic.Pointer[string]
 	lingerUntil time.Time
 	// wake asks for another look soon.
 	wake chan struct{}
 }
 
-// SetEncryption sets the cluster's setting, which takes effect with the next SetPeers.
-func (n *Network) SetEncryption(setting nodenet.Encryption) {
+// SetEncryption sets the cluster's setting and the value of nodenet.TrialAnnotation. They take effect with the next SetPeers,
+// whose peers must be at least as recent.
+func (n *Network) SetEncryption(setting nodenet.Encryption, trial string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.peering.encryption.setting != setting {
-		n.peering.encryption.setting = setting
+	e := n.peering.encryption
+	if e.setting != setting || e.trial != trial {
+		e.setting = setting
+		e.trial = trial
 		n.peering.routes = routes{}
 	}
 }
 
-// hasPlainRoute reports whether the kernel routes a subnet to a peer, but not through WireGuard.
-func (rs routes) hasPlainRoute(s remoteSubnet) bool {
+// PassedTrial returns the value of this node's nodenet.TrialPassedAnnotation.
+func (n *Network) PassedTrial() string { return ptr.Deref(n.peering.changeover.passed.Load(), "") }
+
+// needsHandshake reports whether a subnet has to use a plain route until WireGuard is known to work with its peer.
+func (rs routes) needsHandshake(s remoteSubnet, needed need) bool {
 	route := rs.have[routeKey{unix.RT_TABLE_MAIN, s.prefix}]
-	return isToPeer(route) && !route.Gw.Equal(encryptedGateways.For(s.prefix.Addr()).AsSlice())
+	isEncrypted := route.Gw.Equal(encryptedGateways.For(s.prefix.Addr()).AsSlice())
+	switch needed {
+	case onTrial:
+		return !isEncrypted
+	case afterHandshake:
+		return isToPeer(route) && !isEncrypted
+	}
+	return false
 }
 
 // handshakes returns a function that reports whether WireGuard works with a peer. It asks the device at most once. If that fails, no
@@ -60,8 +77,8 @@ func (e *encryption) handshakes() func(*Peer) bool {
 
 func (c *changeover) isLingering() bool { return time.Now().Before(c.lingerUntil) }
 
-// note records the subnets that still await a handshake, and reports whether awaitedPeer has changed. wasLingering is what the pass has
-// acted on.
+// note records the subnets that still await a handshake, and reports whether awaitedPeer or PassedTrial has changed. wasLingering
+// is what the pass has acted on.
 func (c *changeover) note(pending []remoteSubnet, wasLingering bool) (changed bool) {
 	var first string
 	for _, s := range pending {
@@ -69,8 +86,13 @@ func (c *changeover) note(pending []remoteSubnet, wasLingering bool) (changed bo
 			first = s.peer.Node
 		}
 	}
-	changed = first != c.awaitedPeer()
+	var passed string
+	if len(pending) == 0 {
+		passed = c.trial
+	}
+	changed = first != c.awaitedPeer() || passed != ptr.Deref(c.passed.Load(), "")
 	c.awaited.Store(&first)
+	c.passed.Store(&passed)
 	if len(pending) > 0 || wasLingering {
 		select {
 		case c.wake <- struct{}{}:
@@ -81,12 +103,7 @@ func (c *changeover) note(pending []remoteSubnet, wasLingering bool) (changed bo
 }
 
 // awaitedPeer returns the first of the peers whose handshakes are missing, or "". It needs no lock.
-func (c *changeover) awaitedPeer() string {
-	if node := c.awaited.Load(); node != nil {
-		return *node
-	}
-	return ""
-}
+func (c *changeover) awaitedPeer() string { return ptr.Deref(c.awaited.Load(), "") }
 
 // finishChangeovers repeats the choice of paths while a changeover is under way, until ctx is canceled.
 func (n *Network) finishChangeovers(ctx context.Context) {

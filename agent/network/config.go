@@ -57,8 +57,10 @@ type Config struct {
 	// Outside is set for an outside node. PublicEndpoint is where outside nodes reach this node's WireGuard, if they can.
 	Outside        bool
 	PublicEndpoint netip.AddrPort
-	// PathsChanged is called when the result of PathProblems may have changed. The caller should then repeat SetPeers, which may
-	// choose another relay. It must not block, and may be nil.
+	// PublicLinks are the links on which strangers must not use the node as a router.
+	PublicLinks []PublicLink
+	// PathsChanged is called when the result of PathProblems or PassedTrial may have changed. The caller should then repeat SetPeers,
+	// which may choose another relay. It must not block, and may be nil.
 	PathsChanged func()
 	// AddressesChanged is called when the result of Addresses may have changed. It must not block, and may be nil.
 	AddressesChanged func()

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/network/wireguard"
-	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -22,6 +22,8 @@ type encryption struct {
 	node    *node
 	device  *wireguard.Device // nil without a key
 	setting nodenet.Encryption
+	// trial is the value of nodenet.TrialAnnotation, or "".
+	trial string
 	// inUse is set while the link should exist. Without --wireguard, that is only while a peer needs it.
 	inUse atomic.Bool
 	// warned holds the peers that have been reported as lacking WireGuard.
@@ -34,6 +36,8 @@ type need int
 
 const (
 	notNeeded need = iota
+	// onTrial uses a plain route, and creates one if necessary, until WireGuard is known to work.
+	onTrial
 	// afterHandshake keeps a plain route that exists until WireGuard is known to work.
 	afterHandshake
 	atOnce
@@ -45,7 +49,12 @@ func (e *encryption) needOf(p *Peer) need {
 	switch {
 	case e.cfg.alwaysEncrypts() && p.WireGuard != "":
 		return atOnce
-	case e.isOutsidePair(p), e.cfg.hasKey() && p.Offer != "" && e.setting.Covers(e.node.ips[0], p.NodeIPs[0]):
+	case e.isOutsidePair(p):
+		return afterHandshake
+	case e.cfg.hasKey() && p.Offer != "" && e.setting.Covers(e.node.ips[0], p.NodeIPs[0]):
+		if e.trial != "" {
+			return onTrial
+		}
 		return afterHandshake
 	case e.cfg.alwaysEncrypts() && !e.warned[p.Node] && len(e.warned) < maxWarnings:
 		e.warned[p.Node] = true

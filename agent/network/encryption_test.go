@@ -14,7 +14,8 @@ import (
 
 	"github.com/holt-project/holt/agent/network"
 	"github.com/holt-project/holt/agent/network/wireguard"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
@@ -131,6 +132,55 @@ func TestWireGuardRenewsSessionsAfterARestart(t *testing.T) {
 	<-time.After(50 * time.Millisecond) // WireGuard ignores handshakes that follow each other more closely
 	restart(b)
 	awaitAnswer(t, client, to, clientAddr)
+}
+
+// Both nodes start without any routes, as after a reboot.
+func TestATrialCutsOffNoPair(t *testing.T) {
+	a, b := twoNodes(t)
+	b.Shell(t, fmt.Sprintf(`nft 'add table inet t; add chain inet t c { type filter hook input priority 0; }
+		add rule inet t c udp dport %d drop'`, ports.WireGuard))
+	nodes := []*node{a, b}
+	var peers []network.Peer
+	for _, n := range nodes {
+		p := encrypt(t, n)
+		p.Offer = p.WireGuard
+		p.WireGuard = ""
+		peers = append(peers, p)
+		n.cfg.WireGuardOnDemand = true
+		n.net.Close()
+		n.setup(t)
+	}
+	for _, n := range nodes {
+		n.net.SetEncryption(nodenet.EncryptAlways, "first")
+		testkit.Must(t, n.net.SetPeers(peers))
+		n.run(t)
+	}
+	client, clientAddr := a.pod(t, "client")
+	server, serverAddr := b.pod(t, "server")
+	to := netip.AddrPortFrom(serverAddr, 8080).String()
+	serveAddress(t, server, to)
+	wantAnswer(t, client, to, clientAddr.String())
+	for _, n := range nodes {
+		passed := n.net.PassedTrial()
+		problem := n.net.PathProblems().Unencrypted
+		if passed != "" || problem == "" {
+			t.Errorf("without a handshake, %s has passed the trial %q, and reports %q", n.cfg.Node, passed, problem)
+		}
+	}
+
+	b.Shell(t, "nft delete table inet t")
+	for _, n := range nodes {
+		await(t, n.cfg.Node+" passes the trial", func() bool { return n.net.PassedTrial() == "first" })
+	}
+	if route := a.Shell(t, "ip route get "+serverAddr.String()); !strings.Contains(route, wireguard.Link) {
+		t.Errorf("after the trial, the route is %s", route)
+	}
+	awaitAnswer(t, client, to, clientAddr)
+
+	a.net.SetEncryption(nodenet.EncryptAlways, "second")
+	if a.net.PassedTrial() == "second" {
+		t.Error("a trial was passed before its peers were known")
+	}
 }
 
 func wantBulk(t *testing.T, client, server *nstest.NS, addr string) {

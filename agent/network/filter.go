@@ -33,6 +33,7 @@ func newFilter(cfg Config, t *tables) *filter {
 		sets:    newSets(cfg.NodeIPs),
 		allowed: map[element][]element{},
 		layout: layout{
+			publicLinks:   cfg.PublicLinks,
 			stacks:        cfg.stacks(),
 			podRanges:     cfg.ClusterCIDRs,
 			serviceRanges: cfg.ServiceCIDRs,

@@ -167,7 +167,11 @@ func (n *Network) setup() error {
 	if err != nil {
 		return err
 	}
-	n.filter.sets.replaceNodes(n.cfg.NodeIPs[0], senders)
+	routed, err := previousPublicPeers(n.node)
+	if err != nil {
+		return err
+	}
+	n.filter.replaceNodes(append(senders, routed...))
 	n.filter.sets.forgetChanges()
 	return n.filter.setLayout(func(*layout) {})
 }

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/network/wireguard"
-	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/podrules"
 )
@@ -21,7 +21,7 @@ func PeersOf(nodes []*corev1.Node) []Peer {
 		ips := dualstack.NodeAddrs(n)
 		subnets := dualstack.PodSubnets(n)
 		if len(ips) > 0 && len(subnets) > 0 {
-			mtu, _ := strconv.Atoi(n.Annotations[nodenet.MTUAnnotation]) // an older agent has none
+			mtu, _ := strconv.Atoi(n.Annotations[nodenet.MTUAnnotation]) // zero for a node that reports none
 			peers = append(peers, Peer{
 				Node:         n.Name,
 				NodeIPs:      ips,

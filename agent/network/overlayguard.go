@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/linux/firewall"
 	"github.com/holt-project/holt/internal/linux/netdump"
 )
@@ -43,9 +43,15 @@ func matchOverlay() []expr.Any {
 		compare(is, 0, 0, overlayID))
 }
 
-// admitNodes replaces the addresses from which the overlay takes packets.
+// admitNodes replaces the addresses in nodesSet.
 func (f *filter) admitNodes(addrs []netip.Addr) error {
-	return f.update(false, func() { f.sets.replaceNodes(f.layout.stacks[0].nodeIP, addrs) })
+	return f.update(false, func() { f.replaceNodes(addrs) })
+}
+
+func (f *filter) replaceNodes(addrs []netip.Addr) {
+	for _, s := range f.layout.stacks {
+		f.sets.replaceNodes(s.nodeIP, addrs)
+	}
 }
 
 func (all sets) replaceNodes(like netip.Addr, addrs []netip.Addr) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/agent/network"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -169,11 +169,8 @@ func (n *Network) pathsToCheck() (paths []checkedPath) {
 	return slices.Concat(following, relays)
 }
 
-// answersProbes is false for a virtual node, and for an agent of v0.1.0, which has no address in its pod subnet.
+// answersProbes is false for a virtual node, which has no address in its pod subnet.
 func (p *Peer) answersProbes() bool { return p.Overlay != "" }
-
-// isOlder reports whether the peer's agent knows neither NAT nor --mtu.
-func (p *Peer) isOlder() bool { return p.MTU == 0 }
 
 // probePaths sends a small and a full-size probe on each path. Where only the small one is answered, it tries the sizes in between.
 func (n *Network) probePaths(ctx context.Context, paths []checkedPath) (answered map[ping]bool, err error) {
@@ -221,13 +218,7 @@ func (c checkedPath) judge(answered map[ping]bool) (nodenet.Fault, string) {
 		return "", ""
 	case !answered[ping{c.address(), smallProbe}]:
 		fault, cause := c.causeOfSilence()
-		message := "cannot reach the pods on " + target + ", because " + cause
-		if c.subnet.owner.isOlder() {
-			message += "; if that node is behind NAT, upgrade its agent"
-		}
-		return fault, message
-	case c.subnet.owner.isOlder(): // it has not said which size it takes
-		return "", ""
+		return fault, "cannot reach the pods on " + target + ", because " + cause
 	}
 	usable := c.usableMTUs()
 	fits := slices.IndexFunc(usable, func(mtu int) bool { return answered[c.probe(mtu)] })

@@ -9,7 +9,7 @@ import (
 	"github.com/holt-project/holt/agent/network/wireguard"
 )
 
-// pathMTU returns the smallest MTU of this node, of the subnet's owner, and of a relay between them. An older agent reports none.
+// pathMTU returns the smallest MTU of this node, of the subnet's owner, and of a relay between them. A node may report none.
 func (s remoteSubnet) pathMTU(own int) int {
 	return min(own, cmp.Or(s.owner.MTU, own), cmp.Or(s.peer.MTU, own))
 }

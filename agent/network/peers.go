@@ -21,14 +21,15 @@ type Peer struct {
 	Node     string
 	NodeIPs  dualstack.Addrs
 	PodCIDRs dualstack.Prefixes
-	// Overlay is the peer's setting, from OverlayAnnotation. It is empty for an older agent, which uses the overlay
+	// Overlay is the peer's setting, from OverlayAnnotation. It is empty for a virtual node, which gets the overlay
 	// only across routers.
 	Overlay Overlay
 	// WireGuard is the value of wireguard.Annotation. It is empty for a peer without --wireguard.
 	WireGuard string
-	// Offer is the value of nodenet.OfferAnnotation. It is empty for an older agent, and MTU is then zero.
+	// Offer is the value of nodenet.OfferAnnotation. It is empty for a node without a WireGuard key.
 	Offer string
-	MTU   int
+	// MTU is zero for a node that reports none.
+	MTU int
 	// SilentRelays is the value of nodenet.SilentRelaysAnnotation.
 	SilentRelays string
 	// ExternalIP may be the zero value.
@@ -94,7 +95,9 @@ func (n *Network) SetPeers(peers []Peer) error {
 	if usesRelay {
 		n.peering.relayCandidates = candidates
 	}
-	if n.peering.routes.have == nil || !reflect.DeepEqual(valid, n.peering.subnets) {
+	isNewTrial := n.peering.changeover.trial != encryption.trial
+	n.peering.changeover.trial = encryption.trial
+	if isNewTrial || n.peering.routes.have == nil || !reflect.DeepEqual(valid, n.peering.subnets) {
 		wasEncrypting := encryption.inUse.Load()
 		errs = append(errs, n.peering.set(valid))
 		if encryption.inUse.Load() != wasEncrypting && n.peering.routes.have != nil {
@@ -116,7 +119,7 @@ func (s remoteSubnet) validate(primary stack, pods dualstack.Prefixes, taken map
 	case s.prefix.Overlaps(own.subnet):
 		return fmt.Errorf("its pod subnet %s overlaps this node's subnet", s.prefix)
 	case !s.nodeIP.IsValid():
-		return fmt.Errorf("it has no %s address; upgrade its agent", dualstack.Family(own.nodeIP))
+		return fmt.Errorf("it has no %s address", dualstack.Family(own.nodeIP))
 	case s.peer.NodeIPs[0].Is4() != primary.nodeIP.Is4():
 		return fmt.Errorf("its primary address is not an %s address", dualstack.Family(primary.nodeIP))
 	case !isUsable && !isOutsidePair:
@@ -165,7 +168,7 @@ func (pg *peering) set(subnets []remoteSubnet) (err error) {
 	pg.subnets = subnets
 	rs := pg.routes
 	if rs.have == nil {
-		// If this fails, rs is empty, so no probe results are recovered. The error is returned at the end.
+		// If this fails, rs is empty, so no probe results are recovered.
 		rs, err = pg.read()
 	}
 	if !pg.known {
@@ -208,7 +211,7 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	hasHandshake := pg.encryption.handshakes()
 	for _, s := range pg.subnets {
 		needed := pg.encryption.needOf(s.peer)
-		changesOver := needed == afterHandshake && rs.hasPlainRoute(s)
+		changesOver := rs.needsHandshake(s, needed)
 		switch {
 		case changesOver && !hasHandshake(s.peer):
 			pending = append(pending, s)
@@ -231,7 +234,7 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	}
 	pg.byPath = byPath
 	isLingering := pg.changeover.isLingering()
-	errs = append(errs, pg.filter.admitNodes(overlaySenders(byPath, isLingering)))
+	errs = append(errs, pg.filter.admitNodes(plainSenders(byPath, isLingering)))
 	changed, err = pg.setRoutes(rs, byPath, pending, isLingering)
 	if pg.changeover.note(pending, isLingering) {
 		pg.cfg.PathsChanged()
@@ -246,15 +249,15 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	return changed && !isLingering, errors.Join(append(errs, err)...)
 }
 
-// overlaySenders returns the addresses from which the overlay takes packets. A peer with a direct route is among them, because it
-// may change to the overlay first.
-func overlaySenders(byPath map[path][]remoteSubnet, isLingering bool) (addrs []netip.Addr) {
+// plainSenders returns the addresses of the peers that may send unencrypted pod traffic. The overlay takes packets from all of
+// them, because a peer with a direct route may change to the overlay first.
+func plainSenders(byPath map[path][]remoteSubnet, isLingering bool) (addrs []netip.Addr) {
 	subnets := slices.Concat(byPath[directPath], byPath[overlayPath])
 	if isLingering {
 		subnets = append(subnets, byPath[encryptedPath]...)
 	}
 	for _, s := range subnets {
-		addrs = append(addrs, s.peer.NodeIPs[0])
+		addrs = append(addrs, s.peer.NodeIPs...)
 	}
 	return addrs
 }

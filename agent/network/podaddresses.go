@@ -35,7 +35,7 @@ func awaitAddress(ctx context.Context, h *netlink.Handle, link netlink.Link, a n
 		return nil
 	}
 	return poll(ctx, a.String(), func() (bool, error) {
-		// ENETUNREACH means that the address is not ready yet, so poll tries again. Any other error ends the wait.
+		// ENETUNREACH means that the address is not ready yet, so poll tries again.
 		way, err := h.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{OifIndex: link.Attrs().Index})
 		return len(way) > 0 && way[0].Type == unix.RTN_LOCAL, ignore(err, unix.ENETUNREACH)
 	})

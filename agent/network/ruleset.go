@@ -30,6 +30,7 @@ type rule struct {
 // layout is all that the table's rules depend on.
 type layout struct {
 	stacks        []stack
+	publicLinks   []PublicLink
 	podRanges     []netip.Prefix
 	serviceRanges []netip.Prefix
 	listeners     map[int][2]netip.AddrPort // the TCP and the UDP listener of each family; absent while there is no proxy
@@ -69,6 +70,7 @@ func (l *layout) chains() ruleset {
 	l.addRaw(&rs)
 	l.addInterception(&rs)
 	l.addRefusal(&rs)
+	l.addMetadataGuard(&rs)
 	nat := rs.base("postrouting", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource)
 	for _, r := range l.podRanges {
 		nat.add("no NAT to the pods in "+r.String(), matchTo(r), verdict(expr.VerdictAccept, ""))
@@ -102,7 +104,12 @@ func (l *layout) addRaw(rs *ruleset) {
 		ipv6.add("the cluster has no IPv6", drop)
 	}
 	overlayGuard := rs.chain("from_overlay")
+	var fromInternet []rule
+	for _, s := range l.stacks {
+		fromInternet = append(fromInternet, l.addInternetGuard(rs, s.nodeIP)...)
+	}
 	in := rs.base("raw_prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw)
+	in.rules = fromInternet
 	out := rs.base("raw_output", nftables.ChainTypeRoute, nftables.ChainHookOutput, *nftables.ChainPriorityRaw)
 	fromPod := firewall.MatchInterface(expr.MetaKeyIIFNAME, linkPrefix+"*")
 	in.add("IPv6 of pods", firewall.MatchFamily(netip.IPv6Unspecified()), fromPod, ipv6.jump())

@@ -16,7 +16,7 @@ const (
 	allowedSet    = "allowed"    // a restricted destination and a range of sources
 	reservedSet   = "reserved"   // addresses that are never forwarded
 	heldSet       = "held"       // destinations whose handshakes wait for the proxy
-	nodesSet      = "nodes"      // the addresses from which the overlay takes packets
+	nodesSet      = "nodes"      // the addresses of the peers that send unencrypted pod traffic
 )
 
 // elementsPerMessage keeps a list of elements, up to 100 bytes each, below the 64 KiB of a netlink attribute.

@@ -22,7 +22,7 @@ import (
 	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/internal/contract/podpeer"
+	"github.com/holt-project/holt/internal/contract/network/podpeer"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
@@ -90,7 +90,7 @@ func newCluster(t *testing.T) *cluster {
 		p := network.Peer{Node: fmt.Sprint("node", i+1), NodeIPs: addrs("192.0.2.%d 2001:db8::%[1]d", i+1),
 			PodCIDRs: prefixes("10.42.%d.0/24 fd00:42:0:%[1]d::/64", i+1), Overlay: network.OverlayAlways}
 		object := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: p.Node}, Spec: corev1.NodeSpec{PodCIDRs: dualstack.Prefixes(p.PodCIDRs).Strings()}}
-		object.Annotations = map[string]string{proxy.TunnelAnnotation: proxy.TunnelID([]byte("secret"))}
+		object.Annotations = map[string]string{proxy.TunnelAnnotation: "true"}
 		ns.Shell(t, "echo 62768 65535 > /proc/sys/net/ipv4/ip_local_port_range") // above the ports of probes
 		for _, ip := range p.NodeIPs {
 			object.Status.Addresses = append(object.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ip.String()})

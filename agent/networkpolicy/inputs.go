@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
-	"github.com/holt-project/holt/internal/contract/podpeer"
+	"github.com/holt-project/holt/internal/contract/network/podpeer"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/netpolicy"
 )

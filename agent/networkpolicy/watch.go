@@ -12,11 +12,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/podpeer"
+	"github.com/holt-project/holt/internal/contract/network/podpeer"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -25,32 +24,6 @@ var policiesGVR = networkingv1.SchemeGroupVersion.WithResource("networkpolicies"
 // WatchPolicies passes the policies to the enforcer until ctx is canceled. The known channels must be closed once the nodes
 // and the local pods have been listed. AwaitAll has no timeout here, so it returns false only when ctx is canceled.
 func WatchPolicies(ctx context.Context, c *client.Client, e *Enforcer, known ...<-chan struct{}) {
-	const (
-		retryDelay          = 500 * time.Millisecond
-		forbiddenRetryDelay = 5 * time.Second
-	)
-	// Servers of an older release do not let nodes read policies.
-	warned := false
-	for ctx.Err() == nil {
-		_, err := listPolicies(ctx, c, "", "limit=1")
-		if err == nil {
-			break
-		}
-		if !apierrors.IsForbidden(err) { // the agent's other watches log the cause
-			sleep.For(ctx, retryDelay)
-			continue
-		}
-		if e.mode.Load() == inherited { // policies exist, so this answer must not lift them
-			e.log.Error("this node is not updating its Services, because it is not allowed to read NetworkPolicies; "+
-				"upgrade all servers, or delete the nftables table and restart the agent",
-				"table", "inet "+TableName, "error", err)
-		} else if !warned && client.AwaitAll(ctx, known...) {
-			warned = true
-			e.log.Warn("this node will not enforce NetworkPolicies until the servers are upgraded", "error", err)
-			e.PoliciesListed()
-		}
-		sleep.For(ctx, forbiddenRetryDelay)
-	}
 	policies := client.NewCache[networkingv1.NetworkPolicy](c, policiesGVR, "", func() {}, e.log)
 	policies.Observe(e.SetPolicy)
 	var wg sync.WaitGroup
@@ -125,21 +98,16 @@ func awaitTable(ctx context.Context, e *Enforcer, pod *corev1.Pod) error {
 }
 
 // compareWithServer returns ErrIncomplete if the enforcer lacks some of the namespace's policies, or if they cannot be
-// listed, so that the caller retries. A server that forbids the list leaves nothing to wait for.
+// listed, so that the caller retries.
 func compareWithServer(ctx context.Context, c *client.Client, e *Enforcer, pod *corev1.Pod) error {
-	policies, err := listPolicies(ctx, c, pod.Namespace, "resourceVersion="+pod.ResourceVersion) // needs no leader
+	var list networkingv1.NetworkPolicyList
+	query := "resourceVersion=" + pod.ResourceVersion // needs no leader
+	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(policiesGVR, pod.Namespace, "", ""), Query: query}, &list)
 	switch {
-	case apierrors.IsForbidden(err): // an older server
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrIncomplete, err)
-	case !e.knows(pod.Namespace, policies):
+	case !e.knows(pod.Namespace, list.Items):
 		return ErrIncomplete
 	}
 	return nil
-}
-
-func listPolicies(ctx context.Context, c *client.Client, namespace, query string) ([]networkingv1.NetworkPolicy, error) {
-	var list networkingv1.NetworkPolicyList
-	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(policiesGVR, namespace, "", ""), Query: query}, &list)
-	return list.Items, err
 }

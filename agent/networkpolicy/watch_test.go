@@ -80,18 +80,20 @@ func TestPolicyCountsOnlyOnceTheKernelHasIt(t *testing.T) {
 	}
 }
 
-func TestPodsStartWithOlderServers(t *testing.T) {
+func TestNoPodStartsWhileThePoliciesCannotBeListed(t *testing.T) {
 	c := newCluster(t)
 	api, e := watched(t, c, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusForbidden)
 		fmt.Fprint(w, `{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Forbidden","code":403}`)
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()
-	testkit.Must(t, networkpolicy.AwaitPolicies(ctx, api, e, c.pods[0].pod, false))
+	if err := networkpolicy.AwaitPolicies(ctx, api, e, c.pods[0].pod, false); !errors.Is(err, networkpolicy.ErrIncomplete) {
+		t.Errorf("got %v, want ErrIncomplete", err)
+	}
 }
 
-func TestAnOlderServerLiftsNoPolicy(t *testing.T) {
+func TestARejectedListLiftsNoPolicy(t *testing.T) {
 	c := newCluster(t)
 	c.apply(t, in+"ingress: []")
 	asked := make(chan struct{}, 100)

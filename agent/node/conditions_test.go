@@ -13,7 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/node"
-	"github.com/holt-project/holt/internal/contract/noderules"
+	"github.com/holt-project/holt/internal/contract/network/noderules"
 	"github.com/holt-project/holt/internal/linux/slowness"
 )
 

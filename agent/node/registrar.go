@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/netip"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -15,7 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/contract/network/podranges"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -82,6 +83,8 @@ type Registrar struct {
 	cfg Config
 	api API
 	log *slog.Logger
+
+	versionWithdrawn atomic.Bool
 }
 
 // New creates a Registrar.
@@ -92,7 +95,7 @@ func New(cfg Config, api API, log *slog.Logger) *Registrar {
 	if cfg.Health == nil {
 		cfg.Health = func() Health { return Health{} }
 	}
-	return &Registrar{cfg, api, log}
+	return &Registrar{cfg: cfg, api: api, log: log}
 }
 
 // Register creates the Node or brings its labels up to date, and returns it once it has a subnet for its pods. It waits for
@@ -100,7 +103,7 @@ func New(cfg Config, api API, log *slog.Logger) *Registrar {
 func (r *Registrar) Register(ctx context.Context) (*corev1.Node, error) {
 	warnAt := time.Now().Add(subnetWarnAfter)
 	for first := true; ; first = false {
-		n, err := r.ensure(ctx)
+		n, err := r.ensure(ctx, r.annotatedAtStart)
 		if err == nil && n.Spec.PodCIDR != "" {
 			return n, nil
 		}
@@ -124,12 +127,12 @@ func (r *Registrar) Register(ctx context.Context) (*corev1.Node, error) {
 	}
 }
 
-// ensure creates the Node if it is missing, and otherwise updates its labels and annotations. After an error, the Node must
-// not be used.
-func (r *Registrar) ensure(ctx context.Context) (*corev1.Node, error) {
+// ensure creates the Node if it is missing, and otherwise updates its labels and annotations.
+func (r *Registrar) ensure(ctx context.Context, annotate func(*corev1.Node) map[string]string) (*corev1.Node, error) {
 	n, err := r.api.Get(ctx, r.cfg.Name)
 	if apierrors.IsNotFound(err) {
-		n = &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: r.cfg.Name, Labels: r.labels(), Annotations: r.annotated(nil)}}
+		n = &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: r.cfg.Name, Labels: r.labels()}}
+		n.Annotations = annotate(n)
 		if err := r.api.Create(ctx, n); err != nil {
 			return nil, err
 		}
@@ -139,7 +142,7 @@ func (r *Registrar) ensure(ctx context.Context) (*corev1.Node, error) {
 		return nil, err
 	}
 	labels := merged(n.Labels, r.labels())
-	annotations := r.annotated(n.Annotations)
+	annotations := annotate(n)
 	if !maps.Equal(labels, n.Labels) || !maps.Equal(annotations, n.Annotations) {
 		n.Labels = labels
 		n.Annotations = annotations
@@ -198,12 +201,12 @@ func (r *Registrar) differs(n *corev1.Node, images []corev1.ContainerImage) bool
 		r.log.Warn("failed to determine the node's status", "error", err)
 		return false
 	}
-	return !equality.Semantic.DeepEqual(n.Status, next.Status) || !maps.Equal(n.Annotations, r.annotated(n.Annotations))
+	return !equality.Semantic.DeepEqual(n.Status, next.Status) || !maps.Equal(n.Annotations, r.annotated(n))
 }
 
 // report writes the status. If the Node was deleted while the agent runs, it is registered again.
 func (r *Registrar) report(ctx context.Context, images []corev1.ContainerImage) error {
-	n, err := r.ensure(ctx)
+	n, err := r.ensure(ctx, r.annotated)
 	if err != nil {
 		return err
 	}
@@ -240,6 +243,9 @@ func (r *Registrar) fill(n *corev1.Node, images []corev1.ContainerImage) error {
 	s.DaemonEndpoints.KubeletEndpoint.Port = r.cfg.StreamPort
 	// systemInfo leaves a field empty if it cannot read it.
 	s.NodeInfo = systemInfo(r.cfg.Version)
+	if r.versionWithdrawn.Load() {
+		s.NodeInfo.ContainerRuntimeVersion = ""
+	}
 	yes := true
 	s.Features = &corev1.NodeFeatures{SupplementalGroupsPolicy: &yes}
 	s.Images = images
@@ -265,12 +271,12 @@ func set(s *corev1.NodeStatus, t corev1.NodeConditionType, status corev1.Conditi
 	s.Conditions = append(s.Conditions, next)
 }
 
-func (r *Registrar) annotated(have map[string]string) map[string]string {
+func (r *Registrar) annotated(n *corev1.Node) map[string]string {
 	own := r.cfg.Annotations
 	if r.cfg.Measure != nil {
 		own = merged(own, r.cfg.Measure())
 	}
-	all := merged(have, own)
+	all := merged(n.Annotations, own)
 	for key, value := range own {
 		if value == "" {
 			delete(all, key)

@@ -16,6 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/holt-project/holt/agent/node"
+	"github.com/holt-project/holt/internal/contract/nodes/nodesupport"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
 	"github.com/holt-project/holt/internal/join"
 )
 
@@ -101,6 +103,51 @@ func registrar(t *testing.T, c *cluster) *node.Registrar {
 		Version: "test", Allocatable: func(capacity corev1.ResourceList) corev1.ResourceList {
 			return node.Allocatable(capacity, corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Mi")})
 		}}, c, slog.New(slog.DiscardHandler))
+}
+
+func TestUpgradedNodeKeepsItsSupportWhileTheAgentStarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const support = "holt.dev/sleep-support"
+		c := &cluster{cidr: "10.42.3.0/24"}
+		for _, version := range []string{"old", "new"} {
+			config := node.Config{Name: "n1", DataDir: t.TempDir(), Version: version,
+				Annotations: map[string]string{localvolume.PathAnnotation: "/volumes", support: version}}
+			r := node.New(config, c, slog.New(slog.DiscardHandler))
+			n, err := r.Register(t.Context())
+			if err != nil || nodesupport.Lacks(n, support) {
+				t.Fatalf("after the %s agent has registered: %v, %v", version, n, err)
+			}
+
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			r.Keep(ctx, nil, c.seen, func() []corev1.ContainerImage { return nil })
+			cancel()
+			if n := c.seen(); nodesupport.Lacks(n, support) || n.Annotations[support] != version {
+				t.Fatalf("after the %s agent has written the status: %v", version, n)
+			}
+		}
+	})
+}
+
+func TestDowngradedNodeKeepsItsSupportWhileTheAgentStarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const support = "holt.dev/sleep-support"
+		c := &cluster{cidr: "10.42.3.0/24"}
+		config := node.Config{Name: "n1", DataDir: t.TempDir(), Version: "new",
+			Annotations: map[string]string{localvolume.PathAnnotation: "/volumes", support: "new"}}
+		r := node.New(config, c, slog.New(slog.DiscardHandler))
+		go r.Keep(t.Context(), nil, c.seen, func() []corev1.ContainerImage { return nil })
+		synctest.Wait()
+		if err := r.WithdrawVersion(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Hour) // Keep must not bring the version back
+
+		n := c.seen()
+		n.Annotations[support] = "v0.4.0" // as that agent does when it registers
+		if nodesupport.Lacks(n, support) {
+			t.Errorf("the node seems to lack the feature, because its status has %q", n.Status.NodeInfo.ContainerRuntimeVersion)
+		}
+	})
 }
 
 func TestRegisterAfterAMissedRotation(t *testing.T) {

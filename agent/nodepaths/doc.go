@@ -8,7 +8,7 @@
 //	Kubelet/.holt, Logs/containers/.holt  the data directory of the agent that has claimed the directory
 //	Logs/pods/NAMESPACE_POD_UID/.holt     empty; it tells Holt's logs from the logs of a kubelet
 //	DataDir/paths.json                    the directories in use
-//	DataDir/logs                          a link to Logs/pods, by which v0.1.0 and v0.2.0 find the logs after a rollback
+//	DataDir/logs                          a link to Logs/pods, where the pods that v0.1.0 and v0.2.0 started have their logs
 //
 // # Invariants
 //

@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// ReleasedLogs is the name in the data directory under which v0.1.0 and v0.2.0 read and write the pods' logs.
+// ReleasedLogs is the name in the data directory under which v0.1.0 and v0.2.0 kept the pods' logs.
 const ReleasedLogs = "logs"
 
 // inheritLogs makes PodLogs and ReleasedLogs the same directory. A shim holds its log directory open, so the directory can

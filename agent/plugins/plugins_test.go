@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holt-project/holt/agent/grpc"
+	"github.com/holt-project/holt/agent/grpc/grpctest"
 	"github.com/holt-project/holt/agent/plugins"
-	"github.com/holt-project/holt/internal/grpc"
-	"github.com/holt-project/holt/internal/grpc/grpctest"
 )
 
 // node is a watcher whose handler and plug-ins report each step.

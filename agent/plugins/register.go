@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holt-project/holt/agent/grpc"
 	"github.com/holt-project/holt/internal/backoff"
-	"github.com/holt-project/holt/internal/grpc"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -66,8 +66,7 @@ func (w Watcher) follow(ctx, present context.Context, socket string) {
 	}
 }
 
-// register asks a plugin who it is, passes it to the handler of its type, and tells it the outcome. After an error, p must
-// not be used.
+// register asks a plugin who it is, passes it to the handler of its type, and tells it the outcome.
 func (w Watcher) register(ctx, present context.Context, socket string) (p Plugin, err error) {
 	// Dial cannot fail, because the client connects only at its first call.
 	client := grpc.Dial(socket)

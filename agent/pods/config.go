@@ -15,8 +15,8 @@ import (
 	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/agent/volume/sized"
 	"github.com/holt-project/holt/internal/backoff"
-	"github.com/holt-project/holt/internal/contract/podlogs"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/volume"
-	"github.com/holt-project/holt/internal/contract/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 )
 
 // configure prepares the container's file system, and builds the request for the shim. After an error, reason is the
@@ -32,6 +32,7 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 	if err != nil {
 		return request, configError, err
 	}
+	s.box.arguments.remember(c, env)
 
 	rootfs, err := s.m.parts.Images.Mount(ctx, img, s.state.containerDir(f.ID), s.box.owners()...)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/protocol"
-	"github.com/holt-project/holt/internal/contract/composepod"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -250,14 +250,13 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	defer cancel()
 	// If callCtx ends during the wait, take returns without a turn, and Create then fails with that error.
 	endTurn := s.m.starts.take(callCtx)
-	// If the shim rejects the request, the failure goes into the container's status. Any other error, such as a timeout, is
-	// returned.
+	// If the shim rejects the request, the failure goes into the container's status.
 	err = s.m.metrics.call("create_container", func() error { return s.box.shim.Create(callCtx, request) })
 	endTurn()
 	var shimErr *protocol.Error
 	if errors.As(err, &shimErr) {
 		if shimErr.Code == protocol.CodeRuntime {
-			return 0, s.startFailed(c, f, shimErr)
+			return 0, s.startFailed(c, f, request, shimErr)
 		}
 		return s.postpone(c, f, "CreateContainerError", err)
 	}
@@ -270,13 +269,12 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	s.state.event(c.Name, corev1.EventTypeNormal, "Created", "Created container: "+c.Name)
 
 	err = s.m.metrics.call("start_container", func() error { return s.box.shim.Start(callCtx, f.ID) })
-	// If the runtime cannot start the command, kill the created container and record a failed attempt. Any other error is
-	// returned.
+	// If the runtime cannot start the command, kill the created container and record a failed attempt.
 	if errors.As(err, &shimErr) && shimErr.Code == protocol.CodeRuntime {
 		if err := s.box.shim.Signal(callCtx, f.ID, int(unix.SIGKILL)); err != nil {
 			return 0, err
 		}
-		return 0, s.startFailed(c, f, shimErr)
+		return 0, s.startFailed(c, f, request, shimErr)
 	}
 	if err != nil {
 		return 0, err
@@ -371,7 +369,8 @@ func (s *starter) postpone(c *corev1.Container, f *status.Container, reason stri
 
 // startFailed records an attempt whose command could not be started. The restart policy decides whether another follows.
 // err goes into the status, and only a failure to save the record is returned.
-func (s *starter) startFailed(c *corev1.Container, f *status.Container, err error) error {
+func (s *starter) startFailed(c *corev1.Container, f *status.Container, request protocol.Container, err error) error {
+	err = s.box.arguments.of(c).conceal(err, request.Spec.Process.Args[0], request.Spec.Process.Cwd)
 	s.box.attempt.fail()
 	s.state.event(c.Name, corev1.EventTypeWarning, "Failed", "Error: "+err.Error())
 	s.puller.used(c.Name)

@@ -18,11 +18,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/grpc"
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/plugins"
 	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/agent/volume/csi/csitest"
-	"github.com/holt-project/holt/internal/grpc"
 	"github.com/holt-project/holt/internal/linux/mounts/mountstest"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
@@ -170,7 +170,7 @@ func TestADriverThatIsGoneAtTheUnmount(t *testing.T) {
 	n.waitGone("db")
 }
 
-// An agent of an older release ends such a pod, and knows nothing of its volume. The clean-up of newCSINode has the check.
+// The driver has published a volume for a pod that has no directories any more. The cleanup of newCSINode has the check.
 func TestTheVolumeOfAPodWithoutFoldersIsUnpublished(t *testing.T) {
 	t.Parallel()
 	n, _ := newCSINode(t)

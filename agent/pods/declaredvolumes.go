@@ -14,7 +14,7 @@ import (
 
 	"github.com/holt-project/holt/agent/image"
 	"github.com/holt-project/holt/agent/volume"
-	"github.com/holt-project/holt/internal/contract/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 )
 
 // declaredDir holds the volumes that the image of one attempt declares. It is removed along with the attempt's root file

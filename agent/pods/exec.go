@@ -32,7 +32,7 @@ func (r containerRunner) Run(ctx context.Context, args []string, limit int, star
 	defer e.Close()
 	started() // the shims of all releases answer once the command runs
 	out := &headWriter{limit: limit}
-	// After an error the exit code is meaningless, and the output may be incomplete.
+	// After an error the output may be incomplete.
 	result, err := e.Output(out, out)
 	return result.ExitCode, string(out.kept), err
 }
@@ -100,5 +100,5 @@ func (h *headWriter) Write(p []byte) (int, error) {
 
 // target returns a snapshot of a running container for its probes and hooks, which run in other goroutines.
 func (box *sandbox) target(c *corev1.Container, f *status.Container) probe.Target {
-	return probe.Target{Container: c, PodIP: box.state.rec.Facts.PodIP, Runner: containerRunner{box.shim, f.ID}}
+	return box.withSecretArguments(probe.Target{Container: c, PodIP: box.state.rec.Facts.PodIP, Runner: containerRunner{box.shim, f.ID}})
 }

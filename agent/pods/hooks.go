@@ -8,7 +8,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods/hook"
 	"github.com/holt-project/holt/agent/pods/status"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 )
 
 // hookRun is a lifecycle hook that runs beside the worker.

@@ -62,7 +62,7 @@ func kernelName(pod *corev1.Pod, clusterDomain string) (string, error) {
 }
 
 // hosts returns the content of the pod's /etc/hosts. For a pod on the host network, a missing /etc/hosts on the machine
-// counts as empty. Writes to out cannot fail.
+// counts as empty.
 func (p *podFiles) hosts(pod *corev1.Pod, ips []string) (string, error) {
 	var out strings.Builder
 	if pod.Spec.HostNetwork {

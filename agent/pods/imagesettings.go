@@ -10,11 +10,11 @@ import (
 
 	"github.com/holt-project/holt/agent/image"
 	"github.com/holt-project/holt/agent/pods/oci"
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // ImageSettings returns the settings of the image that a pod with the request's pull secrets would run.
-func ImageSettings(ctx context.Context, store *image.Store, request imageapi.Request, log *slog.Logger) (imageapi.Settings, error) {
+func ImageSettings(ctx context.Context, store *image.Store, request holtapi.ImageRequest, log *slog.Logger) (holtapi.ImageSettings, error) {
 	pod := &corev1.Pod{}
 	for _, secret := range request.PullSecrets {
 		pod.Spec.ImagePullSecrets = append(pod.Spec.ImagePullSecrets, corev1.LocalObjectReference{Name: secret.Name})
@@ -22,7 +22,7 @@ func ImageSettings(ctx context.Context, store *image.Store, request imageapi.Req
 	logins := pullSecrets(givenSecrets{all: request.PullSecrets}, log)(ctx, pod, request.Image).all
 	for _, auth := range logins {
 		if img, isPresent := store.LookupFor(request.Image, auth); isPresent && !request.Latest {
-			return imageapi.SettingsOf(img.Config), nil
+			return holtapi.ImageSettingsOf(img.Config), nil
 		}
 	}
 	var img image.Image
@@ -33,7 +33,7 @@ func ImageSettings(ctx context.Context, store *image.Store, request imageapi.Req
 			break
 		}
 	}
-	settings := imageapi.SettingsOf(img.Config)
+	settings := holtapi.ImageSettingsOf(img.Config)
 	settings.Digest = img.Digest
 	return settings, err
 }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/holt-project/holt/agent/logstore"
 	"github.com/holt-project/holt/agent/pods"
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 	"github.com/holt-project/holt/internal/testkit"
 )
 

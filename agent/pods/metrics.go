@@ -56,8 +56,7 @@ func newMetrics() *metrics {
 	}
 }
 
-// call makes and counts one call to the runtime. operation is the name of the same call in CRI. It returns the error of do
-// unchanged.
+// call makes and counts one call to the runtime. operation is the name of the same call in CRI.
 func (m *metrics) call(operation string, do func() error) error {
 	began := time.Now()
 	err := do()

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/image"
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
 // podCredentials finds a pod's pull secrets, and adds the pod's namespace for a pushed image. The pod's record keeps the

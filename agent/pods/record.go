@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/resources"
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/record"
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 )
 
 // stage is the state of a pod's worker, named as in the kubelet. It only moves forward. The values are on the disk.

@@ -29,7 +29,11 @@ func TestRecordsOfEachRelease(t *testing.T) {
 				t.Fatalf("%s has the record %v, %v", pod.Name, r, err)
 			}
 			// The servers set the class, and the conditions have the times of their changes.
-			ignored := cmpopts.IgnoreFields(corev1.PodStatus{}, "QOSClass", "Conditions")
+			ignored := cmpopts.IgnoreFields(corev1.PodStatus{}, "QOSClass", "Conditions", "AllocatedResources", "Resources")
+			// The worker derives the pod's own resources from the record's allocation.
+			if pod.Status.AllocatedResources != nil && (r.Allocated == nil || !r.Allocated.Matches(&pod)) {
+				t.Errorf("the record of %s has the allocation %+v", pod.Name, r.Allocated)
+			}
 			if diff := cmp.Diff(pod.Status, status.Of(&pod, &r.Facts), ignored, cmpopts.EquateEmpty()); diff != "" {
 				t.Errorf("the status of %s (-release +this build):\n%s", pod.Name, diff)
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/agent/shim/protocol"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/linux/dirtree"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
@@ -33,6 +33,8 @@ type sandbox struct {
 	watching chan struct{} // closed when the watch of the shim has ended; nil if there is none
 	linked   bool          // the link was attached by this agent
 	prepared bool          // the files were created
+
+	arguments secretArguments
 }
 
 // up creates the missing parts of the sandbox. It calls meanwhile while it waits for a new link. If it fails, the parts
@@ -134,7 +136,7 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 		}
 	}
 
-	// take cannot fail. If ctx ends during the wait, it returns without a turn, and endTurn does nothing.
+	// If ctx ends during the wait, it returns without a turn, and endTurn does nothing.
 	endTurn := box.m.starts.take(ctx)
 	defer endTurn()
 	p.Until = box.permit.latest()

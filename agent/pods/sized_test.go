@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/agent/volume/sized"
 	"github.com/holt-project/holt/agent/volume/sized/sizedtest"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/linux/loop"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"

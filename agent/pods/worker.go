@@ -268,7 +268,7 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 		return w.begin(ctx, pod, gone)
 	}
 	w.m.restorePod(w.state.uid, rec) // the record may have been unreadable when the agent started
-	if rec.Stage == terminated {     // an agent of an older release frees no devices
+	if rec.Stage == terminated {     // an earlier release wrote this stage without freeing the devices
 		if err := w.state.releaseDevices(ctx); err != nil {
 			return err
 		}

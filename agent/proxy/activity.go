@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 )
 
 // podConns counts the relayed connections to each pod. The zero value is empty.

@@ -3,12 +3,11 @@ package proxy
 import (
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -94,8 +93,13 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 		external.exposed = true
 		external.sources = []netip.Prefix{b.cfg.PodCIDRs.For(nodeIP), netip.PrefixFrom(nodeIP, nodeIP.BitLen())}
 	}
+	nodePort := external
+	isRestricted := loadbalancer.RestrictsClients(s)
+	if isRestricted {
+		nodePort.restrictTo(loadbalancer.NodePortClients(s))
+	}
 	for _, own := range b.cfg.ownAddresses(clusterIP) {
-		b.add(external, allocatedRoute, own, port.NodePort)
+		b.add(nodePort, allocatedRoute, own, port.NodePort)
 	}
 	if key.protocol != sctpNAT {
 		b.add(r, allocatedRoute, localhost.For(clusterIP), port.NodePort)
@@ -113,12 +117,8 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 		if slices.Contains(b.service.reserved, ip) {
 			balanced = r // the node that announces the address is the load balancer, and spreads over all nodes
 		}
-		if ranges := loadbalancer.SourceRanges(s); len(ranges) > 0 {
-			balanced.sources = narrow(balanced.sources, ranges)
-			if len(balanced.sources) == 0 {
-				// An empty list would allow everyone, so allow only the unspecified address, which no client has.
-				balanced.sources = []netip.Prefix{netip.PrefixFrom(netip.IPv6Unspecified(), 128)}
-			}
+		if isRestricted {
+			balanced.restrictTo(loadbalancer.Clients(s))
 		}
 		for _, address := range b.balancerAddresses(ingress, ip) {
 			b.expose(balanced, loadBalancerRoute, address.String(), port.Port)
@@ -183,31 +183,6 @@ func grants(ingress corev1.LoadBalancerIngress, port int32, proto protocol) bool
 		granted, _ := protocolOf(p.Protocol)
 		return p.Port == port && granted == proto && p.Error == nil
 	})
-}
-
-// narrow returns the parts of the ranges that lie in sources. No sources means all. A malformed range allows nothing.
-func narrow(sources []netip.Prefix, ranges []string) []netip.Prefix {
-	var out []netip.Prefix
-	for _, text := range ranges {
-		r, err := netip.ParsePrefix(strings.TrimSpace(text))
-		if err != nil {
-			continue
-		}
-		r = r.Masked()
-		if len(sources) == 0 {
-			out = append(out, r)
-		}
-		for _, s := range sources {
-			switch {
-			case !s.Overlaps(r):
-			case s.Bits() > r.Bits():
-				out = append(out, s)
-			default:
-				out = append(out, r)
-			}
-		}
-	}
-	return out
 }
 
 func affinityOf(s *corev1.Service) time.Duration {

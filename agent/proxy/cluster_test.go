@@ -51,7 +51,7 @@ type pod struct {
 func allNodes() (nodes []*corev1.Node) {
 	for _, n := range []string{"1", "2"} {
 		nodes = append(nodes, &corev1.Node{
-			ObjectMeta: metav1.ObjectMeta{Name: "node" + n, Annotations: map[string]string{proxy.TunnelAnnotation: proxy.TunnelID([]byte(secret))}},
+			ObjectMeta: metav1.ObjectMeta{Name: "node" + n, Annotations: map[string]string{proxy.TunnelAnnotation: "true"}},
 			Spec:       corev1.NodeSpec{PodCIDR: "10.42." + n + ".0/24", PodCIDRs: []string{"10.42." + n + ".0/24", "fd42:0:0:" + n + "::/64"}},
 			Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{
 				{Type: corev1.NodeInternalIP, Address: "192.0.2." + n}, {Type: corev1.NodeInternalIP, Address: "2001:db8::" + n},

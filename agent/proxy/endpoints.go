@@ -5,7 +5,7 @@ import (
 
 	discoveryv1 "k8s.io/api/discovery/v1"
 
-	"github.com/holt-project/holt/internal/contract/serviceproxy"
+	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
 )
 
 // candidate is one endpoint of a Service's port, with the facts that decide whether it gets traffic.

@@ -36,7 +36,7 @@ type handshakes struct {
 	dialed map[flow]*conn
 }
 
-// open creates the sockets and tells the kernel where to send held packets. If it fails, it leaves nothing open.
+// open creates the sockets and tells the kernel where to send held packets.
 func (h *handshakes) open(cfg *Config) error {
 	h.sockets = segmentSockets{}
 	h.dialing = map[flow]*conn{}

@@ -43,7 +43,7 @@ type loop struct {
 	now        time.Duration // uptime at the last wake-up
 }
 
-// newLoop creates a loop that does not run yet. If it fails, it leaves nothing open.
+// newLoop creates a loop that does not run yet.
 func newLoop(d *dataPath) (_ *loop, err error) {
 	l := &loop{dataPath: d, timed: map[*conn]struct{}{}, parked: map[*conn]struct{}{}, nextRetry: math.MaxInt64}
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/serviceproxy"
+	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
+	"github.com/holt-project/holt/internal/dualstack"
 )
 
 // protocol is an IP protocol number.
@@ -86,6 +87,19 @@ type route struct {
 	// exposed and sources are for Interceptor.Expose.
 	exposed bool
 	sources []netip.Prefix
+}
+
+// restrictTo makes the kernel drop the packets of all other clients, in addition to those that the route already keeps out.
+func (r *route) restrictTo(clients dualstack.Prefixes) {
+	if len(r.sources) > 0 {
+		clients = clients.Intersect(r.sources)
+	}
+	if len(clients) == 0 {
+		// An empty list would allow everyone, so allow only the unspecified address, which no client has.
+		clients = dualstack.Prefixes{netip.PrefixFrom(netip.IPv6Unspecified(), 128)}
+	}
+	r.exposed = true
+	r.sources = clients
 }
 
 // intercepted reports whether the route can serve a client. r may be nil.

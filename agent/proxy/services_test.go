@@ -5,17 +5,19 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/proxy"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
@@ -55,6 +57,41 @@ func TestLoadBalancerAddress(t *testing.T) {
 	s.Spec.LoadBalancerSourceRanges = []string{"nonsense"}
 	a.update(s, server)
 	wantDropped(t, outside, balancerAddr)
+}
+
+func TestANodePortHasTheRestrictionsOfItsLoadBalancer(t *testing.T) {
+	a, _, outside := twoHosts(t, nil)
+	client := a.pod(t, "client")
+	server := a.pod(t, "server")
+	server.serveNames(t)
+	server.serveDatagrams(t)
+	s := loadBalancer()
+	s.Spec.LoadBalancerClass = nil
+	s.Spec.LoadBalancerSourceRanges = []string{"203.0.113.0/24"}
+	a.update(s, server)
+	wantDropped(t, outside, nodePortAddr)
+	datagrams := dialUDP(t, outside, nodePortAddr)
+	_, _ = datagrams.Write([]byte("x"))
+	_ = datagrams.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
+	if _, err := datagrams.Read(make([]byte, 100)); !os.IsTimeout(err) {
+		t.Errorf("the datagram was not dropped: %v", err)
+	}
+	wantAnswer(t, client.NS, webAddr, server.saw(client.addr))
+	wantAnswer(t, a.NS, "127.0.0.1:30080", server.saw(a.ip))
+
+	s.Spec.LoadBalancerSourceRanges = []string{outsideIP + "/32"}
+	a.update(s, server)
+	wantAnswer(t, outside, nodePortAddr, server.saw(outsideIP))
+
+	s.Spec.LoadBalancerSourceRanges = nil
+	s.Annotations = map[string]string{"networking.gke.io/load-balancer-type": "Internal"}
+	a.update(s, server)
+	wantDropped(t, outside, nodePortAddr)
+	wantAnswer(t, client.NS, nodePortAddr, server.saw(client.addr))
+
+	s.Annotations = nil
+	a.update(s, server)
+	wantAnswer(t, outside, nodePortAddr, server.saw(outsideIP))
 }
 
 func TestWhichAddressesAServiceGets(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -18,7 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
-// TunnelAnnotation on a Node says that its proxy accepts tunnels. Its value is TunnelID.
+// TunnelAnnotation on a Node says, with any value that is not empty, that its proxy accepts tunnels.
 const TunnelAnnotation = "holt.dev/proxy-tunnel"
 
 const (
@@ -57,10 +56,6 @@ func (p *Proxy) SetSecrets(secrets [][]byte) {
 	}
 	p.tunnels.keys.Store(&keys)
 }
-
-// TunnelID returns an identifier of the secret that does not reveal it. Proxies of release v0.2.0 use only the exits
-// whose ID equals their own. Later proxies use all exits, because the secret changes during a rotation.
-func TunnelID(secret []byte) string { return hex.EncodeToString(sign(tunnelKey(secret), nil)[:8]) }
 
 // tunnelEnd returns where the node with this pod subnet accepts tunnels.
 func tunnelEnd(proto protocol, subnet netip.Prefix) destination {

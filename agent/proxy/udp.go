@@ -264,7 +264,7 @@ func (u *udpRelay) answer(s *session) {
 	// The read deadline is renewed only when it expires, not for every datagram. Start as if it just had, to set the first one.
 	err := os.ErrDeadlineExceeded
 	for alive {
-		// An expired deadline is renewed if the session may go on. Any other error ends the loop.
+		// An expired deadline is renewed if the session may go on.
 		if err != nil {
 			if !errors.Is(err, os.ErrDeadlineExceeded) || !u.renewDeadline(s) {
 				return

@@ -12,7 +12,7 @@ import (
 
 	"github.com/holt-project/holt/agent/recorder"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 )
 
 // bodies receives the body of each request as JSON.

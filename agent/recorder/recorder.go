@@ -19,7 +19,7 @@ import (
 
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 )
 
 const (

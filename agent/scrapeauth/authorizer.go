@@ -82,8 +82,6 @@ func (a *Authorizer) decide(ctx context.Context, key, token, subresource string)
 	}
 	denial, err := a.review(ctx, token, subresource)
 	switch {
-	case apierrors.IsForbidden(err):
-		return apierrors.NewServiceUnavailable("the server is too old to let this node check tokens: upgrade all servers")
 	case err != nil:
 		a.log.Debug("a token cannot be checked", "error", err)
 		return apierrors.NewServiceUnavailable("the node cannot check the token, because no server answers")

@@ -62,8 +62,6 @@ func TestCaches(t *testing.T) {
 		expect(t, a, "good", "stats", apierrors.IsForbidden)
 		<-time.After(allowedFor)
 		expect(t, a, "good", "metrics", apierrors.IsServiceUnavailable)
-		api.err = apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("an old server"))
-		expect(t, a, "good", "stats", func(err error) bool { return strings.Contains(fmt.Sprint(err), "upgrade all servers") })
 		api.err = nil
 		expect(t, a, "good", "metrics", allowed)
 	})

@@ -14,7 +14,7 @@ import (
 
 	"github.com/holt-project/holt/agent/sites/httpproxy"
 	"github.com/holt-project/holt/agent/sites/siteprocess"
-	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"

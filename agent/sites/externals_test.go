@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
@@ -117,7 +117,7 @@ func TestAPrivateHostNeedsTheSettingsOrTheRecord(t *testing.T) {
 	apply(recordOf("default ExternalName 192.168.1.5.test:80 192.168.1.6")) // the name has moved since the upgrade
 	f.awaitAnswer("h/ -> 503")
 
-	apply() // the feed of an old server
+	apply() // the leader has not written a record yet
 	f.awaitAnswer("g/ -> 200 nas")
 
 	apply(recordOf(""))

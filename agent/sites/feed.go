@@ -7,8 +7,6 @@ import (
 	"net/url"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/sites/feed"
@@ -36,7 +34,7 @@ func follow(ctx context.Context, api API, batches chan<- feed.Batch, log *slog.L
 			return
 		}
 		level := slog.LevelWarn
-		if err == nil || apierrors.IsForbidden(err) || apierrors.IsNotFound(err) { // an old stream, or an old server
+		if err == nil { // servers close old streams
 			level = slog.LevelDebug
 		}
 		log.Log(ctx, level, "the stream of Ingress and Gateway updates was interrupted; will reconnect", "error", err)

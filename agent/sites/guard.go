@@ -3,9 +3,10 @@ package sites
 import (
 	"context"
 	"net/netip"
-	"slices"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
+
+	"github.com/holt-project/holt/internal/cloudmetadata"
 )
 
 // Guard knows the addresses that sites must not dial. The proxy dials from the node, so it reaches more than a pod does.
@@ -19,7 +20,7 @@ type Guard struct {
 
 // routable is false for loopback and link-local addresses, and for the clouds' metadata services outside these ranges.
 func routable(addr netip.Addr) bool {
-	return addr.IsGlobalUnicast() && !slices.Contains([]string{"fd00:ec2::254", "fd20:ce::254", "100.100.100.200", "168.63.129.16"}, addr.String())
+	return addr.IsGlobalUnicast() && !cloudmetadata.Contains(addr)
 }
 
 // endpoint returns an endpoint's address, and reports whether sites may dial it.
@@ -29,5 +30,5 @@ func (g Guard) endpoint(e *discoveryv1.Endpoint) (netip.Addr, bool) {
 	}
 	addr, _ := netip.ParseAddr(e.Addresses[0]) // the zero address is rejected below
 	addr = addr.Unmap().WithZone("")
-	return addr, routable(addr) && !g.IsService(addr)
+	return addr, g.IsPod(addr) || (routable(addr) && !g.IsService(addr))
 }

@@ -1,10 +1,16 @@
 package sites
 
 import (
+	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -12,6 +18,7 @@ import (
 
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // ingressCase has Ingresses as "NAME; LINE; LINE & NAME; LINE", followed by checks.
@@ -137,6 +144,70 @@ func TestAnnotations(t *testing.T) {
 	}, users)
 }
 
+func TestAccessRulesHoldWhicheverIngressServes(t *testing.T) {
+	const (
+		password = "; auth-type: basic; auth-secret: users"
+		login    = " Authorization:Basic+dXNlcjpwYXNzd29yZA=="
+		office   = "; allowlist-source-range: 10.0.0.0/8"
+		site     = "site; Prefix h/ a"
+		aliased  = site + "; server-alias: g & i; Prefix h/admin b"
+		regex    = "site; ImplementationSpecific h/(.*) a; use-regex: true"
+	)
+	users := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "users"},
+		Data: map[string][]byte{"auth": []byte("user:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n")}}
+	runCases(t, []ingressCase{
+		{aliased + password, "g/admin -> 401", "g/admin" + login + " -> 200 a; !Got-Authorization:", "g/ -> 200 a", "h/admin" + login + " -> 200 b"},
+		{aliased + "; auth-url: http://c/check", "g/admin -> 401", "g/admin Cookie:session=1 -> 200 a"},
+		{aliased + password + "; tls one h", "g/admin -> 308", "https://g/admin -> 401", "g/ -> 200 a"},
+		{"tls; tls one g & " + aliased + password, "g/admin -> 308", "https://g/admin -> 401"},
+		{aliased + password + "; limit-rpm: 1; limit-burst-multiplier: 1", "g/admin -> 401", "g/admin -> 401", "g/admin -> 503"},
+		{aliased + "; enable-modsecurity: true", "g/admin -> 503", "g/ -> 200 a"},
+		{aliased + "; configuration-snippet: if ($arg_x) { return 403;}", "g/admin?x=1 -> 403", "g/admin -> 200 a"},
+		{aliased + "; server-snippet: if ($arg_x) { return 403;} location /x { deny all;}", "g/?x=1 -> 403", "g/x -> 403", "g/ -> 200 a"},
+		{aliased + "; auth-tls-secret: one", "https://g/ -> error", "g/ -> 308"},
+		{site + "; default a & i; Prefix h/admin b" + office, "g/admin -> 403", "g/ -> 200 a"},
+		{site + "; default a & i; Prefix h/admin b; auth-tls-secret: one", "g/ -> 503"},
+
+		{regex + " & i; Prefix h/api/ b" + password, "h/api/x -> 401", "h/api/x" + login + " -> 200 a", "h/x -> 200 a"},
+		{regex + password + " & i; Prefix h/api/ b" + office, "h/api/x" + login + " -> 403"},
+		{regex + password + " & i; Exact h/x b", "h/x -> 401", "h/x" + login + " -> 200 b"},
+		{regex + " & i; Prefix h/api/ b" + office + " & j; ImplementationSpecific h/(.*) c; canary: true; canary-weight: 100", "h/api/x -> 403", "h/x -> 200 c"},
+		{regex + " & i; ImplementationSpecific h/admin(?=/) b" + office, "h/Admin/x -> 503", "h/x -> 200 a"},
+		{regex + " & i; ImplementationSpecific h/admin(?=/)|/x b" + office, "h/x -> 503"},
+
+		{site + " & i; Prefix h/b b; server-snippet: location /x { allow 10.0.0.1;deny all;}", "h/x -> 503", "h/y -> 200 a", "h/b -> 503"},
+		{site + " & i; Prefix h/b b; server-snippet: if ($arg_x) { return 403;} location /x { root /;} location /y { deny all;}",
+			"h/?x=1 -> 403", "h/y -> 403"},
+		{site + "; Prefix g/ a; Exact h/.well-known/acme-challenge/t c & i; Prefix h/b b; server-snippet: deny all;",
+			"h/ -> 503", "g/ -> 200 a", "h/.well-known/acme-challenge/t -> 200 c"},
+		{site + " & i; Prefix h/ b; canary: true; server-snippet: deny all;", "h/ -> 200 a"},
+		{site + " & i; Prefix h/b b; auth-tls-secret: other/ca", "https://h/ -> 503"},
+		{site + " & i; Prefix h/b b; auth-tls-secret: one; auth-tls-verify-client: optional", "https://h/ -> 200 a"},
+		{site + " & i; Prefix h/b b; auth-tls-secret: one; auth-tls-verify-client: optional; auth-tls-match-cn: x", "https://h/ -> 503"},
+		{"site; Prefix *.foo.com/ a & i; Prefix *.foo.com/b b; auth-tls-secret: one", "https://x.foo.com/ -> 503"},
+		{"site; Prefix h/ secure; ssl-passthrough: true & i; Prefix h/admin b" + office, "https://h/admin -> 403", "https://h/ -> 503"},
+	}, users, ingresstest.Certificate(t, "one", "h"))
+}
+
+func TestAccessRulesStayInTheirNamespace(t *testing.T) {
+	const (
+		owner  = "other/i; ImplementationSpecific h/(.*) a; use-regex: true"
+		shared = owner + "; holt.dev/share-hosts: *"
+		office = "; allowlist-source-range: 10.0.0.0/8"
+	)
+	runCases(t, []ingressCase{
+		{shared + " & i; Prefix h/api/ b" + office, "h/api/x -> 200 other/a"},
+		{shared + " & i; Prefix h/long/b b; server-snippet: deny all;", "h/ -> 200 other/a", "h/long/b -> 503"},
+		{shared + " & i; Prefix h/long/b b; server-snippet: location ~ . { root /;}", "h/ -> 200 other/a"},
+		{shared + " & i; Prefix h/long/b b; server-snippet: location ~ . { deny all;} location /x { root /;}", "h/ -> 200 other/a"},
+		{shared + " & i; Prefix h/long/b b; auth-tls-secret: other/ca", "h/ -> 200 other/a"},
+		{shared + " & i; Prefix h/shop/b a & j; Prefix h/shop/b/admin b" + office, "h/shop/b/ADMIN -> 403"},
+		{owner + " & i; Prefix h/ b; server-snippet: deny all;", "h/ -> 200 other/a"},
+		{"other/i; Prefix / a & i; Prefix /b b; server-snippet: deny all;", "h/ -> 200 other/a"},
+		{"other/i; Prefix h/ a & i; Prefix h/ a; server-alias: g & j; Prefix h/admin b" + office, "g/admin -> 403", "h/admin -> 200 other/a"},
+	})
+}
+
 func TestAuthServiceOfAnotherNamespace(t *testing.T) {
 	f := newFixture(t)
 	site := ingresstest.New("i", "Prefix h/ a", "auth-url: http://a.other.svc.cluster.local/check")
@@ -203,5 +274,34 @@ func TestClientCertificates(t *testing.T) {
 	pair, err := tls.X509KeyPair(ca.Data["tls.crt"], ca.Data["tls.key"])
 	if m := f.mismatch("https://h/ -> 200 a", pair); m != "" {
 		t.Error(m, err)
+	}
+}
+
+func TestTheDepthOfClientCertificates(t *testing.T) {
+	var client tls.Certificate // its chain has two intermediate CAs
+	var issuer *x509.Certificate
+	var issuerKey ed25519.PrivateKey
+	for _, name := range []string{"root", "first", "second", "client"} {
+		public, key, err := ed25519.GenerateKey(nil)
+		testkit.Must(t, err)
+		cert := &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(time.Hour), BasicConstraintsValid: true, IsCA: name != "client"}
+		if issuer == nil {
+			issuer = cert
+			issuerKey = key
+		}
+		der, err := x509.CreateCertificate(rand.Reader, cert, issuer, public, issuerKey)
+		testkit.Must(t, err)
+		client = tls.Certificate{Certificate: append([][]byte{der}, client.Certificate...), PrivateKey: key}
+		issuer = cert
+		issuerKey = key
+	}
+	root := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: client.Certificate[3]})
+	ca := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "ca"}, Data: map[string][]byte{"ca.crt": root}}
+	f := newFixture(t)
+	for depth, want := range map[string]string{"": "error", "1": "error", "2": "200 a"} {
+		f.apply(ingresstest.New("i", "Prefix h/ a", "auth-tls-secret: ca", "auth-tls-verify-depth: "+depth), ca)
+		if m := f.mismatch("https://h/ -> "+want, client); m != "" {
+			t.Errorf("depth %q: %s", depth, m)
+		}
 	}
 }

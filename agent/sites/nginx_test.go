@@ -30,11 +30,11 @@ import (
 
 // comparison is an entry of testdata/nginx.yaml, which explains the fields.
 type comparison struct {
-	Name                   string
-	Paths, OtherPaths      []string
-	Annotations            map[string]string
-	HTTP, Server, Location string
-	Requests               []string
+	Name                          string
+	Paths, OtherPaths             []string
+	Annotations, OtherAnnotations map[string]string
+	HTTP, Server, Location        string
+	Requests                      []string
 }
 
 const comparedUsers = "ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n"
@@ -77,20 +77,22 @@ func TestAnswersEqualThoseOfNginx(t *testing.T) {
 func comparedHost(i int) string { return fmt.Sprintf("site%d.test", i) }
 
 func (c comparison) ingresses(host string) []metav1.Object {
-	withHost := func(paths []string) (lines []string) {
+	linesOf := func(paths []string, annotations map[string]string) (lines []string) {
 		for _, path := range paths {
 			lines = append(lines, strings.Replace(path, " ", " "+host, 1))
+		}
+		for name, value := range annotations {
+			lines = append(lines, name+": "+value)
 		}
 		return lines
 	}
 	if c.Paths == nil {
 		c.Paths = []string{"Prefix / app"}
 	}
-	lines := withHost(c.Paths)
-	for name, value := range c.Annotations {
-		lines = append(lines, name+": "+value)
+	return []metav1.Object{
+		ingresstest.New(host, linesOf(c.Paths, c.Annotations)...),
+		ingresstest.New("other."+host, linesOf(c.OtherPaths, c.OtherAnnotations)...),
 	}
-	return []metav1.Object{ingresstest.New(host, lines...), ingresstest.New("other."+host, withHost(c.OtherPaths)...)}
 }
 
 func (c comparison) server(host string) string {

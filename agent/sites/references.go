@@ -19,10 +19,10 @@ func referencesOf(t *routing.Table) references {
 		for _, h := range l.Hosts {
 			r.addCertificates(h.Certificates...)
 			r.addCertificates(h.SpareCertificates...)
-			for _, rule := range h.Rules {
-				r.addRule(rule)
-			}
 		}
+	}
+	for _, rule := range routing.Rules(t.Listeners) {
+		r.addRule(rule)
 	}
 	return r
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/agent/stats"
-	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 )
 
 func TestActivity(t *testing.T) {

@@ -10,8 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 )
 
 const (
@@ -49,6 +48,8 @@ type disks struct {
 	last atomic.Pointer[map[types.UID]*diskUsage] // nil before the first time
 	// inDemand is set when a request or the eviction manager reads the disk usage. The next walk is then not skipped.
 	inDemand atomic.Bool
+	// urgent takes the requests for a walk without delay. Each is a channel that is closed after that walk.
+	urgent chan chan struct{}
 }
 
 // run measures until ctx is canceled. It skips a walk if nobody has read the last one and nothing seems to have changed. It cannot
@@ -63,7 +64,37 @@ func (d *disks) run(ctx context.Context) {
 			d.walk(ctx)
 			lastWalk = now
 		}
-		sleep.For(ctx, max(diskIntervals*d.cfg.Interval, walkPauseFactor*time.Since(now.at)))
+		d.pause(ctx, max(diskIntervals*d.cfg.Interval, walkPauseFactor*time.Since(now.at)))
+	}
+}
+
+// pause serves the urgent requests until the duration has passed.
+func (d *disks) pause(ctx context.Context, duration time.Duration) {
+	over := time.After(duration)
+	for {
+		select {
+		case done := <-d.urgent:
+			d.walk(ctx)
+			close(done)
+		case <-over:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// MeasureDisks brings the pods' disk usage up to date for the next Look. If ctx ends first, the walk goes on in the background.
+func (m *Meter) MeasureDisks(ctx context.Context) {
+	done := make(chan struct{})
+	select {
+	case m.disks.urgent <- done:
+	case <-ctx.Done():
+		return
+	}
+	select {
+	case <-done:
+	case <-ctx.Done():
 	}
 }
 

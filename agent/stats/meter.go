@@ -15,7 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/shim/cgroup"
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -99,6 +99,7 @@ func New(cfg Config, log *slog.Logger) *Meter {
 	}
 	m := &Meter{cfg: cfg, log: log, before: map[string]reading{}}
 	m.disks.cfg = &m.cfg
+	m.disks.urgent = make(chan chan struct{})
 	m.claims = claims{cfg: &m.cfg, log: log, requests: make(chan struct{}, 1)}
 	return m
 }

@@ -44,6 +44,12 @@ type tree struct {
 	pending int // directories of all levels that are still to be read
 }
 
+// TreeUsage returns the bytes and inodes that a directory takes. See measureTree for what it leaves out.
+func TreeUsage(ctx context.Context, dir string) (bytes, inodes int64, err error) {
+	s, err := measureTree(ctx, dir)
+	return int64(math.Round(s.bytes)), int64(math.Round(s.inodes)), err
+}
+
 // measureTree returns the disk usage of dir, or zero if it does not exist. It may miss files that move during the walk, and
 // silently skips entries that cannot be opened or examined. After an error, the size covers only what was counted so far.
 func measureTree(ctx context.Context, dir string) (size, error) {

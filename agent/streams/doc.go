@@ -3,13 +3,13 @@
 //	GET /logs/{namespace}/{pod}/{container}?follow=&tailLines=&sinceSeconds=&sinceTime=&timestamps=&previous=&limitBytes=
 //	GET /containerLogs/{namespace}/{pod}/{container}, the kubelet's path for the same
 //	GET /logs/, /logs/pods/..., the files of these logs
-//	POST /podlogs/find, /podlogs/read, /podlogs/dump, see internal/contract/podlogs
+//	POST /podlogs/find, /podlogs/read, /podlogs/dump, see internal/contract/workloads/podlogs
 //	GET, POST /exec/{namespace}/{pod}/{container}?command=&input=&output=&error=&tty=
 //	GET, POST /attach/{namespace}/{pod}/{container}?input=&output=&error=&tty=
 //	GET, POST /portForward/{namespace}/{pod}
 //	GET /dial/{namespace}/{pod}/{port}
-//	GET, PUT, POST /volumes/{kind}/{name}/{operation}, see internal/contract/transfer
-//	POST /images/settings, see internal/holtapi/imageapi
+//	GET, PUT, POST /volumes/{kind}/{name}/{operation}, see internal/contract/volumes/transfer
+//	POST /images/settings, see internal/holtapi
 //	GET /metrics
 //	GET /metrics/resource, /metrics/cadvisor, /metrics/probes, /stats/summary, /stats/sample, /stats/endpoints
 //	POST /stats/activity

@@ -14,11 +14,11 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/agent/shim/client"
-	"github.com/holt-project/holt/internal/contract/podlogs"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/contract/volumedata"
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/feed"
 )
 
@@ -53,8 +53,8 @@ type Config struct {
 	// Volumes and VolumeData serve the routes of holt volume, and Backups serves the leader's jobs; they may be nil. They return
 	// an error only before they have answered.
 	Volumes, VolumeData, Backups func(http.ResponseWriter, *http.Request) error
-	// ImageSettings answers the requests for imageapi.AgentPath; it may be nil.
-	ImageSettings func(context.Context, imageapi.Request) (imageapi.Settings, error)
+	// ImageSettings answers the requests for holtapi.AgentPathImageSettings; it may be nil.
+	ImageSettings func(context.Context, holtapi.ImageRequest) (holtapi.ImageSettings, error)
 	// Pods lists the node's pods, and RunningPods the pods with a running container; nil means no pods.
 	Pods, RunningPods func() []*corev1.Pod
 	// Settings is the KubeletConfiguration that /configz shows.
@@ -114,7 +114,7 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 		mux.Handle("POST "+volumebackup.RestorePath, writingErrors(cfg.Backups, log))
 	}
 	if cfg.ImageSettings != nil {
-		mux.Handle("POST "+imageapi.AgentPath, writingErrors(cfg.serveImageSettings, log))
+		mux.Handle("POST "+holtapi.AgentPathImageSettings, writingErrors(cfg.serveImageSettings, log))
 	}
 	if cfg.Probes != nil {
 		mux.Handle("GET /metrics/probes", cfg.Probes)

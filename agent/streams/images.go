@@ -6,14 +6,14 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // maxImageRequest leaves room for a few pull secrets of the largest size.
 const maxImageRequest = 8 << 20
 
 func (cfg Config) serveImageSettings(w http.ResponseWriter, r *http.Request) error {
-	var request imageapi.Request
+	var request holtapi.ImageRequest
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxImageRequest)).Decode(&request); err != nil {
 		return apierrors.NewBadRequest(err.Error())
 	}

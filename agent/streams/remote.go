@@ -52,8 +52,7 @@ func (h *remoteHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h.attach {
 		read = h.reads.take(namespace, pod, container)
 	}
-	// An attach that follows a log read survives a failed lookup, because the container may have just exited. start then
-	// returns err without using target.
+	// An attach that follows a log read survives a failed lookup, because the container may have just exited.
 	target, err := h.source.Container(r.Context(), namespace, pod, container)
 	if err != nil && read == nil {
 		writeError(w, err, h.log)

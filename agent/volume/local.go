@@ -14,7 +14,7 @@ import (
 	"k8s.io/utils/exec"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 

@@ -9,7 +9,7 @@ import (
 )
 
 // ReadFile reads a file in a volume. Containers control what is there, so it fails if the path leads outside the volume, is
-// not a regular file, or is larger than maxBytes. The content must not be used if there is an error.
+// not a regular file, or is larger than maxBytes.
 func ReadFile(volume, path string, maxBytes int64) ([]byte, error) {
 	root, err := openVolume(volume)
 	if err != nil {

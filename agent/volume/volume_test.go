@@ -22,7 +22,7 @@ import (
 
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/volume"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/testkit"
 )
 

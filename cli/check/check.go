@@ -104,7 +104,7 @@ func Run(m machine.Machine, roles []string) Report {
 		}
 		before := len(c.findings)
 		c.topic = t.name
-		// A topic returns no error. It either adds a finding about what it cannot read, or skips it.
+		// It either adds a finding about what it cannot read, or skips it.
 		t.run(c)
 		if len(c.findings) == before {
 			c.add(OK, t.fine, "")

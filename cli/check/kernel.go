@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/agent/volume/drbd"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/linux/kernel"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/holt-project/holt/agent/network/wireguard"
 	"github.com/holt-project/holt/cli/machine"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 )
 
 type port struct {

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/terminal"
 )
@@ -29,7 +29,7 @@ type Display struct {
 // Run prints what fetch returns. With Watch, it prints a failed fetch and tries again, so it stops only when ctx is done or
 // the report cannot be printed.
 // A failure to clear the screen or to write to d.Err is ignored.
-func (d Display) Run(ctx context.Context, fetch func(context.Context) (*statusapi.Report, error)) error {
+func (d Display) Run(ctx context.Context, fetch func(context.Context) (*holtapi.Overview, error)) error {
 	for {
 		r, err := fetch(ctx)
 		switch {
@@ -53,7 +53,7 @@ func (d Display) Run(ctx context.Context, fetch func(context.Context) (*statusap
 	}
 }
 
-func (d Display) print(r *statusapi.Report) error {
+func (d Display) print(r *holtapi.Overview) error {
 	if d.JSON {
 		indent := "  "
 		if d.Watch {

@@ -2,7 +2,6 @@ package clusterstatus
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -13,8 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 const (
@@ -25,30 +23,20 @@ const (
 )
 
 // Fetch gets the report from the first server that responds.
-func Fetch(ctx context.Context, c *client.Client) (*statusapi.Report, error) {
-	r, err := fetch(ctx, c, client.Request{Method: http.MethodGet, Path: statusapi.Path})
-	if apierrors.IsNotFound(err) {
-		return nil, errors.New("the server is too old for holt status: upgrade it, or use holt member list")
-	}
-	return r, err
+func Fetch(ctx context.Context, c *client.Client) (*holtapi.Overview, error) {
+	return fetch(ctx, c, client.Request{Method: http.MethodGet, Path: holtapi.PathOverview})
 }
 
 // FetchNamespace gets the report about one namespace.
-func FetchNamespace(ctx context.Context, c *client.Client, namespace string) (*statusapi.Report, error) {
+func FetchNamespace(ctx context.Context, c *client.Client, namespace string) (*holtapi.Overview, error) {
 	query := url.Values{"namespace": {namespace}}
-	r, err := fetch(ctx, c, client.Request{Method: http.MethodGet, Path: statusapi.NamespacePath, Query: query.Encode()})
-	// An older server rejects the path itself, and then names it in its error.
-	rejectsPath := apierrors.IsForbidden(err) && strings.Contains(err.Error(), statusapi.NamespacePath)
-	if apierrors.IsNotFound(err) || rejectsPath {
-		return nil, fmt.Errorf("the server does not offer holt status -n to you; if it runs v0.3.0 or older, upgrade it, or use holt why: %w", err)
-	}
-	return r, err
+	return fetch(ctx, c, client.Request{Method: http.MethodGet, Path: holtapi.PathNamespaceOverview, Query: query.Encode()})
 }
 
-func fetch(ctx context.Context, c *client.Client, request client.Request) (*statusapi.Report, error) {
+func fetch(ctx context.Context, c *client.Client, request client.Request) (*holtapi.Overview, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	var r statusapi.Report
+	var r holtapi.Overview
 	switch err := c.Do(ctx, request, &r); {
 	case apierrors.IsNotFound(err), apierrors.IsBadRequest(err), apierrors.IsForbidden(err), apierrors.IsUnauthorized(err), client.IsUnknownAuthority(err):
 		return nil, err
@@ -60,7 +48,7 @@ func fetch(ctx context.Context, c *client.Client, request client.Request) (*stat
 
 // AddLogLines fills in the logs of all problems, or only of those on the first screen. It asks for the diagnosis of each object,
 // because that route checks the user's right to read logs. A log that cannot be fetched in time stays without lines.
-func AddLogLines(ctx context.Context, c *client.Client, r *statusapi.Report, all bool) {
+func AddLogLines(ctx context.Context, c *client.Client, r *holtapi.Overview, all bool) {
 	if r.Leader == "" {
 		return
 	}
@@ -83,11 +71,11 @@ func AddLogLines(ctx context.Context, c *client.Client, r *statusapi.Report, all
 	wg.Wait()
 }
 
-func addLogLines(ctx context.Context, c *client.Client, p *statusapi.Problem) {
+func addLogLines(ctx context.Context, c *client.Client, p *holtapi.Problem) {
 	kind, name, _ := strings.Cut(p.Object, "/")
 	query := url.Values{"kind": {kind}, "namespace": {p.Namespace}, "name": {name}}
-	var d whyapi.Diagnosis
-	if err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.Path, Query: query.Encode()}, &d); err != nil {
+	var d holtapi.Diagnosis
+	if err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathDiagnosis, Query: query.Encode()}, &d); err != nil {
 		return
 	}
 	for _, f := range d.Findings {

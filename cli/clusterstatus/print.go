@@ -8,11 +8,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/cli/display"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/contract/volumedata"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
@@ -27,10 +26,10 @@ const (
 )
 
 // Text formats the report. Unless all is set, it shows only the first few problems and PVCs, and shortens long reasons.
-func Text(r *statusapi.Report, all bool) string {
+func Text(r *holtapi.Overview, all bool) string {
 	var b strings.Builder
 	problems := r.Problems
-	width := whyapi.MaxText
+	width := holtapi.MaxDiagnosisText
 	if !all {
 		problems = problems[:min(len(problems), screenProblems)]
 		width = screenReason
@@ -55,7 +54,7 @@ func Text(r *statusapi.Report, all bool) string {
 	case more > 0 && all:
 		fmt.Fprintf(&b, "and %d more\n", more)
 	case more > 0:
-		fmt.Fprintf(&b, "and %d more; to see them, run: %s\n", more, whyapi.InNamespace("holt status --all", r.Namespace))
+		fmt.Fprintf(&b, "and %d more; to see them, run: %s\n", more, holtapi.InNamespace("holt status --all", r.Namespace))
 	}
 	b.WriteString("\n")
 	writeSummary(&b, r, all)
@@ -63,7 +62,7 @@ func Text(r *statusapi.Report, all bool) string {
 }
 
 // writeDetails writes the evidence and the next step of a problem.
-func writeDetails(b *strings.Builder, p statusapi.Problem, now time.Time) {
+func writeDetails(b *strings.Builder, p holtapi.Problem, now time.Time) {
 	b.WriteString(display.LogLines(p.Log, indent, screenLogLines))
 	for _, change := range p.Changes {
 		b.WriteString(indent + display.Change(change, now) + "\n")
@@ -75,9 +74,9 @@ func writeDetails(b *strings.Builder, p statusapi.Problem, now time.Time) {
 
 func writeRow(b *strings.Builder, name, text string) { fmt.Fprintf(b, "%-15s %s\n", name, text) }
 
-func writeSummary(b *strings.Builder, r *statusapi.Report, all bool) {
+func writeSummary(b *strings.Builder, r *holtapi.Overview, all bool) {
 	row := func(name, text string) { writeRow(b, name, text) }
-	count := func(name string, c statusapi.Count, text string) {
+	count := func(name string, c holtapi.HealthCount, text string) {
 		if c.Total > 0 {
 			row(name, fmt.Sprintf("%d/%d %s", c.Healthy, c.Total, text))
 		}
@@ -107,14 +106,14 @@ func writeSummary(b *strings.Builder, r *statusapi.Report, all bool) {
 		row("Volumes", volumesText(r.Volumes))
 	}
 	if r.Trash.Volumes > 0 {
-		row("Volume trash", fmt.Sprintf("%d deleted, %s in total; see holt volume trash", r.Trash.Volumes, whyapi.Size(r.Trash.Bytes)))
+		row("Volume trash", fmt.Sprintf("%d deleted, %s in total; see holt volume trash", r.Trash.Volumes, holtapi.FormatSize(r.Trash.Bytes)))
 	}
 	count("Load balancers", r.LoadBalancers, "ready")
 	count("Sites", r.Sites, "served")
 	count("API extensions", r.Extensions, "reachable")
 	valid := "valid"
 	backup := "no scheduled backup found"
-	versions := "servers: " + statusapi.Tally(statusapi.ServerVersions(r.Servers))
+	versions := "servers: " + holtapi.Tally(holtapi.ServerVersions(r.Servers))
 	source := ""
 	if !r.NextExpiry.IsZero() {
 		valid += "; the next expires in " + duration.HumanDuration(r.NextExpiry.Sub(r.Time))
@@ -123,7 +122,7 @@ func writeSummary(b *strings.Builder, r *statusapi.Report, all bool) {
 		backup = age(r.LastBackup, r.Time)
 	}
 	if len(r.NodeVersions) > 0 {
-		versions += "; nodes: " + statusapi.Tally(r.NodeVersions)
+		versions += "; nodes: " + holtapi.Tally(r.NodeVersions)
 	}
 	if r.Leader == "" {
 		source = "; its state may be out of date"
@@ -141,12 +140,12 @@ func writeSummary(b *strings.Builder, r *statusapi.Report, all bool) {
 	row("Reported by", r.Server+" at "+r.Time.UTC().Format(time.DateTime)+" UTC"+source)
 }
 
-func volumesText(v statusapi.Volumes) string {
+func volumesText(v holtapi.VolumeSummary) string {
 	var counts []string
 	for _, h := range []copies.Health{copies.Healthy, copies.Degraded, copies.Unavailable, volumedata.Unknown, volumebackup.RestoringHealth} {
 		if v.Health[h] > 0 {
 			counts = append(counts, fmt.Sprint(v.Health[h], " ", h))
 		}
 	}
-	return fmt.Sprintf("%s (not counting local ones); %s in total, %s used on mounted volumes", strings.Join(counts, ", "), whyapi.Size(v.Bytes), whyapi.Size(v.UsedBytes))
+	return fmt.Sprintf("%s (not counting local ones); %s in total, %s used on mounted volumes", strings.Join(counts, ", "), holtapi.FormatSize(v.Bytes), holtapi.FormatSize(v.UsedBytes))
 }

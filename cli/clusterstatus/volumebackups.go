@@ -9,9 +9,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
@@ -22,8 +21,8 @@ const (
 	tableIndent = "                "
 )
 
-// writeVolumeBackups writes nothing for a cluster that has no volume to back up, or for a server of v0.3.0.
-func writeVolumeBackups(b *strings.Builder, r *statusapi.Report, all bool) {
+// writeVolumeBackups writes nothing for a cluster that has no volume to back up.
+func writeVolumeBackups(b *strings.Builder, r *holtapi.Overview, all bool) {
 	backups := r.VolumeBackups
 	if !backups.Enabled {
 		if backups.NotBackedUp > 0 {
@@ -60,19 +59,19 @@ func writeVolumeBackups(b *strings.Builder, r *statusapi.Report, all bool) {
 	}
 }
 
-func writeRestores(b *strings.Builder, restores statusapi.Restores, all bool) {
+func writeRestores(b *strings.Builder, restores holtapi.RestoreSummary, all bool) {
 	if restores.Count == 0 {
 		return
 	}
 	text := countClaims(restores.Count) + " left"
-	if progress := statusapi.Progress(restores.RestoredBytes, restores.TotalBytes); progress != "" {
+	if progress := holtapi.RestoreProgress(restores.RestoredBytes, restores.TotalBytes); progress != "" {
 		text += "; " + progress + " restored"
 	}
 	writeRow(b, "Restores", text)
 
 	width := screenReason
 	if all {
-		width = whyapi.MaxText
+		width = holtapi.MaxDiagnosisText
 	}
 	var rows []string
 	previousReason := ""
@@ -85,7 +84,7 @@ func writeRestores(b *strings.Builder, restores statusapi.Restores, all bool) {
 			state = "the same as above"
 		}
 		previousReason = c.Reason
-		progress := cmp.Or(statusapi.Progress(c.RestoredBytes, c.TotalBytes), "-")
+		progress := cmp.Or(holtapi.RestoreProgress(c.RestoredBytes, c.TotalBytes), "-")
 		rows = append(rows, fmt.Sprintf("%s/%s\t%s\t%s", c.Namespace, c.Name, progress, state))
 	}
 	writeTable(b, "PVC\tRESTORED\tSTATE", rows)
@@ -97,7 +96,7 @@ func writeRestores(b *strings.Builder, restores statusapi.Restores, all bool) {
 	}
 }
 
-func shownClaims(claims []statusapi.ClaimBackup, all bool) []statusapi.ClaimBackup {
+func shownClaims(claims []holtapi.ClaimBackup, all bool) []holtapi.ClaimBackup {
 	if all {
 		return claims
 	}

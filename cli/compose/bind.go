@@ -79,7 +79,7 @@ func (s *service) bindProjectPath(at key, v types.ServiceVolumeConfig, relative 
 	err := f.read(".")
 	switch {
 	case err != nil:
-		at.reject("cannot copy %s into a ConfigMap: %v: remove the mount and COPY the files into the image, "+
+		at.reject("cannot copy %s into a Secret: %v: remove the mount and COPY the files into the image, "+
 			"or use a named volume and copy the data into it with holt volume import", relative, err)
 	case f.isEmpty():
 		s.bindClaim(at, v, relative)
@@ -112,7 +112,6 @@ func (s *service) bindClaim(at key, v types.ServiceVolumeConfig, relative string
 func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *directory) {
 	data := map[string][]byte{}
 	parts := map[string]bool{}
-	secret := false
 	var items []corev1.KeyToPath
 	for _, name := range sorted(f.files) {
 		item := corev1.KeyToPath{Key: dataKey(name), Path: path.Join(mountedRoot, name)}
@@ -124,11 +123,10 @@ func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *directory) {
 		data[item.Key] = content.data
 		parts[f.partOf(name)] = true
 		items = append(items, item)
-		secret = secret || content.private || s.t.mayHavePasswords(filepath.Join(v.Source, name))
 		s.remember(at, string(content.data))
 	}
-	objectName := s.t.addData(at, label(s.w.name+"-"+path.Base(v.Target)), data, secret)
-	source := dataVolume(objectName, items, secret)
+	secret := s.t.addSecret(at, label(s.w.name+"-"+path.Base(v.Target)), data)
+	source := secretVolume(secret, items)
 	s.copiedTargets = append(s.copiedTargets, path.Clean(v.Target))
 	for _, part := range sorted(parts) {
 		s.mount(at, source, corev1.VolumeMount{MountPath: path.Join(v.Target, part), SubPath: path.Join(mountedRoot, part), ReadOnly: true})
@@ -140,12 +138,6 @@ func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *directory) {
 	if f.skipped != nil {
 		at.noteAbout(harmless, strings.Join(f.skipped, ", "), ".git and empty directories are not copied: %s")
 	}
-}
-
-// mayHavePasswords reports whether the project also uses a file as a secret, for variables, or as a Compose file.
-func (t *translation) mayHavePasswords(name string) bool {
-	return t.files[name] != nil || slices.Contains(t.envFiles, name) ||
-		slices.ContainsFunc(sorted(t.in.Secrets), func(secret string) bool { return t.in.Secrets[secret].File == name })
 }
 
 // mountsBelow returns the service's mounts inside a target, relative to it.

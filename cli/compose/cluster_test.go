@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // withClaims returns options for a cluster that has PVCs with the given sources.
@@ -15,8 +15,8 @@ func withClaims(dir string, sources map[string]string) Options {
 
 func TestADirectoryThatHasBecomeAClaimStaysOne(t *testing.T) {
 	dir := shop(t, "services: {web: {image: x, volumes: ['./uploads:/uploads']}}\n-- uploads/local --\n"+strings.Repeat("x", 100))
-	const claim = "claimName:uploads\n! ConfigMap"
-	for source, want := range map[string]string{directorySource: claim, "": claim, volumeSource: "ConfigMap web-uploads\n! claimName"} {
+	const claim = "claimName:uploads\n! Secret"
+	for source, want := range map[string]string{directorySource: claim, "": claim, volumeSource: "Secret web-uploads\n! claimName"} {
 		expect(t, objects(t, load(t, withClaims(dir, map[string]string{"uploads": source}))), want)
 	}
 	abandoned := Storage{Sources: map[string]string{"uploads": ""}, Mounted: map[string][]string{"web": nil}}
@@ -40,7 +40,7 @@ func TestAnImageVolumeInsideMountedFiles(t *testing.T) {
 		"'data:/app'":                       {},
 	} {
 		dir := shop(t, "services: {web: {image: x, volumes: ["+volumes+"]}}\nvolumes: {data: }\n-- src/main.py --\npass")
-		p, err := load(t, Options{Dir: dir}).WithImages(t.Context(), map[string]imageapi.Settings{"web": {Volumes: []string{"/app/data"}}})
+		p, err := load(t, Options{Dir: dir}).WithImages(t.Context(), map[string]holtapi.ImageSettings{"web": {Volumes: []string{"/app/data"}}})
 		must(t, err)
 		isNoted := strings.Contains(fmt.Sprint(p.Notes), note)
 		discards := strings.Contains(objects(t, p), DiscardsAnnotation)
@@ -52,7 +52,7 @@ func TestAnImageVolumeInsideMountedFiles(t *testing.T) {
 
 func TestAnImageVolumeKeepsItsPVCBelowANewOne(t *testing.T) {
 	options := withClaims(shop(t, "services: {db: {image: x}}"), map[string]string{"db-data-db": imageSourcePrefix + "db:/data/db"})
-	p, err := load(t, options).WithImages(t.Context(), map[string]imageapi.Settings{"db": {Volumes: []string{"/data"}}})
+	p, err := load(t, options).WithImages(t.Context(), map[string]holtapi.ImageSettings{"db": {Volumes: []string{"/data"}}})
 	must(t, err)
 	expect(t, objects(t, p), "mountPath:/data,...mountPath:/data/db,...claimName:db-data}...claimName:db-data-db")
 }
@@ -65,9 +65,9 @@ func TestImageVolumes(t *testing.T) {
   out: {image: x, x-holt: {image_volumes: false}}
   task: {image: x, restart: "no"}`)
 	p := load(t, Options{Dir: dir})
-	images := map[string]imageapi.Settings{}
+	images := map[string]holtapi.ImageSettings{}
 	for _, s := range p.Services() {
-		images[s.Name] = imageapi.Settings{Volumes: []string{"/data", "/data/inner", "/tmp"}}
+		images[s.Name] = holtapi.ImageSettings{Volumes: []string{"/data", "/data/inner", "/tmp"}}
 	}
 	p, err := p.WithImages(t.Context(), images)
 	must(t, err)

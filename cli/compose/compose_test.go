@@ -127,6 +127,8 @@ func TestMistakes(t *testing.T) {
 		"include: [oci://example.test/a] # refusal: does not read remote",
 		"-- compose.override.yaml --\nservices: # refusal: empty services",
 		"    env_file: old.env # refusal: not in UTF-8\n-- old.env --\nA=gr\xfcn",
+		"    environment: {HOLT_ARG_ARGS_0: x} # refusal: rename the variable",
+		"    annotations: {volumes.holt.dev/backup-command: 'dump ${PW}'} # refusal: cannot use a variable\n-- .env --\nPW=hunter2",
 		"name: kube-system # refusal: another name",
 		"-- .env --\nA=1\nB=\"hunter2 # refusal: close each quote",
 		"-- .env --\nA=1\nB=${C:?} # refusal: required variable C",
@@ -281,9 +283,9 @@ A=1`
 	before := render("other")
 	for changed, want := range map[string]string{
 		"pw":   "new Secret, db, follower",
-		"conf": "new ConfigMap, web",
+		"conf": "new Secret, web",
 		"vars": "new Secret, new Job",
-		"key":  "holt-compose, new Secret, new Secret, db, new Job, follower",
+		"key":  "holt-compose, new Secret, new Secret, new Secret, db, new Job, follower, web",
 	} {
 		var got []string
 		for line := range strings.Lines(render(changed)) {
@@ -304,8 +306,7 @@ func TestMountedFolders(t *testing.T) {
 	dir := shop(t, archive)
 	must(t, os.Symlink("one", filepath.Join(dir, "d/link")))
 	save(t, dir, "d/binary", "\x00\xff")
-	expect(t, objects(t, load(t, Options{Dir: dir})), `binaryData:{binary:AP8=},data:{link:1\n,one:1\n}`)
-	must(t, os.Chmod(filepath.Join(dir, "d/one"), 0o600))
+	expect(t, objects(t, load(t, Options{Dir: dir})), "0 Secret a-d-...data:{binary:AP8=,link:MQo=,one:MQo=}\n! ConfigMap")
 	save(t, dir, "d/binary", strings.Repeat("x", 1<<20-4))
 	expect(t, objects(t, load(t, Options{Dir: dir})), "0 Secret a-d-\n! ConfigMap")
 	save(t, dir, "d/more", "x")

@@ -145,7 +145,7 @@ func (r *report) requestVariable(at position, name string) {
 // usePassedVariables requests the variables that a service lists without a value, which compose-go fills in by itself.
 func (r *report) usePassedVariables(at key, values types.Mapping) {
 	for name, value := range values {
-		isPassed := value == r.shell[name] && !isWrittenLiterally(at.at(name), name, value)
+		isPassed := value == r.shell[name] && !at.at(name).isTyped(name, value)
 		if isPassed && r.isShellVariable(name) {
 			r.requestVariable(at.at(name).find().position, name)
 		}

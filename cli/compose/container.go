@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/types"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -20,6 +21,9 @@ func (s *service) process() {
 	c.Command = Literals(s.Entrypoint)
 	c.Args = Literals(s.Command)
 	c.WorkingDir = literal(s.WorkingDir)
+	s.typed[inCommand] = s.at("entrypoint").typedWords(shellWords)
+	s.typed[inArgs] = s.at("command").typedWords(shellWords)
+	s.typed[inWorkingDir] = s.at("working_dir").typedWords(func(dir string) []string { return []string{dir} })
 	c.Stdin = s.StdinOpen
 	c.TTY = s.Tty
 	cleared := s.clearsEntrypoint()
@@ -29,6 +33,7 @@ func (s *service) process() {
 	case cleared:
 		c.Command = c.Args
 		c.Args = nil
+		s.typed[inCommand] = s.typed[inArgs]
 	case s.Command != nil && len(s.Command) == 0 && s.Entrypoint == nil:
 		s.at("command").note("an empty command leaves the image's CMD in force: set entrypoint to remove it")
 	}
@@ -86,29 +91,54 @@ func quantities(cpus float32, memory types.UnitBytes) corev1.ResourceList {
 
 // annotations keeps Docker's labels as annotations, because their values are free text.
 func (s *service) annotations() {
-	labels := types.Mapping{}
-	for _, file := range s.LabelFiles {
-		s.t.readVariables(s.at("label_file").item(filepath.Base(file)).find().position, types.EnvFile{Path: file, Required: true}, labels)
-	}
-	maps.Copy(labels, s.Labels)
-	s.w.template.Annotations = validAnnotations(s.at("labels"), labels)
-	maps.Copy(s.w.template.Annotations, validAnnotations(s.at("annotations"), s.Annotations))
-	s.w.annotations = validAnnotations(s.at("deploy", "labels"), s.Deploy.Labels)
+	s.w.template.Annotations = s.fileLabels()
+	maps.Copy(s.w.template.Annotations, typedAnnotations(s.at("labels"), s.Labels))
+	maps.Copy(s.w.template.Annotations, typedAnnotations(s.at("annotations"), s.Annotations))
+	s.w.annotations = typedAnnotations(s.at("deploy", "labels"), s.Deploy.Labels)
 	if s.clearsEntrypoint() {
 		s.w.annotations[NoEntrypointAnnotation] = "true"
 	}
 }
 
-func validAnnotations(at key, labels map[string]string) map[string]string {
+// fileLabels returns the annotations for the labels of label_file that the key labels does not override.
+func (s *service) fileLabels() map[string]string {
+	labels := types.Mapping{}
+	typed := map[string]string{}
+	for _, file := range s.LabelFiles {
+		text := s.t.readVariables(s.at("label_file").item(filepath.Base(file)).find().position, types.EnvFile{Path: file, Required: true}, labels)
+		inFile, _ := dotenv.UnmarshalWithLookup(text, unknownVariable) // readVariables has reported any error
+		maps.Copy(typed, inFile)
+	}
+	for name := range s.Labels {
+		delete(labels, name)
+	}
+	return validAnnotations(s.at("label_file"), labels, func(name, value string) bool { return typed[name] == value })
+}
+
+func typedAnnotations(at key, labels map[string]string) map[string]string {
+	return validAnnotations(at, labels, func(name, value string) bool {
+		return value == "" || at.at(name).isNumberOrBoolean() || at.at(name).isTyped(name, value)
+	})
+}
+
+// validAnnotations leaves out the labels that use variables, because an annotation cannot refer to a Secret.
+func validAnnotations(at key, labels map[string]string, isTyped func(name, value string) bool) map[string]string {
+	const reason = "everyone who may view a workload can read its annotations"
 	valid := map[string]string{}
 	for name, value := range labels {
 		if tool, _, _ := strings.Cut(name, "."); slices.Contains([]string{"traefik", "caddy", "kompose"}, tool) {
 			at.note("%s labels have no effect: use %s to publish a website", tool, extension)
 		}
-		if len(validation.IsQualifiedName(strings.ToLower(name))) > 0 {
+		switch {
+		case len(validation.IsQualifiedName(strings.ToLower(name))) > 0:
 			at.item(name).note("ignored: %.80q is not a valid annotation name", name)
-		} else {
+		case isTyped(name, value):
 			valid[name] = value
+		case strings.Contains(name, "holt.dev/"): // leaving it out would change what Holt does
+			at.item(name).reject("%s cannot use a variable, because %s: write the value into the file, or for a password "+
+				"in a command, put it under environment and write $$NAME", name, reason)
+		default:
+			at.item(name).noteAbout(informative, name, "labels that use variables are left out, because "+reason+": %s")
 		}
 	}
 	return valid

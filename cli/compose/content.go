@@ -1,10 +1,8 @@
 package compose
 
 import (
-	"bytes"
 	"cmp"
 	"path"
-	"unicode/utf8"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	corev1 "k8s.io/api/core/v1"
@@ -40,7 +38,6 @@ func (s *service) mountFile(use fileUse) {
 	at := s.at(use.section).item(use.Source)
 	top := s.t.top(use.section, use.Source)
 	name := externalName(use.definition.Name)
-	secret := use.section == "secrets"
 	item := corev1.KeyToPath{Key: dataKey(use.Source), Path: mountedRoot, Mode: new(int32(0o444))}
 	switch {
 	case use.definition.Name == "":
@@ -51,9 +48,8 @@ func (s *service) mountFile(use fileUse) {
 	default:
 		f := s.t.content(top, use.definition)
 		s.remember(at, string(f.data))
-		secret = secret || f.private
 		*item.Mode |= f.mode & 0o111
-		name = s.t.addData(top, label(use.Source), map[string][]byte{item.Key: f.data}, secret)
+		name = s.t.addSecret(top, label(use.Source), map[string][]byte{item.Key: f.data})
 	}
 	if use.Mode != nil {
 		*item.Mode = int32(*use.Mode & 0o777)
@@ -68,10 +64,15 @@ func (s *service) mountFile(use fileUse) {
 		}
 		at.note("the file %s is always owned by root, so Holt makes it readable by all users of the container", use.Target)
 	}
-	s.mount(at, dataVolume(name, []corev1.KeyToPath{item}, secret), corev1.VolumeMount{MountPath: use.Target, SubPath: item.Path, ReadOnly: true})
+	items := []corev1.KeyToPath{item}
+	source := secretVolume(name, items)
+	if use.section == "configs" && use.definition.External {
+		source = corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: name}, Items: items}}
+	}
+	s.mount(at, source, corev1.VolumeMount{MountPath: use.Target, SubPath: item.Path, ReadOnly: true})
 }
 
-// content reads a secret or a config. Inline text that interpolates variables counts as private.
+// content reads a secret or a config.
 // If the file or the variable cannot be read, content records an error that makes Load fail, and the result does not
 // matter.
 func (t *translation) content(at key, definition types.FileObjectConfig) file {
@@ -90,36 +91,7 @@ func (t *translation) content(at key, definition types.FileObjectConfig) file {
 	if _, set := t.env[definition.Environment]; definition.Environment != "" && definition.Content == "" && !set {
 		at.at("environment").reject("the variable %s is not set: set it in .env or in the shell", definition.Environment)
 	}
-	return file{data: []byte(definition.Content), private: !isWrittenLiterally(at.at("content"), "", definition.Content)}
-}
-
-// addData adds a Secret or a ConfigMap, and returns its name for a pod template.
-func (t *translation) addData(at key, name string, data map[string][]byte, secret bool) string {
-	if secret {
-		return t.addSecret(at, name, data)
-	}
-	c := &corev1.ConfigMap{Immutable: new(true), Data: map[string]string{}, BinaryData: map[string][]byte{}}
-	for k, value := range data {
-		if utf8.Valid(value) && !bytes.ContainsFunc(value, isBinary) {
-			c.Data[k] = string(value)
-		} else {
-			c.BinaryData[k] = value
-		}
-	}
-	name = join(name, hash(nil, data))
-	t.add(at, name, named(c, "v1", "ConfigMap", name))
-	return name
-}
-
-// isBinary reports whether a character does not pass through YAML unchanged.
-func isBinary(c rune) bool {
-	switch c {
-	case '\t', '\n', '\r':
-		return false
-	case 0xfffe, 0xffff:
-		return true
-	}
-	return c < ' ' || (0x7f <= c && c <= 0x9f)
+	return file{data: []byte(definition.Content)}
 }
 
 // addSecret adds a Secret, and returns the placeholder for its name. Too much data makes Load fail, but the Secret is
@@ -138,9 +110,6 @@ func (t *translation) addSecret(at key, name string, data map[string][]byte) str
 	return placeholder(secret)
 }
 
-func dataVolume(name string, items []corev1.KeyToPath, secret bool) corev1.VolumeSource {
-	if secret {
-		return corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: name, Items: items}}
-	}
-	return corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: name}, Items: items}}
+func secretVolume(name string, items []corev1.KeyToPath) corev1.VolumeSource {
+	return corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: name, Items: items}}
 }

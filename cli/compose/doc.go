@@ -10,7 +10,9 @@
 //     outside. boundary.go decides what is outside, and consent.go collects the requests. references.go covers the files that
 //     compose-go opens, and buildaccess.go what a builder gets. The Builds of a preview are not covered, and must not run.
 //   - The same files, variables, images, PVCs and key give the same objects in the same order.
-//   - Secrets, ConfigMaps and Jobs are named by their content, so an old ReplicaSet keeps its old files.
+//   - Variables, mounted files and the words of commands that come from variables are only in Secrets. A variable reaches another
+//     object only where the API needs a name, a path or a number.
+//   - Secrets and Jobs are named by their content, so an old ReplicaSet keeps its old files.
 //   - The package writes no file, and learns about the cluster only through Options.Storage and WithImages.
 //   - A directory or a VOLUME that has become a PVC stays one.
 //

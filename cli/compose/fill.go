@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 )
 
 // fillScript copies the directory $1 into the volume $2, if that is empty. The marker file lets the next pod finish an
@@ -35,7 +35,8 @@ func (s *service) lastMount() corev1.VolumeMount {
 	return s.container.VolumeMounts[len(s.container.VolumeMounts)-1]
 }
 
-// fillByScript does the same with an init container. That needs a shell in the image, but also works on nodes of v0.3.0.
+// fillByScript does the same with an init container. That needs a shell in the image, but also fills a subpath, which the agent
+// does not.
 func (s *service) fillByScript() {
 	m := s.lastMount()
 	const place = "/.holt-volume"

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"unicode/utf8"
 )
 
@@ -17,9 +16,8 @@ import (
 const maxEntries = 1000
 
 type file struct {
-	data    []byte
-	mode    int32 // 0 is Kubernetes' default, 0644
-	private bool  // it belongs in a Secret
+	data []byte
+	mode int32 // 0 is Kubernetes' default, 0644
 }
 
 // readMounted keeps only the executable bit of the mode, as Git does, so every checkout gives the same modes.
@@ -32,10 +30,7 @@ func readMounted(name string) (file, error) {
 	if err != nil {
 		return file{}, err
 	}
-	ownerOnly := info.Mode()&0o044 == 0
-	isEnvFile := strings.Contains(filepath.Base(name), ".env")
-	hasPrivateKey := bytes.Contains(data, []byte("PRIVATE KEY-----"))
-	f := file{data: data, private: ownerOnly || isEnvFile || hasPrivateKey}
+	f := file{data: data}
 
 	// Windows has no executable bit, so guess it from the content.
 	isProgram := bytes.HasPrefix(data, []byte("#!")) || bytes.HasPrefix(data, []byte("\x7fELF"))

@@ -39,24 +39,36 @@ func (s *service) health() {
 			at.noteIgnored("the healthcheck has no test, and Holt does not run the image's HEALTHCHECK")
 		}
 		s.probePort()
-	case len(check.Test) > 1 && check.Test[0] == "CMD":
-		s.probeCommand(check, check.Test[1:])
-	case len(check.Test) > 1 && check.Test[0] == "CMD-SHELL":
-		s.probeCommand(check, append([]string{"/bin/sh", "-c"}, check.Test[1:]...))
+	case commandOfTest(check.Test) != nil:
+		s.probeCommand(check)
 	default:
 		at.at("test").reject("the test has no command: write [CMD, PROGRAM, ARGUMENTS], or a single string for the shell")
 	}
 }
 
-func (s *service) probeCommand(check types.HealthCheckConfig, command []string) {
-	s.remember(s.at("healthcheck", "test"), command...)
+// commandOfTest returns nil if a health check's test has no command.
+func commandOfTest(test []string) []string {
+	switch {
+	case len(test) > 1 && test[0] == "CMD":
+		return test[1:]
+	case len(test) > 1 && test[0] == "CMD-SHELL":
+		return append([]string{"/bin/sh", "-c"}, test[1:]...)
+	}
+	return nil
+}
+
+func (s *service) probeCommand(check types.HealthCheckConfig) {
+	at := s.at("healthcheck", "test")
+	command := commandOfTest(check.Test)
+	s.remember(at, command...)
+	s.typed[inHealth] = commandOfTest(at.typedWords(func(script string) []string { return []string{"CMD-SHELL", script} }))
 	probe := corev1.Probe{
 		ProbeHandler:     corev1.ProbeHandler{Exec: &corev1.ExecAction{Command: Literals(command)}},
 		PeriodSeconds:    seconds(check.Interval, checkSeconds),
 		TimeoutSeconds:   seconds(check.Timeout, checkSeconds),
 		FailureThreshold: cmp.Or(count(valueOf(check.Retries)), checkRetries),
 	}
-	s.container.ReadinessProbe = new(probe)
+	s.container.ReadinessProbe = probe.DeepCopy()
 	// The startup probe only spares a new pod the wait for a long interval.
 	if period := seconds(check.StartInterval, 2); period < probe.PeriodSeconds {
 		probe.PeriodSeconds = period
@@ -81,6 +93,8 @@ func (s *service) probePort() {
 // lifecycle sets the hooks, and adds the pauses that keep a rolling update from dropping requests.
 func (s *service) lifecycle() {
 	l := corev1.Lifecycle{PostStart: s.hook("post_start", s.PostStart), PreStop: s.hook("pre_stop", s.PreStop), StopSignal: s.stopSignal()}
+	s.typed[inPostStart] = s.at("post_start", "0", "command").typedWords(shellWords)
+	s.typed[inPreStop] = s.at("pre_stop", "0", "command").typedWords(shellWords)
 	grace := int64(graceSeconds)
 	if s.StopGracePeriod != nil {
 		grace = int64(seconds(s.StopGracePeriod, 1)) // with 0, the next pod would not wait for this one to exit
@@ -115,7 +129,7 @@ func (s *service) hook(name string, hooks []types.ServiceHook) *corev1.Lifecycle
 	if len(hooks) > 1 || len(hooks[0].Command) == 0 {
 		s.at(name).reject("a hook must have exactly one command: combine multiple commands into a script")
 	}
-	return &corev1.LifecycleHandler{Exec: &corev1.ExecAction{Command: hooks[0].Command}}
+	return &corev1.LifecycleHandler{Exec: &corev1.ExecAction{Command: slices.Clone(hooks[0].Command)}}
 }
 
 // signals are Linux's names, in the order of their numbers.

@@ -19,7 +19,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // Options select a project, as the flags of docker compose do.
@@ -49,7 +49,7 @@ type Options struct {
 	Storage func(namespace string) (Storage, error)
 
 	// images has the settings of the services' images, as far as they are known.
-	images map[string]imageapi.Settings
+	images map[string]holtapi.ImageSettings
 }
 
 // Found reports whether a directory has a Compose file under one of the usual names.
@@ -101,7 +101,7 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 }
 
 // WithImages translates the project again, now that the settings of its images are known. images has them by service.
-func (p *Project) WithImages(ctx context.Context, images map[string]imageapi.Settings) (*Project, error) {
+func (p *Project) WithImages(ctx context.Context, images map[string]holtapi.ImageSettings) (*Project, error) {
 	o := p.options
 	o.images = images
 	again, err := loadWith(ctx, o, p.allowed)

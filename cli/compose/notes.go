@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // urgency sorts the notes.
@@ -68,7 +68,7 @@ func (r *report) mergedNotes() (lines []string) {
 		byText[n.text] = append(byText[n.text], n)
 	}
 	for _, text := range texts {
-		lines = append(lines, fielddiff.Printable(r.merge(byText[text])))
+		lines = append(lines, holtapi.Printable(r.merge(byText[text])))
 	}
 	return lines
 }

@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/holt-project/holt/internal/contract/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 )
 
 const (
@@ -32,6 +32,9 @@ const (
 	NoEntrypointAnnotation = "holt.dev/no-entrypoint"
 	// DiscardsAnnotation marks a workload whose user has accepted, or has been told, that the VOLUMEs of its image are not kept.
 	DiscardsAnnotation = "holt.dev/discards-image-volumes"
+	// ValuesInSecretsAnnotation marks a workload that has no values of variables and no files outside Secrets. Those of v0.4.0 lack it.
+	// It is not in the pod template, where it would replace every pod and run every Job again.
+	ValuesInSecretsAnnotation = "holt.dev/values-in-secrets"
 	// SourceAnnotation says what a PVC stands for: a volume, a directory, or a VOLUME of a service's image. PVCs that v0.3.0 or a
 	// user has created do not have it.
 	SourceAnnotation = "holt.dev/compose-source"
@@ -130,11 +133,15 @@ func (p *Project) namedSecrets() (secrets []object, names map[string]string) {
 	names = map[string]string{}
 	for _, s := range p.secrets {
 		if id := placeholder(s); names[id] == "" {
-			names[id] = join(s.Name, hash(p.Key, []any{p.Namespace, s.Name, s.Data}))
+			names[id] = p.secretName(s.Name, s.Data)
 			secrets = append(secrets, named(s.DeepCopy(), "v1", "Secret", names[id]))
 		}
 	}
 	return secrets, names
+}
+
+func (p *Project) secretName(prefix string, data map[string][]byte) string {
+	return join(prefix, hash(p.Key, []any{p.Namespace, prefix, data}))
 }
 
 // placeholder stands for the name of a Secret until the key is known. No external Secret has such a name.

@@ -15,7 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// maxBytes is the capacity of a ConfigMap or a Secret. It also bounds each file that is read.
+// maxBytes is the capacity of a Secret. It also bounds each file that is read.
 const maxBytes = corev1.MaxSecretSize
 
 var errTooLarge = errors.New("its size is more than 1 MiB")
@@ -58,14 +58,13 @@ func (r *report) unreadable(from position, path string, err error) {
 }
 
 // readVariables adds a file of NAME=VALUE lines to variables. from is the line that names the file. It ignores a missing
-// optional file. Any other problem is recorded in r, and makes Load fail.
-func (r *report) readVariables(from position, file types.EnvFile, variables types.Mapping) {
-	r.envFiles = append(r.envFiles, file.Path)
+// optional file. Any other problem is recorded in r, and makes Load fail. It returns the file's text.
+func (r *report) readVariables(from position, file types.EnvFile, variables types.Mapping) string {
 	if !bool(file.Required) && isMissing(file.Path) { // there is nothing to ask about, even outside the project
-		return
+		return ""
 	}
 	if file.Path == os.DevNull || !r.mayRead(from, file.Path) {
-		return
+		return ""
 	}
 	text, err := readText(file.Path)
 	switch {
@@ -79,6 +78,7 @@ func (r *report) readVariables(from position, file types.EnvFile, variables type
 	default:
 		r.parseDotEnv(&source{path: file.Path, text: text}, variables)
 	}
+	return text
 }
 
 // parseDotEnv adds the variables of a file. An error is recorded in r and makes Load fail, so a partial result is harmless.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // position is a line of a file. Line 0 stands for the whole file.
@@ -27,11 +27,10 @@ type message struct {
 type report struct {
 	sources
 	consent
-	muted      bool     // the warnings of compose-go are dropped
-	dir        string   // messages name files relative to it
-	envFile    *source  // the file of variables that is being parsed
-	envFiles   []string // all files of variables so far
-	expanded   int      // the bytes that variables have been replaced with
+	muted      bool    // the warnings of compose-go are dropped
+	dir        string  // messages name files relative to it
+	envFile    *source // the file of variables that is being parsed
+	expanded   int     // the bytes that variables have been replaced with
 	notes      []note
 	rejections []message
 }
@@ -55,7 +54,7 @@ func (r *report) lines(messages []message) (lines []string) {
 		return cmp.Or(cmp.Compare(a.file, b.file), cmp.Compare(a.line, b.line), cmp.Compare(a.text, b.text))
 	})
 	for _, m := range slices.Compact(messages) {
-		lines = append(lines, fielddiff.Printable(fmt.Sprintf("%s: %.1000s", r.place(m.position), m.text)))
+		lines = append(lines, holtapi.Printable(fmt.Sprintf("%s: %.1000s", r.place(m.position), m.text)))
 	}
 	return lines
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/composepod"
-	"github.com/holt-project/holt/internal/contract/guard"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
 )
 
 // Kubernetes' defaults for the retries of a Job, and for the seconds in which a rollout must make progress.

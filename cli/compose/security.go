@@ -7,7 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 )
 
 func (s *service) security() {

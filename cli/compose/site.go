@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 )
 
 // sitePortName lets old and new pods serve the site at different ports during a rollout.
@@ -37,6 +37,8 @@ func (s *service) site() {
 			s.addRoute(strings.ToLower(strings.TrimSuffix(host, ".")), prefix)
 		}
 	}
+	rejectAccessLabels(s.at("labels"), s.Labels)
+	rejectAccessLabels(s.at("deploy", "labels"), s.Deploy.Labels)
 	if given["port"] == "" {
 		given["port"] = s.onlyPort()
 	}
@@ -50,6 +52,19 @@ func (s *service) site() {
 	s.container.Ports = []corev1.ContainerPort{{Name: sitePortName, ContainerPort: s.sitePort, Protocol: corev1.ProtocolTCP}}
 	s.addService(at, "site", corev1.ServiceSpec{Ports: []corev1.ServicePort{
 		{Name: "http", Port: ports.HTTP, Protocol: corev1.ProtocolTCP, TargetPort: intstr.FromString(sitePortName)}}})
+}
+
+// accessLabel matches the labels with which Traefik and Caddy can restrict access to a service.
+var accessLabel = regexp.MustCompile(`(?i)^(traefik\..*\.middlewares$|caddy(_\d+)?\..*(basic_?auth|forward_auth|remote_ip|client_ip))`)
+
+// rejectAccessLabels keeps a service from being published without the protection that another proxy gave it.
+func rejectAccessLabels(at key, labels types.Labels) {
+	for _, name := range sorted(labels) {
+		if accessLabel.MatchString(name) {
+			at.item(name).reject("%.80s may restrict access, but %s would publish the service to everyone: remove the label if that "+
+				"is what you want, or remove host and write an Ingress with access rules", name, extension)
+		}
+	}
 }
 
 func (s *service) addRoute(host, prefix string) {

@@ -39,6 +39,8 @@ type service struct {
 	public           []corev1.ServicePort
 	claims           []string
 	settings         map[string]string // of x-holt
+	env              map[string]string
+	typed            publicWords // as the Compose files have them
 	nodeRequirements []corev1.NodeSelectorRequirement
 	// copiedTargets have copies of the project's files. unmountedTargets are the anonymous volumes that get no PVC.
 	copiedTargets, unmountedTargets []string
@@ -73,7 +75,7 @@ func translate(r *report, in *types.Project, model map[string]any, o Options) *P
 		(*service).image, (*service).process, (*service).environment, (*service).annotations, (*service).security, (*service).resources,
 		(*service).resolver, (*service).placement, (*service).mounts, (*service).site, (*service).ports, (*service).networkMode,
 		(*service).mode, (*service).imageVolumes, (*service).strategy, (*service).guard, (*service).sleep,
-		(*service).health, (*service).lifecycle, (*service).order,
+		(*service).health, (*service).lifecycle, (*service).secretValues, (*service).order,
 		(*service).ownName, (*service).aliases, (*service).backends, (*service).dockerAddresses, (*service).policy, (*service).nodeAccess,
 	} {
 		for _, s := range t.services {
@@ -130,7 +132,7 @@ func (t *translation) addService(config types.ServiceConfig) {
 	w.template.Spec = corev1.PodSpec{Containers: []corev1.Container{{Name: w.name}},
 		EnableServiceLinks: new(false), AutomountServiceAccountToken: new(false)}
 	s := &service{ServiceConfig: config, key: t.top("services", config.Name), t: t, w: w,
-		pod: &w.template.Spec, container: &w.template.Spec.Containers[0]}
+		pod: &w.template.Spec, container: &w.template.Spec.Containers[0], typed: publicWords{}}
 	s.Deploy = new(valueOf(s.Deploy))
 	if s.Build != nil && s.Image != "" && isRemote(s.Build.Context) && s.PullPolicy != types.PullPolicyBuild {
 		s.at("build").note("Holt builds only from directories, so the service runs its image from the registry")

@@ -78,6 +78,7 @@ func (w *workload) object(template corev1.PodTemplateSpec) object {
 	meta := metav1.ObjectMeta{Labels: w.selector(), Annotations: maps.Clone(w.annotations)}
 	if w.kind != job {
 		metav1.SetMetaDataAnnotation(&meta, StageAnnotation, strconv.Itoa(w.stage))
+		metav1.SetMetaDataAnnotation(&meta, ValuesInSecretsAnnotation, "true")
 	}
 	selector := &metav1.LabelSelector{MatchLabels: w.selector()}
 	surge := new(intstr.FromInt32(w.surge))

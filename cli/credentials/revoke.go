@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
 )
 
 // RevokeCertificates makes the servers reject all certificates of a user name. It may be repeated.

@@ -54,7 +54,7 @@ func Save(ctx context.Context, path string, o Options) (missing []string, err er
 	return missing, nil
 }
 
-// write writes the bundle to w, and returns what could not be collected. After an error the output is incomplete.
+// write writes the bundle to w, and returns what could not be collected.
 func write(ctx context.Context, w io.Writer, o Options) ([]string, error) {
 	program, err := os.Open("/proc/self/exe")
 	if err != nil {

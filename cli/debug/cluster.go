@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/cli/clusterstatus"
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // addCluster adds the files about the cluster. Failures are listed in missing.txt. It gives up if it cannot connect or read
@@ -104,18 +104,18 @@ func list(ctx context.Context, c *client.Client, path string, query url.Values, 
 }
 
 // status copies the allowed fields of holt status. Its reasons quote probes and containers.
-func status(f *filter, r *statusapi.Report) *statusapi.Report {
-	out := &statusapi.Report{Server: r.Server, Time: r.Time, Leader: r.Leader, Errors: r.Errors, Warnings: r.Warnings,
+func status(f *filter, r *holtapi.Overview) *holtapi.Overview {
+	out := &holtapi.Overview{Server: r.Server, Time: r.Time, Leader: r.Leader, Errors: r.Errors, Warnings: r.Warnings,
 		Nodes: r.Nodes, Pods: r.Pods, Workloads: r.Workloads, LoadBalancers: r.LoadBalancers, Sites: r.Sites, Certificates: r.Certificates,
 		Volumes: r.Volumes, Extensions: r.Extensions, Requested: r.Requested, NextExpiry: r.NextExpiry, LastBackup: r.LastBackup,
 		NodeVersions: r.NodeVersions}
 	for _, p := range r.Problems {
 		command, _, _ := strings.Cut(p.Command, "   #")
-		out.Problems = append(out.Problems, statusapi.Problem{Severity: p.Severity, Object: f.value(p.Object), Namespace: p.Namespace,
+		out.Problems = append(out.Problems, holtapi.Problem{Severity: p.Severity, Object: f.value(p.Object), Namespace: p.Namespace,
 			Reason: f.text(p.Reason), Command: f.value(command)})
 	}
 	for _, s := range r.Servers {
-		out.Servers = append(out.Servers, statusapi.Server{Name: s.Name, Voter: s.Voter, Alive: s.Alive, Lag: s.Lag, Version: s.Version,
+		out.Servers = append(out.Servers, holtapi.ServerStatus{Name: s.Name, Voter: s.Voter, Alive: s.Alive, Lag: s.Lag, Version: s.Version,
 			LastBackup: s.LastBackup, BackupSeconds: s.BackupSeconds, BackupError: f.text(s.BackupError)})
 	}
 	return out

@@ -37,7 +37,7 @@ const systemFiles = `/etc/os-release /proc/sys/kernel/osrelease /proc/uptime /pr
 // added. The writes to w are not checked, because b.add notices when one fails.
 func addMachine(ctx context.Context, b *bundle, o Options) {
 	b.add(ctx, "check.txt", func(_ context.Context, w io.Writer) error {
-		// check.Run returns no error. It reports problems as findings.
+		// It reports problems as findings.
 		report := check.Run(o.Machine, nil)
 		for i, f := range report.Findings {
 			if f.Topic == check.TopicConfiguration {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/display"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/ingress"
 )
 
@@ -127,7 +127,7 @@ func (r *run) observeAddress(ctx context.Context, u object) (observation, error)
 	}
 	hasAddress := len(loadBalancerAddresses(live)) > 0
 	if is(live, serviceKind) { // a published port need not be in use
-		isUnanswered := slices.ContainsFunc(o.why.Findings, func(f whyapi.Finding) bool { return f.Problem == problem.NoPublishedBackend })
+		isUnanswered := slices.ContainsFunc(o.why.Findings, func(f holtapi.Finding) bool { return f.Problem == problem.NoPublishedBackend })
 		o.ready = hasAddress && !isUnanswered
 	} else {
 		o.ready = diagnosed && !o.faulty && (hasAddress || !is(live, ingressKind))
@@ -141,13 +141,13 @@ func (r *run) observeAddress(ctx context.Context, u object) (observation, error)
 
 // stopsSite reports whether a finding keeps a site from being served. A warning does not, and neither does a missing
 // certificate while ACME is off, because the site then gets a self-signed one.
-func stopsSite(f whyapi.Finding) bool {
+func stopsSite(f holtapi.Finding) bool {
 	acmeMayBeOff := f.Problem == problem.ACMEOff || f.Problem == problem.ListenerCertificateMissing
-	return f.Severity == whyapi.Error && !acmeMayBeOff
+	return f.Severity == holtapi.SeverityError && !acmeMayBeOff
 }
 
 // awaitsCertificate reports whether a finding is about a certificate that a CA may still issue.
-func awaitsCertificate(f whyapi.Finding) bool {
+func awaitsCertificate(f holtapi.Finding) bool {
 	return f.Problem == problem.CertificatePending || f.Problem == problem.ListenerCertificateMissing
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +17,7 @@ import (
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/push"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/terminal"
 )
@@ -54,7 +55,7 @@ type Options struct {
 	// Timeout limits each wait. Patience is how long an object may keep showing an error before the deploy fails.
 	Timeout, Patience time.Duration
 	// Diagnose returns what holt why reports about an object.
-	Diagnose func(ctx context.Context, c *client.Client, kind, namespace, name string) (whyapi.Diagnosis, error)
+	Diagnose func(ctx context.Context, c *client.Client, kind, namespace, name string) (holtapi.Diagnosis, error)
 	// Kubeconfig and Context, unless empty, are passed to the commands that are suggested to the user.
 	Kubeconfig, Context string
 	// Progress gets the output of builds and pushes, and Out gets everything else.
@@ -76,6 +77,8 @@ type run struct {
 	target *release
 	builds []*build
 	stages [][]object
+	// releaseSecrets have the values that convertReleases has taken out of the saved releases.
+	releaseSecrets map[key]object
 	// live has the objects as they were before the deploy, and stored has the workloads as this run last wrote them.
 	live, stored map[key]object
 	// tasks are the Deployments that may turn out to run only once, and finished marks those that have.
@@ -123,6 +126,7 @@ func newRun(p *Project, o Options) *run {
 	r.skippedBackOff = map[key]bool{}
 	r.rerunReasons = map[key]string{}
 	r.plannedVolumes = map[string][]string{}
+	r.releaseSecrets = map[key]object{}
 	r.cluster.Adopt = adoptedManagers
 	return r
 }
@@ -144,7 +148,7 @@ func Run(ctx context.Context, p *Project, o Options) error {
 		fmt.Fprintln(o.Progress, "Note:", note)
 	}
 	if err == nil {
-		err = runSteps(ctx, r.compare, r.findLeftovers, r.warnOfUnknownNodes, r.showPlan, r.checkVolumes)
+		err = runSteps(ctx, r.convertReleases, r.compare, r.findLeftovers, r.warnOfUnknownNodes, r.showPlan, r.checkVolumes)
 	}
 	if err != nil && ctx.Err() != nil {
 		return errors.New("the deploy was interrupted before it changed anything")
@@ -241,11 +245,17 @@ func (r *run) applyNamespaces(ctx context.Context) error {
 // begin saves the record. It must list an object's kind and namespace before the object is applied, or a later deploy could not
 // find the object to prune it.
 func (r *run) begin(ctx context.Context) error {
-	for _, u := range r.objects() {
+	for _, u := range slices.AppendSeq(r.objects(), maps.Values(r.releaseSecrets)) {
 		r.record.add(u)
 	}
 	if err := r.saveRecord(ctx); err != nil {
 		return err
+	}
+	// The Secrets must exist before markUnfinished saves the releases that refer to them, or an interruption would lose their values.
+	for _, secret := range r.releaseSecrets {
+		if err := r.cluster.Apply(ctx, secret); err != nil {
+			return err
+		}
 	}
 	r.hasBegun = true
 	return r.markUnfinished(ctx)

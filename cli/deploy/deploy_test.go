@@ -16,8 +16,7 @@ import (
 
 	"github.com/holt-project/holt/cli/deploy"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -65,14 +64,14 @@ func emptyCluster(t *testing.T, platforms string, planned *os.File) *client.Clie
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Docker-Distribution-Api-Version", "registry/2.0")
 		switch path := r.URL.Path; {
-		case path == planapi.Path:
+		case path == holtapi.PathPlan:
 			_, _ = io.Copy(planned, r.Body)
 			fmt.Fprint(w, "{}")
 		case r.Method != http.MethodGet:
 			t.Errorf("%s %s before the yes", r.Method, path)
-		case path == imageapi.Path && r.URL.Query().Get("image") == "redis" && r.URL.Query().Get("latest") == "true":
+		case path == holtapi.PathImageSettings && r.URL.Query().Get("image") == "redis" && r.URL.Query().Get("latest") == "true":
 			fmt.Fprint(w, `{"digest": "sha256:1234", "volumes": ["/data"]}`)
-		case path == imageapi.Path:
+		case path == holtapi.PathImageSettings:
 			http.Error(w, "the registry is down", http.StatusBadGateway)
 		case path == "/v2/_holt/platforms":
 			fmt.Fprintf(w, `{"platforms": [%s]}`, platforms)
@@ -135,6 +134,30 @@ func TestBeforeTheYes(t *testing.T) {
 		}
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%+v: want %s in: %v", c.source, c.want, got)
+		}
+	}
+}
+
+// emptyCluster does not say that its nodes fill in arguments, like a server of v0.4.0.
+func TestOldNodesGetNoProbeThatTheyCannotRun(t *testing.T) {
+	for service, wantsUpgrade := range map[string]bool{
+		`{image: x, healthcheck: {test: "ping ${PW}"}}`:                        true,
+		`{image: x, pre_stop: [{command: "save ${PW}"}]}`:                      true,
+		`{image: x, healthcheck: {test: "ping $$PW"}, command: "serve ${PW}"}`: false,
+	} {
+		t.Chdir(t.TempDir())
+		testkit.Must(t, os.CopyFS("shop", fstest.MapFS{
+			"compose.yaml": {Data: []byte("services: {db: " + service + "}")},
+			".env":         {Data: []byte("PW=hunter2")},
+		}))
+		planned, err := os.Create("planned")
+		testkit.Must(t, err)
+		p, err := deploy.Load(t.Context(), deploy.Source{Path: "shop"})
+		testkit.Must(t, err)
+		err = deploy.Run(t.Context(), p, deploy.Options{API: emptyCluster(t, "", planned), DryRun: true, Out: io.Discard, Progress: io.Discard})
+		testkit.Must(t, planned.Close())
+		if wantsUpgrade != (err != nil) || wantsUpgrade && !strings.Contains(err.Error(), "holt upgrade") {
+			t.Errorf("%s: got %v", service, err)
 		}
 	}
 }

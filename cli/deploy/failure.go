@@ -14,8 +14,8 @@ import (
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/guard"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/shellword"
 )
@@ -24,7 +24,7 @@ import (
 const logTimeout = 10 * time.Second
 
 // explain prints why a workload is not ready, the log of one broken pod, and what has become of its old version.
-func (r *run) explain(ctx context.Context, w workload, why whyapi.Diagnosis) {
+func (r *run) explain(ctx context.Context, w workload, why holtapi.Diagnosis) {
 	why.Findings = slices.Clone(why.Findings)
 	for i := range why.Findings {
 		if len(w.pods) > 0 && w.guardState() != guard.Rejected { // more of the log follows

@@ -5,7 +5,7 @@ import (
 	"reflect"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/internal/contract/guard"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
 )
 
 // guardState returns the state of the current revision's trial, if a guard holds the workload's rollout back.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // isPaused reports whether an object is a paused Deployment or a suspended Job.
@@ -37,8 +37,8 @@ func isStuckInPause(u object) bool {
 // pausedByHand fails a workload that is paused in the cluster, but not in the files. The deploy does not resume it, because
 // someone may have paused it to stop a bad release.
 func (r *run) pausedByHand(live object) observation {
-	finding := whyapi.Finding{
-		Severity: whyapi.Error,
+	finding := holtapi.Finding{
+		Severity: holtapi.SeverityError,
 		Cause:    "it is paused in the cluster, but not in your files, so the new version does not start",
 		Next:     "resume it, and then deploy again",
 		Command:  r.command("rollout resume", live),
@@ -46,7 +46,7 @@ func (r *run) pausedByHand(live object) observation {
 	if is(live, jobKind) {
 		finding.Command = r.command("patch", live) + ` -p '{"spec":{"suspend":false}}'`
 	}
-	why := whyapi.Diagnosis{Object: apply.Name(live), Namespace: live.GetNamespace(), State: "paused", Findings: []whyapi.Finding{finding}}
+	why := holtapi.Diagnosis{Object: apply.Name(live), Namespace: live.GetNamespace(), State: "paused", Findings: []holtapi.Finding{finding}}
 	return observation{failed: true, faulty: true, why: why}
 }
 

@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -55,8 +55,8 @@ func TestAHeldRolloutIsNotCalledDeployed(t *testing.T) {
 			"not fully rolled out in daemonset/web"},
 	} {
 		var out strings.Builder
-		diagnose := func(context.Context, *client.Client, string, string, string) (whyapi.Diagnosis, error) {
-			return whyapi.Diagnosis{}, nil
+		diagnose := func(context.Context, *client.Client, string, string, string) (holtapi.Diagnosis, error) {
+			return holtapi.Diagnosis{}, nil
 		}
 		r := &run{Options: Options{Out: &out, Diagnose: diagnose}, project: &Project{name: "shop"}}
 		live := parseWorkload(t, c.kind, c.live)

@@ -170,7 +170,8 @@ func (r *run) addRelease(latest release) {
 	saved := objectsByKey(latest.Stages)
 	changesOthers := slices.ContainsFunc(r.objects(), func(u object) bool {
 		isRerun := latest.Compose && is(u, jobKind) && r.replaced[keyOf(u)] != nil
-		return saved[keyOf(u)] == "" && r.changed.Has(keyOf(u).String()) && !isRerun
+		isContent := latest.Compose && is(u, secretKind) // new content also changes the workloads that use it
+		return saved[keyOf(u)] == "" && r.changed.Has(keyOf(u).String()) && !isRerun && !isContent
 	})
 	if len(h.Releases) > 0 && !changesOthers && reflect.DeepEqual(objectsByKey(h.Releases[0].Stages), saved) {
 		return
@@ -194,13 +195,11 @@ func (r *run) newRelease() release {
 	for _, stage := range r.stages {
 		var saved []object
 		for _, u := range stage {
-			// The ConfigMaps of a Compose project never change, and are kept for as long as a release needs them.
-			isContent := latest.Compose && is(u, configMapKind)
 			if r.finished[keyOf(u)] {
 				latest.Finished = append(latest.Finished, u.GetName())
 			}
 			switch {
-			case r.history.mayRestore(u) && !isContent:
+			case r.history.mayRestore(u):
 				saved = append(saved, u)
 			case !latest.Compose && !is(u, jobKind) && !is(u, neverPruned...):
 				latest.Omitted = append(latest.Omitted, keyOf(u).String())

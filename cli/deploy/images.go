@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/cli/engine"
 	"github.com/holt-project/holt/cli/push"
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
 // build is an image that the deploy builds.
@@ -163,7 +163,7 @@ func (r *run) assumeImages(ctx context.Context, needed []*build) error {
 			continue
 		}
 		name := r.project.imageOf(b.Build)
-		// An image that was never pushed keeps its tag. Any other error fails the step.
+		// An image that was never pushed keeps its tag.
 		if digest, err := r.pusher.Resolve(ctx, name); err == nil {
 			name.Tag = ""
 			name.Digest = digest

@@ -14,21 +14,17 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/cli/push"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/composepod"
-	"github.com/holt-project/holt/internal/contract/images"
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // maxLookups is how many images are looked up at once.
 const maxLookups = 4
-
-var errOldServer = errors.New("the servers are too old to look up images")
 
 // inspectImages reads the settings of a Compose project's images, pins them for an update, and translates the project again.
 func (r *run) inspectImages(ctx context.Context) error {
@@ -41,7 +37,7 @@ func (r *run) inspectImages(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	found := make([]imageapi.Settings, len(services))
+	found := make([]holtapi.ImageSettings, len(services))
 	failures := make([]error, len(services))
 	var group errgroup.Group
 	group.SetLimit(maxLookups)
@@ -55,7 +51,7 @@ func (r *run) inspectImages(ctx context.Context) error {
 	if err := r.reportLookups(services, failures); err != nil {
 		return err
 	}
-	settings := map[string]imageapi.Settings{}
+	settings := map[string]holtapi.ImageSettings{}
 	for i, s := range services {
 		settings[s.Name] = found[i]
 		r.plannedVolumes[s.Workload] = found[i].Volumes
@@ -101,14 +97,14 @@ func (r *run) pinTag(s compose.Service, digest string) {
 }
 
 // settingsOf returns the settings of the image that a service is going to run. pods are its present pods.
-func (r *run) settingsOf(ctx context.Context, s compose.Service, pods []*corev1.Pod) (imageapi.Settings, error) {
+func (r *run) settingsOf(ctx context.Context, s compose.Service, pods []*corev1.Pod) (holtapi.ImageSettings, error) {
 	for _, b := range r.builds {
 		switch {
 		case b.Service != s.BuiltBy:
 		case b.image != nil:
 			return b.image.Settings(), nil
 		case !strings.Contains(b.pinned, "@"): // it has never been built, as the note of a dry run says
-			return imageapi.Settings{}, nil
+			return holtapi.ImageSettings{}, nil
 		default:
 			return r.lookUpImage(ctx, imageQuery{image: b.pinned})
 		}
@@ -128,14 +124,14 @@ func (r *run) settingsOf(ctx context.Context, s compose.Service, pods []*corev1.
 	return settings, err
 }
 
-// imageQuery has the parameters of imageapi.Path.
+// imageQuery has the parameters of holtapi.PathImageSettings.
 type imageQuery struct {
 	image, node string
 	latest      bool
 }
 
 // lookUpImage asks the cluster about an image. It may be called concurrently.
-func (r *run) lookUpImage(ctx context.Context, q imageQuery) (settings imageapi.Settings, err error) {
+func (r *run) lookUpImage(ctx context.Context, q imageQuery) (settings holtapi.ImageSettings, err error) {
 	if name, isPushed := images.Parse(q.image); isPushed && name.Namespace == r.project.namespace {
 		settings, err := r.pusher.Settings(ctx, name)
 		if !errors.Is(err, push.ErrNotFound) { // otherwise it may have been imported on the nodes
@@ -143,19 +139,12 @@ func (r *run) lookUpImage(ctx context.Context, q imageQuery) (settings imageapi.
 		}
 	}
 	query := url.Values{"namespace": {r.project.namespace}, "image": {q.image}, "node": {q.node}, "latest": {strconv.FormatBool(q.latest)}}
-	err = r.API.Do(ctx, client.Request{Method: http.MethodGet, Path: imageapi.Path, Query: query.Encode()}, &settings)
-	// An old server rejects the path itself, unless the user is an administrator.
-	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) && strings.Contains(err.Error(), imageapi.Path) {
-		return settings, errOldServer
-	}
+	err = r.API.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathImageSettings, Query: query.Encode()}, &settings)
 	return settings, err
 }
 
 // reportLookups warns about the images that could not be read. It fails if the deploy cannot do without them.
 func (r *run) reportLookups(services []compose.Service, failures []error) error {
-	if errors.Is(errors.Join(failures...), errOldServer) {
-		return r.reportOldServer()
-	}
 	var unread []string
 	var firstErr error
 	for i, s := range services {
@@ -174,19 +163,5 @@ func (r *run) reportLookups(services []compose.Service, failures []error) error 
 	if firstErr != nil {
 		r.say("Warning: a VOLUME gets no new PVC in the images of %s, because they cannot be read: %v", strings.Join(unread, ", "), firstErr)
 	}
-	return nil
-}
-
-func (r *run) reportOldServer() error {
-	for _, u := range r.objects() {
-		if field[map[string]any](u, "spec.template.metadata.annotations")[composepod.UserAnnotation] != nil {
-			return fmt.Errorf("the cluster is too old for a user's name in %s: use a numeric ID, or run holt upgrade --to FILE", u.GetName())
-		}
-	}
-	if r.Update {
-		return fmt.Errorf("%w: run holt upgrade --to FILE", errOldServer)
-	}
-	r.say("Warning: the cluster runs an older release. Until you upgrade it, it keeps no VOLUME of an image from a registry, " +
-		"does not fill new volumes, does not resolve names with underscores, and guards no rollout.")
 	return nil
 }

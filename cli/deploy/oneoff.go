@@ -15,8 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/compose"
-	"github.com/holt-project/holt/internal/contract/composepod"
-	"github.com/holt-project/holt/internal/contract/guard"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
 )
 
 // oneOffLabel marks the pod of a one-off command, and its NetworkPolicy. Its value is the project's name.

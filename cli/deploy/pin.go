@@ -11,7 +11,7 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/push"
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
 // pinImages adds the digest to each built or pushed image, in containers and in image volumes.
@@ -60,7 +60,6 @@ func (r *run) requirePlatform(u object, b *build) error {
 
 // pin returns the image's name with its digest. If the servers do not have the image, pin returns the name unchanged,
 // because holt image import may have loaded it directly onto the nodes.
-// After any other error the name is meaningless.
 func (r *run) pin(ctx context.Context, u object, name images.Reference) (string, error) {
 	err := push.ErrNotFound // a pod can pull only from its own namespace
 	if name.Namespace == u.GetNamespace() {

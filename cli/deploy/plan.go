@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -17,7 +18,8 @@ import (
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // compare labels the objects, and compares them with their live versions to find those to create, replace or skip.
@@ -122,13 +124,17 @@ func (r *run) showPlan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := r.checkNodes(report); err != nil {
+		return err
+	}
+	r.hidePlainValues(report.Objects)
 	r.changed = sets.New[string]()
 	for i, o := range report.Objects {
-		if o.Action != planapi.Unchanged {
+		if o.Action != holtapi.ActionUnchanged {
 			r.changed.Insert(key{schema.GroupKind{Kind: o.Kind}, o.Namespace, o.Name}.String())
 		}
 		for k := range r.replaced {
-			if o.Action == planapi.Create && o.Kind == k.kind.Kind && o.Namespace == k.namespace && o.Name == k.name {
+			if o.Action == holtapi.ActionCreate && o.Kind == k.kind.Kind && o.Namespace == k.namespace && o.Name == k.name {
 				report.Objects[i].Action = "replace"
 			}
 		}
@@ -145,7 +151,7 @@ func (r *run) showPlan(ctx context.Context) error {
 	}
 	// A pod that stays pending in the plan fails only a dry run. In the real cluster it may still get a node, because
 	// Jobs finish and drivers create volumes there.
-	rejected := slices.ContainsFunc(report.Objects, func(o planapi.Object) bool { return o.Action == planapi.Refused })
+	rejected := slices.ContainsFunc(report.Objects, func(o holtapi.PlannedObject) bool { return o.Action == holtapi.ActionRefused })
 	dryRunFails := r.DryRun && !report.Succeeds()
 	if rejected || hasConflicts || len(report.Blocked) > 0 || dryRunFails {
 		return errors.New("the deploy would not succeed: see the reasons above")
@@ -153,9 +159,20 @@ func (r *run) showPlan(ctx context.Context) error {
 	return r.checkOutage(report.Pods)
 }
 
+// checkNodes fails if a pod could land on a node that would run its health check or its hooks without the values of their variables.
+func (r *run) checkNodes(report holtapi.PlanReport) error {
+	for _, u := range r.objects() {
+		if !report.SecretArguments && composepod.HasSecretArguments(typed[corev1.PodTemplateSpec](podTemplate(u)).Annotations) {
+			return fmt.Errorf("the health check or a hook of %s uses a variable, and some servers or nodes are too old to read it from a Secret: "+
+				"run holt upgrade --to FILE or wait until it has finished, and delete the Nodes of machines that are gone", serviceName(u))
+		}
+	}
+	return nil
+}
+
 // dropPrunedConflicts removes the warnings about hosts and ports whose holders the deploy prunes, and reports whether other
 // conflicts remain.
-func (r *run) dropPrunedConflicts(planned []planapi.Object) (remain bool) {
+func (r *run) dropPrunedConflicts(planned []holtapi.PlannedObject) (remain bool) {
 	for i := range planned {
 		o := &planned[i]
 		for _, conflict := range o.Conflicts {
@@ -170,24 +187,24 @@ func (r *run) dropPrunedConflicts(planned []planapi.Object) (remain bool) {
 }
 
 // checkOutage fails if the plan stops the pods of a Recreate Deployment, but finds no node for any of its new pods.
-func (r *run) checkOutage(pods []planapi.Pod) error {
+func (r *run) checkOutage(pods []holtapi.PlannedPod) error {
 	for _, u := range r.objects() {
-		would := func(action planapi.Action) bool {
-			return slices.ContainsFunc(pods, func(p planapi.Pod) bool {
+		would := func(action holtapi.PlanAction) bool {
+			return slices.ContainsFunc(pods, func(p holtapi.PlannedPod) bool {
 				// The pods of a Deployment are called NAME-HASH-RANDOM.
 				suffix, ok := strings.CutPrefix(p.Name, u.GetName()+"-")
 				return ok && strings.Count(suffix, "-") == 1 && p.Namespace == u.GetNamespace() && p.Action == action
 			})
 		}
-		if isRecreated(u) && would(planapi.End) && would(planapi.Wait) && !would(planapi.Create) {
+		if isRecreated(u) && would(holtapi.ActionEnd) && would(holtapi.ActionWait) && !would(holtapi.ActionCreate) {
 			return fmt.Errorf("this deploy would take %s down, because no node can run its new pod: fix the problem above, or scale the workload to 0 first", apply.Name(u))
 		}
 	}
 	return nil
 }
 
-func (r *run) fetchPlan(ctx context.Context) (report planapi.Report, err error) {
-	request := planapi.Request{ServerSide: true, ForceConflicts: true, FieldManager: manager, Adopt: adoptedManagers}
+func (r *run) fetchPlan(ctx context.Context) (report holtapi.PlanReport, err error) {
+	request := holtapi.PlanRequest{ServerSide: true, ForceConflicts: true, FieldManager: manager, Adopt: adoptedManagers}
 	for _, u := range append(r.objects(), r.record.object()) {
 		raw, err := r.asItWillRun(u).MarshalJSON()
 		if err != nil {
@@ -200,16 +217,13 @@ func (r *run) fetchPlan(ctx context.Context) (report planapi.Report, err error) 
 	for _, old := range r.replaced {
 		request.Replace = append(request.Replace, old.GetUID())
 	}
-	err = r.cluster.Do(ctx, client.Request{Method: http.MethodPost, Path: planapi.Path, Body: request, Idempotent: true}, &report)
-	if apierrors.IsNotFound(err) {
-		return planapi.Report{}, errors.New("the server is too old for holt deploy: upgrade it")
-	}
+	err = r.cluster.Do(ctx, client.Request{Method: http.MethodPost, Path: holtapi.PathPlan, Body: request, Idempotent: true}, &report)
 	if err != nil {
-		return planapi.Report{}, err
+		return holtapi.PlanReport{}, err
 	}
 	// Hide the project's record.
-	report.Objects = slices.DeleteFunc(report.Objects, func(o planapi.Object) bool {
-		return o.Kind == configMapKind.Kind && o.Name == r.record.name && o.Action != planapi.Refused
+	report.Objects = slices.DeleteFunc(report.Objects, func(o holtapi.PlannedObject) bool {
+		return o.Kind == configMapKind.Kind && o.Name == r.record.name && o.Action != holtapi.ActionRefused
 	})
 	return report, nil
 }

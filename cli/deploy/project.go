@@ -20,8 +20,8 @@ import (
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/cli/manifests"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/images"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // Source says where a project's files are.
@@ -166,7 +166,7 @@ func loadManifests(s Source, path string) (*Project, error) {
 	if len(validation.IsDNS1123Label(name)) > 0 {
 		return nil, fmt.Errorf("cannot derive a project name from %q: choose one with --name", filepath.Base(path))
 	}
-	raw, err := manifests.ReadTree(path, planapi.MaxRequest)
+	raw, err := manifests.ReadTree(path, holtapi.MaxPlanRequest)
 	if err != nil {
 		return nil, fmt.Errorf("reading manifests, because there is no compose.yaml: %w", err)
 	}

@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,7 +11,7 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
-	"github.com/holt-project/holt/internal/contract/guard"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -51,7 +50,7 @@ func (r *run) refreshProxies(ctx context.Context, stage []object) error {
 func (r *run) restartProxy(ctx context.Context, proxy outdatedProxy) error {
 	name := apply.Name(proxy.live)
 	unkept, err := r.unkeptVolumes(ctx, replacement{live: proxy.live})
-	if err != nil && !errors.Is(err, errOldServer) {
+	if err != nil {
 		r.warnOfUnreadImage(proxy.live, err)
 	}
 	if len(unkept) > 0 {

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // leftover is a live object of the project that is missing from the files.
@@ -45,7 +45,7 @@ func (r *run) findLeftovers(ctx context.Context) error {
 			common = append(common, live)
 		}
 	}
-	if err := r.protectLeftovers(ctx); err != nil {
+	if err := runSteps(ctx, r.findPlainRevisions, r.protectLeftovers); err != nil {
 		return err
 	}
 	if err := r.checkName(common); err != nil {
@@ -121,12 +121,14 @@ func (r *run) checkClaims(removed, members []object) error {
 	return nil
 }
 
-func (r *run) plannedLeftovers() (all []planapi.Object) {
+func (r *run) plannedLeftovers() (all []holtapi.PlannedObject) {
 	for _, l := range r.leftovers {
-		o := planapi.Object{Kind: l.live.GetKind(), Namespace: l.live.GetNamespace(), Name: l.live.GetName(), Action: "prune"}
+		o := holtapi.PlannedObject{Kind: l.live.GetKind(), Namespace: l.live.GetNamespace(), Name: l.live.GetName(), Action: "prune"}
 		if l.keepReason != "" {
 			o.Action = "keep"
 			o.Reason = "it was removed from the files, but " + l.keepReason
+		} else if is(l.live, replicaSetKind, revisionKind) && r.project.compose != nil {
+			o.Reason = "this revision may show the values of variables or mounted files to everyone who can view it"
 		}
 		all = append(all, o)
 	}
@@ -142,7 +144,7 @@ func (r *run) freeAddresses(ctx context.Context) error {
 
 func (r *run) prune(ctx context.Context) error {
 	// Check again, because something may have started to use a leftover since the plan was made.
-	if err := r.protectLeftovers(ctx); err != nil {
+	if err := runSteps(ctx, r.keepCurrentRevisions, r.protectLeftovers); err != nil {
 		return err
 	}
 	if err := r.pruneIf(ctx, func(object) bool { return true }); err != nil {

@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -79,7 +78,7 @@ func (r *run) checkPlannedVolumes(ctx context.Context) error {
 			continue
 		}
 		unkept, err := r.unkeptVolumes(ctx, replacement{live: live})
-		if err != nil && !errors.Is(err, errOldServer) { // the plan has warned about an old server
+		if err != nil {
 			r.warnOfUnreadImage(live, err)
 		}
 		for _, dir := range unkept {

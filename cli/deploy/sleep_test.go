@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/composepod"
-	"github.com/holt-project/holt/internal/contract/guard"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -34,8 +34,8 @@ func TestADeployOfASleepingApp(t *testing.T) {
 		current := newObject(replicaSetKind, "shop", "web-2")
 		current.SetAnnotations(map[string]string{guard.StateAnnotation: string(c.verdict)})
 		w := workload{live: live, revisions: []object{current, newObject(replicaSetKind, "shop", "web-1")}}
-		diagnose := func(context.Context, *client.Client, string, string, string) (whyapi.Diagnosis, error) {
-			return whyapi.Diagnosis{}, nil
+		diagnose := func(context.Context, *client.Client, string, string, string) (holtapi.Diagnosis, error) {
+			return holtapi.Diagnosis{}, nil
 		}
 		r := &run{Options: Options{Diagnose: diagnose}, record: &record{ready: map[string]string{}}}
 		o := r.observe(t.Context(), live, w)

@@ -39,7 +39,7 @@ func (r *run) protectLeftovers(ctx context.Context) error {
 	// that was kept above counts as such an object.
 	deleted := cascade(neighbors, r.toPrune()...)
 	remaining := slices.DeleteFunc(neighbors, func(u object) bool { return deleted.Has(u.GetUID()) })
-	used := uses(append(remaining, r.objects()...))
+	used := uses(append(r.withoutPlainWorkloads(remaining), r.objects()...))
 	usedEarlier := uses(r.history.composeWorkloads())
 	for i, l := range r.leftovers {
 		r.leftovers[i].keepReason = cmp.Or(l.keepReason, used[keyOf(l.live)])

@@ -16,7 +16,7 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/terminal"
 )
@@ -158,9 +158,9 @@ func (r *run) stoppedState(ctx context.Context, live object) string {
 }
 
 // examineFor diagnoses an object, and adds its main problem to the status.
-func (r *run) examineFor(ctx context.Context, live object, s *Status) whyapi.Diagnosis {
+func (r *run) examineFor(ctx context.Context, live object, s *Status) holtapi.Diagnosis {
 	o, _ := r.diagnose(ctx, live)
-	at := slices.IndexFunc(o.why.Findings, func(f whyapi.Finding) bool { return f.NeedsAttention() && (!isPublic(live) || stopsSite(f)) })
+	at := slices.IndexFunc(o.why.Findings, func(f holtapi.Finding) bool { return f.NeedsAttention() && (!isPublic(live) || stopsSite(f)) })
 	if at >= 0 {
 		f := o.why.Findings[at]
 		if is(live, jobKind) && hasFailed(live) {

@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/internal/contract/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 )
 
 // finishedAnnotation marks the Deployment of a Compose service that turned out to be a task, and has been scaled to 0 after its run.

@@ -85,8 +85,8 @@ func (r *run) confirmDiscard(ctx context.Context, replacements []replacement) er
 		if err != nil {
 			r.warnOfUnreadImage(change.live, err)
 		}
-		// Later versions give each VOLUME a PVC. An old server can read no image at all, and must stay usable without the flag.
-		isUnknownRisk := err != nil && !errors.Is(err, errOldServer) && predatesStages(change.live)
+		// Later versions give each VOLUME a PVC.
+		isUnknownRisk := err != nil && predatesStages(change.live)
 		if len(unkept) > 0 || isUnknownRisk {
 			atRisk = append(atRisk, apply.Name(change.live))
 		}
@@ -188,7 +188,7 @@ func (r *run) warnOfUnmountedClaims() {
 		}
 	}
 	for _, old := range r.toPrune() {
-		if !is(old, jobKind) {
+		if !is(old, jobKind, replicaSetKind, revisionKind) {
 			r.warnOfClaimsBesides(old, stillMounted)
 		}
 	}

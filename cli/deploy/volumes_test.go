@@ -11,7 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -25,12 +25,12 @@ func composeDeployment(t *testing.T, annotations, podFields string) object {
 	return u
 }
 
-// clusterWithUnreadableImage has one pod of composeDeployment, and answers each lookup of an image with the status code.
-func clusterWithUnreadableImage(t *testing.T, status int) *client.Client {
+// clusterWithUnreadableImage has one pod of composeDeployment, and fails each lookup of an image.
+func clusterWithUnreadableImage(t *testing.T) *client.Client {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
-		case imageapi.Path:
-			http.Error(w, "no node answers", status)
+		case holtapi.PathImageSettings:
+			http.Error(w, "no node answers", http.StatusBadGateway)
 		case "/api/v1":
 			fmt.Fprint(w, `{"resources": [{"name": "pods", "kind": "Pod", "namespaced": true}]}`)
 		default:
@@ -47,16 +47,14 @@ func clusterWithUnreadableImage(t *testing.T, status int) *client.Client {
 func TestAnUnreadableImageIsNotPassedOverInSilence(t *testing.T) {
 	for name, c := range map[string]struct {
 		annotations string
-		status      int
 		warns, asks bool
 	}{
-		"a container of v0.3.0":        {"", http.StatusBadGateway, true, true},
-		"a server of v0.3.0":           {"", http.StatusNotFound, true, false},
-		"a later container":            {`holt.dev/stage: "1"`, http.StatusBadGateway, true, false},
-		"a service that has opted out": {`holt.dev/stage: "1", holt.dev/discards-image-volumes: "true"`, http.StatusBadGateway, false, false},
+		"a container of v0.3.0":        {"", true, true},
+		"a later container":            {`holt.dev/stage: "1"`, true, false},
+		"a service that has opted out": {`holt.dev/stage: "1", holt.dev/discards-image-volumes: "true"`, false, false},
 	} {
 		var out strings.Builder
-		r := newRun(&Project{name: "shop", namespace: "shop"}, Options{API: clusterWithUnreadableImage(t, c.status), Out: &out})
+		r := newRun(&Project{name: "shop", namespace: "shop"}, Options{API: clusterWithUnreadableImage(t), Out: &out})
 		err := r.confirmDiscard(t.Context(), []replacement{{live: composeDeployment(t, c.annotations, "")}})
 		warned := strings.Contains(out.String(), "its image cannot be read")
 		if warned != c.warns || (err != nil) != c.asks {

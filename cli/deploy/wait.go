@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -35,7 +35,7 @@ type observation struct {
 	grace          time.Duration
 	// updated counts the pods of the new version. When it rises, earlier faults are forgotten.
 	updated int64
-	why     whyapi.Diagnosis
+	why     holtapi.Diagnosis
 	// state replaces "is ready" for an object that needs no pods. progress is printed once while the object is not ready.
 	state, progress string
 	// evidence says why a guard has let the rollout continue.
@@ -48,8 +48,8 @@ type waiter struct {
 	last                    observation
 	readySince, faultySince time.Time
 	updated                 int64
-	why                     whyapi.Diagnosis // explains a failure
-	reported                map[string]bool  // the causes that were already printed
+	why                     holtapi.Diagnosis // explains a failure
+	reported                map[string]bool   // the causes that were already printed
 }
 
 // await waits until the objects are ready. If one of them is hopeless or the timeout passes, it returns the unready objects
@@ -189,16 +189,13 @@ func goal(u object) string {
 func (r *run) diagnose(ctx context.Context, u object) (o observation, ok bool) {
 	d, err := r.Diagnose(ctx, r.API, strings.ToLower(u.GetKind()), u.GetNamespace(), u.GetName())
 	if err != nil {
-		d = whyapi.Diagnosis{Object: apply.Name(u), State: "has no diagnosis: " + plaintext.ShortLine(err.Error(), whyapi.MaxText)}
-	}
-	for i := range d.Findings {
-		classifyLegacyFinding(&d.Findings[i])
+		d = holtapi.Diagnosis{Object: apply.Name(u), State: "has no diagnosis: " + plaintext.ShortLine(err.Error(), holtapi.MaxDiagnosisText)}
 	}
 	return observation{why: d, faulty: hasError(d)}, err == nil
 }
 
-func hasError(d whyapi.Diagnosis) bool {
-	return len(d.Findings) > 0 && d.Findings[0].Severity == whyapi.Error
+func hasError(d holtapi.Diagnosis) bool {
+	return len(d.Findings) > 0 && d.Findings[0].Severity == holtapi.SeverityError
 }
 
 func names(pending []*waiter) string {

@@ -16,10 +16,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/internal/contract/guard"
-	"github.com/holt-project/holt/internal/contract/revisions"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/contract/workloads/revisions"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
@@ -67,7 +67,7 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 		if err := r.skipBackOff(ctx, seen[u]); err != nil {
 			return o, err
 		}
-		// observe cannot fail. If the diagnosis does, the workload stays unready and is polled again.
+		// If the diagnosis does, the workload stays unready and is polled again.
 		o = r.observe(ctx, u, seen[u])
 		wasUnready[u] = wasUnready[u] || !o.ready || o.restarts > 0
 		if wasUnready[u] && !is(u, jobKind) && o.state == "" {
@@ -154,9 +154,9 @@ func (r *run) observe(ctx context.Context, inFiles object, w workload) (o observ
 }
 
 // remainingProblems returns what holt status would list for a workload that has rolled out.
-func (r *run) remainingProblems(ctx context.Context, live object) whyapi.Diagnosis {
+func (r *run) remainingProblems(ctx context.Context, live object) holtapi.Diagnosis {
 	o, _ := r.diagnose(ctx, live)
-	o.why.Findings = slices.DeleteFunc(o.why.Findings, func(f whyapi.Finding) bool { return !f.NeedsAttention() })
+	o.why.Findings = slices.DeleteFunc(o.why.Findings, func(f holtapi.Finding) bool { return !f.NeedsAttention() })
 	return o.why
 }
 

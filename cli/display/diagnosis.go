@@ -8,12 +8,12 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
 // Diagnosis formats a diagnosis as text.
-func Diagnosis(d *whyapi.Diagnosis) string {
+func Diagnosis(d *holtapi.Diagnosis) string {
 	var b strings.Builder
 	level := d.Level
 	if len(d.Findings) == 0 || d.Findings[0].Advisory {
@@ -22,7 +22,7 @@ func Diagnosis(d *whyapi.Diagnosis) string {
 	b.WriteString(Subject(d.Object, d.Namespace, level) + ": " + d.State + "\n")
 	for _, f := range d.Findings {
 		fmt.Fprintf(&b, "- %s: %s\n", f.Severity, f.Reason())
-		b.WriteString(LogLines(f.Log, "  ", whyapi.MaxLogLines))
+		b.WriteString(LogLines(f.Log, "  ", holtapi.MaxLogLines))
 		fmt.Fprintf(&b, "  Next: %s\n", f.Next)
 		if f.Command != "" {
 			fmt.Fprintf(&b, "  $ %s\n", f.Command)
@@ -47,7 +47,7 @@ func Diagnosis(d *whyapi.Diagnosis) string {
 }
 
 // Subject returns a text such as "deployment/web in shop (down)". The namespace and the level may be empty.
-func Subject(object, namespace string, level whyapi.Level) string {
+func Subject(object, namespace string, level holtapi.Level) string {
 	if namespace != "" {
 		object += " in " + namespace
 	}
@@ -58,7 +58,7 @@ func Subject(object, namespace string, level whyapi.Level) string {
 }
 
 // LogLines formats at most the last n lines of a log, which may be nil.
-func LogLines(log *whyapi.Log, indent string, n int) string {
+func LogLines(log *holtapi.LogExcerpt, indent string, n int) string {
 	if log == nil {
 		return ""
 	}
@@ -70,15 +70,15 @@ func LogLines(log *whyapi.Log, indent string, n int) string {
 }
 
 // Change returns a text such as "changed 2m ago by ann: secret/db: key password changed".
-func Change(c whyapi.RecentChange, now time.Time) string {
+func Change(c holtapi.RecentChange, now time.Time) string {
 	text := "changed " + duration.HumanDuration(max(0, now.Sub(c.Time))) + " ago"
 	if c.User != "" {
 		text += " by " + c.User
 	}
-	return whyapi.Joined(text, c.Object, c.Summary)
+	return holtapi.Joined(text, c.Object, c.Summary)
 }
 
-func writeVerdicts(b *strings.Builder, verdicts []whyapi.Verdict) {
+func writeVerdicts(b *strings.Builder, verdicts []holtapi.Verdict) {
 	w := tabwriter.NewWriter(b, 0, 0, 3, ' ', 0)
 	fmt.Fprint(w, "\nNODE\tVERDICT\tREASON\n")
 	for _, n := range verdicts {
@@ -86,7 +86,7 @@ func writeVerdicts(b *strings.Builder, verdicts []whyapi.Verdict) {
 			fmt.Fprintf(w, "%s\tfits\t\n", n.Node)
 		}
 		for _, r := range n.Refusals {
-			fmt.Fprintf(w, "%s\t%s\t%s\n", n.Node, r.Rule, plaintext.ShortLine(strings.Join(r.Reasons, ", "), whyapi.MaxText))
+			fmt.Fprintf(w, "%s\t%s\t%s\n", n.Node, r.Rule, plaintext.ShortLine(strings.Join(r.Reasons, ", "), holtapi.MaxDiagnosisText))
 		}
 	}
 	_ = w.Flush() // writing to a Builder cannot fail

@@ -7,12 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // History prints a page of changes, with the newest change last.
-func History(out io.Writer, p historyapi.Page, withNamespaces bool) error {
+func History(out io.Writer, p holtapi.HistoryPage, withNamespaces bool) error {
 	w := bufio.NewWriter(out)
 	local := func(t time.Time) string { return t.Local().Format(time.DateTime) }
 	for _, c := range slices.Backward(p.Changes) {
@@ -21,7 +20,7 @@ func History(out io.Writer, p historyapi.Page, withNamespaces bool) error {
 			object = c.Namespace + "/" + object
 		}
 		line := fmt.Sprintf("%s  %-9s  %s  %s", local(c.Time), c.Type, object, c.Summary)
-		fmt.Fprintln(w, fielddiff.Printable(line+attribution(c)))
+		fmt.Fprintln(w, holtapi.Printable(line+attribution(c)))
 		printFields(w, c.Fields)
 	}
 	if len(p.Changes) == 0 {
@@ -35,7 +34,7 @@ func History(out io.Writer, p historyapi.Page, withNamespaces bool) error {
 		if g.Namespace != "" {
 			what += " in namespace " + g.Namespace
 		}
-		fmt.Fprintln(w, fielddiff.Printable(fmt.Sprintf("Gap: from %s to %s, %s may be missing: %s.", local(g.From), local(g.Until), what, g.Reason)))
+		fmt.Fprintln(w, holtapi.Printable(fmt.Sprintf("Gap: from %s to %s, %s may be missing: %s.", local(g.From), local(g.Until), what, g.Reason)))
 	}
 	if p.More {
 		fmt.Fprintln(w, "There are older changes. To see them, use --limit, --until or --type.")
@@ -47,7 +46,7 @@ func History(out io.Writer, p historyapi.Page, withNamespaces bool) error {
 
 // attribution says who made a change, and with which tool. Only a user follows "by", because a client can give its field
 // manager any name, including that of another user.
-func attribution(c historyapi.Change) string {
+func attribution(c holtapi.Change) string {
 	switch {
 	case c.User != "" && c.Author != "":
 		return "  (by " + c.User + ", via " + c.Author + ")"

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // Plan prints the report of holt plan.
-func Plan(out io.Writer, r *planapi.Report) error {
+func Plan(out io.Writer, r *holtapi.PlanReport) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, o := range r.Objects {
 		printPlannedObject(w, o, string(o.Action))
@@ -20,8 +20,8 @@ func Plan(out io.Writer, r *planapi.Report) error {
 	for _, o := range r.Blocked {
 		printPlannedObject(w, o, "blocked")
 	}
-	alike := map[planapi.Pod]int{}
-	total := map[planapi.Action]int{}
+	alike := map[holtapi.PlannedPod]int{}
+	total := map[holtapi.PlanAction]int{}
 	for _, p := range r.Pods {
 		alike[p]++
 		total[p.Action]++
@@ -31,13 +31,13 @@ func Plan(out io.Writer, r *planapi.Report) error {
 	}
 	for _, p := range slices.Compact(slices.Clone(r.Pods)) {
 		action := string(p.Action)
-		if p.Action == planapi.End {
+		if p.Action == holtapi.ActionEnd {
 			action = "stop" // as in the summary
 		}
 		fmt.Fprintf(w, "%s\t%d\t%s/%s\t%s\t%s\n", action, alike[p], p.Namespace, p.Name, cmp.Or(p.Node, "-"), cmp.Or(p.Reason, "-"))
 	}
 	fmt.Fprintf(w, "\nPods: %d would start, %d would stop, %d would wait.\n",
-		total[planapi.Create]+total[planapi.Place], total[planapi.End], total[planapi.Wait])
+		total[holtapi.ActionCreate]+total[holtapi.ActionPlace], total[holtapi.ActionEnd], total[holtapi.ActionWait])
 	for _, note := range r.Notes {
 		fmt.Fprintln(w, "Note:", note)
 	}
@@ -47,7 +47,7 @@ func Plan(out io.Writer, r *planapi.Report) error {
 	return w.Flush()
 }
 
-func printPlannedObject(w io.Writer, o planapi.Object, action string) {
+func printPlannedObject(w io.Writer, o holtapi.PlannedObject, action string) {
 	fmt.Fprintf(w, "%-9s %s %s\n", action, o.Kind, strings.TrimPrefix(o.Namespace+"/"+o.Name, "/"))
 	printFields(w, o.Fields)
 	if o.Reason != "" {

@@ -5,11 +5,11 @@ import (
 	"io"
 	"time"
 
-	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/backup/recovery"
 )
 
 // AddData adds the checks of volumes and images to the report.
-func (r *Report) AddData(data server.CheckedData) {
+func (r *Report) AddData(data recovery.CheckedData) {
 	r.Volumes = data.Volumes
 	r.Images = data.Images
 	var problems []string

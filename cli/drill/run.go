@@ -102,7 +102,7 @@ func Run(ctx context.Context, path string, ring encryption.Ring, servers int, pr
 }
 
 // follow runs the child, passes its progress on, and returns its report.
-// A report that comes with an error must not be used. Output that cannot be decoded yields no report.
+// Output that cannot be decoded yields no report.
 func follow(child *exec.Cmd, progress backup.Progress) (*Report, error) {
 	stdout, err := child.StdoutPipe()
 	if err != nil {

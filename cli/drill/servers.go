@@ -15,10 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/recovery"
 )
 
 // raftTimeout is long, because a change of leader on a busy machine would fail the restore.
@@ -29,9 +30,11 @@ const raftTimeout = 2 * time.Second
 func startServers(ctx context.Context, h backup.Header, n int) (clients []*client.Client, err error) {
 	c := server.Config{NoControllers: true, NoSites: true, Bind: netip.MustParseAddr("127.0.1.0"), Port: server.DefaultPort,
 		GossipPort: ports.Gossip, HeartbeatTimeout: raftTimeout, ElectionTimeout: raftTimeout, MinVoters: 1, Log: slog.New(slog.DiscardHandler)}
-	if err := server.SetRangesOf(&c, h); err != nil {
+	ranges, err := recovery.RangesOf(h)
+	if err != nil {
 		return nil, err
 	}
+	c.SetRanges(ranges)
 	if c.ServiceCIDR.Addr().Is6() {
 		c.Bind = netip.MustParseAddr("fd68:6f6c:7464::")
 	}

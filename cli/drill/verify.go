@@ -14,11 +14,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
-	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/backup/recovery"
 )
 
 // Report is the result of a drill. Each object of the backup counts in one of Read, Identity, Unserved, LeftOut and
@@ -41,14 +41,14 @@ type Report struct {
 	File    string   `json:"file,omitempty"`
 	Skipped []string `json:"skipped,omitempty"`
 	// Volumes and Images are present if they were checked. Their failures are in Problems too.
-	Volumes []server.CheckedVolume `json:"volumes,omitzero"`
-	Images  *server.CheckedImages  `json:"images,omitempty"`
+	Volumes []recovery.CheckedVolume `json:"volumes,omitzero"`
+	Images  *recovery.CheckedImages  `json:"images,omitempty"`
 
 	dataProblems int
 }
 
 // readBackup decodes every object of the file.
-func readBackup(path string, ring encryption.Ring, progress backup.Progress) (h backup.Header, objects []server.StoredObject, err error) {
+func readBackup(path string, ring encryption.Ring, progress backup.Progress) (h backup.Header, objects []recovery.StoredObject, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return h, nil, err
@@ -62,7 +62,7 @@ func readBackup(path string, ring encryption.Ring, progress backup.Progress) (h 
 	if err != nil {
 		return h, nil, err
 	}
-	objects, err = server.ListBackup(body)
+	objects, err = recovery.ListBackup(body)
 	if err != nil {
 		return h, nil, fmt.Errorf("%w: run the drill with holt %s, the version that wrote the backup", err, file.Holt)
 	}
@@ -76,25 +76,25 @@ type leftOut struct {
 	incomplete bool
 }
 
-func newLeftOut(plan *snapshotapi.Plan) leftOut {
-	l := leftOut{names: map[string]bool{}, incomplete: plan.Omitted[snapshotapi.LeftOut] > 0}
+func newLeftOut(plan *holtapi.RestorePlan) leftOut {
+	l := leftOut{names: map[string]bool{}, incomplete: plan.Omitted[holtapi.EffectLeftOut] > 0}
 	for _, effect := range plan.Effects {
-		if effect.Kind == snapshotapi.LeftOut {
+		if effect.Kind == holtapi.EffectLeftOut {
 			l.names[effect.Volume] = true
 		}
 	}
 	return l
 }
 
-func (l leftOut) has(o server.StoredObject) bool {
+func (l leftOut) has(o recovery.StoredObject) bool {
 	isRecord := slices.Contains([]string{"persistentvolumes", copies.Resource.Resource, "volumesnapshotcontents"}, o.Resource.Resource)
 	return isRecord && (l.incomplete || l.names[o.Key.Name])
 }
 
 // verify checks that the API serves an object of the backup. A failed read or a different UID is added to r.Problems.
-func (r *Report) verify(ctx context.Context, c *client.Client, o server.StoredObject, skipped leftOut) {
+func (r *Report) verify(ctx context.Context, c *client.Client, o recovery.StoredObject, skipped leftOut) {
 	switch {
-	case server.KeptByRestore(o.Key):
+	case recovery.KeptByRestore(o.Key):
 		r.Identity++
 	case o.Resource.Empty():
 		r.Unserved++

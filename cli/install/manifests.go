@@ -8,14 +8,17 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	kjson "sigs.k8s.io/json"
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/manifests"
-	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/kinds"
 )
 
 // maxManifests bounds the bytes of all files together.
@@ -49,7 +52,7 @@ func readManifests(paths []string) (*manifestSet, error) {
 		}
 		seen[key] = u
 		m.files[u] = d.File
-		if _, builtin := server.NewBuiltinObject(u.GroupVersionKind()); !builtin {
+		if _, builtin := newBuiltinObject(u.GroupVersionKind()); !builtin {
 			custom = append(custom, u)
 		} else {
 			m.objects = append(m.objects, u)
@@ -82,7 +85,7 @@ func decode(raw json.RawMessage) (*unstructured.Unstructured, error) {
 	}
 	u := decoded[0]
 	gvk := u.GroupVersionKind()
-	typed, builtin := server.NewBuiltinObject(gvk)
+	typed, builtin := newBuiltinObject(gvk)
 	if typed != nil {
 		unknown, err := kjson.UnmarshalStrict(raw, typed)
 		if err = errors.Join(append(unknown, err)...); err != nil {
@@ -92,4 +95,17 @@ func decode(raw json.RawMessage) (*unstructured.Unstructured, error) {
 		return nil, fmt.Errorf("%s: there is no kind %q in %q: correct the manifest's kind or apiVersion", apply.Name(u), gvk.Kind, u.GetAPIVersion())
 	}
 	return u, nil
+}
+
+// builtinKinds is never extended with custom kinds.
+var builtinKinds = sync.OnceValue(kinds.Builtin)
+
+// newBuiltinObject returns an empty object of a built-in kind, so that a manifest can be checked without a cluster.
+// The object is nil if this build does not serve the kind in that version. In that case, builtin reports whether it
+// stores the kind in another version.
+func newBuiltinObject(gvk schema.GroupVersionKind) (object fsm.Value, builtin bool) {
+	if kind := builtinKinds().ByKind(gvk); kind != nil {
+		return kind.New(), true
+	}
+	return nil, builtinKinds().ByGroupKind(gvk.GroupKind()) != nil
 }

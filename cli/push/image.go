@@ -12,7 +12,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/imagefile"
 )
 
@@ -85,7 +85,7 @@ func (img *Image) Digest() string {
 func (img *Image) Name() string { return img.name }
 
 // Settings returns the settings of the image for its first platform.
-func (img *Image) Settings() imageapi.Settings { return img.variants[0].settings }
+func (img *Image) Settings() holtapi.ImageSettings { return img.variants[0].settings }
 
 // Close removes the temporary files. It ignores errors, because the files are only copies.
 func (img *Image) Close() {

@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/cli/progress"
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/sleep"
 )
 

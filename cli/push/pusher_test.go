@@ -40,10 +40,6 @@ func TestRefusalsAreFinal(t *testing.T) {
 		"no namespace":                                                  newRegistry().on("POST", refuse(404, "NAME_UNKNOWN", "no namespace")),
 		"full\ufffd[2J":                                                 newRegistry().on("PATCH", refuse(507, "DENIED", "full\x1b[2J")),
 		"server-3 is old":                                               newRegistry().on("PUT", refuse(409, "DENIED", "server-3 is old")),
-		"run holt upgrade": func(w http.ResponseWriter, r *http.Request) {
-			clear(w.Header())
-			denied(w, r)
-		},
 	} {
 		p, _ := pusherOf(first, newRegistry())
 		_, err := p.Push(t.Context(), imageOf(t, "a"), shop)

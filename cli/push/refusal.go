@@ -12,13 +12,11 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // ErrNotFound means that the servers have no such image or namespace.
 var ErrNotFound = errors.New("not found")
-
-var errOldServer = errors.New("the server is too old to store images: run holt upgrade --to FILE, or run holt image import FILE on each node")
 
 // responseError is an error response from a server.
 type responseError struct {
@@ -39,10 +37,6 @@ func errorFromResponse(resp *http.Response, body []byte) error {
 	if status < http.StatusMultipleChoices {
 		return nil
 	}
-	isRegistry := resp.Header.Get("Docker-Distribution-Api-Version") != ""
-	if !isRegistry && (status == http.StatusNotFound || status == http.StatusForbidden) {
-		return errOldServer
-	}
 	var answer struct {
 		Errors  [1]transport.Diagnostic
 		Message string // of the API's Status
@@ -50,7 +44,7 @@ func errorFromResponse(resp *http.Response, body []byte) error {
 	_ = json.Unmarshal(body, &answer) // a proxy may answer in any form
 	first := answer.Errors[0]
 	message := cmp.Or(first.Message, answer.Message, fmt.Sprintf("the server responded with %d %s", status, http.StatusText(status)))
-	return responseError{status, first.Code, fielddiff.Printable(fmt.Sprintf("%.2000s", message))}
+	return responseError{status, first.Code, holtapi.Printable(fmt.Sprintf("%.2000s", message))}
 }
 
 // isFinal reports whether another attempt would fail in the same way.
@@ -61,7 +55,7 @@ func isFinal(err error) bool {
 	}
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, unreadable := errors.AsType[*fs.PathError](err)
-	return untrusted || unreadable || errors.Is(err, errOldServer) || errors.Is(err, client.ErrLogin)
+	return untrusted || unreadable || errors.Is(err, client.ErrLogin)
 }
 
 func isTemporary(status int) bool {

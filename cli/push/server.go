@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/imagefile"
 )
 

@@ -8,15 +8,15 @@ import (
 
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/holt-project/holt/internal/contract/images"
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // Settings returns the settings of a pushed image for its first platform. If the servers have no such image, the error is
 // ErrNotFound.
-func (p *Pusher) Settings(ctx context.Context, image images.Reference) (imageapi.Settings, error) {
+func (p *Pusher) Settings(ctx context.Context, image images.Reference) (holtapi.ImageSettings, error) {
 	if err := image.Validate(); err != nil {
-		return imageapi.Settings{}, err
+		return holtapi.ImageSettings{}, err
 	}
 	read := func(path string, document any) error {
 		data, err := p.get(ctx, images.Path+image.Repository()+path)
@@ -30,14 +30,14 @@ func (p *Pusher) Settings(ctx context.Context, image images.Reference) (imageapi
 		Config    ociv1.Descriptor
 	}
 	if err := read("/manifests/"+cmp.Or(image.Digest, image.Tag, "latest"), &manifest); err != nil {
-		return imageapi.Settings{}, err
+		return holtapi.ImageSettings{}, err
 	}
 	if len(manifest.Manifests) > 0 {
 		if err := read("/manifests/"+manifest.Manifests[0].Digest.String(), &manifest); err != nil {
-			return imageapi.Settings{}, err
+			return holtapi.ImageSettings{}, err
 		}
 	}
 	var config ociv1.Image
 	err := read("/blobs/"+manifest.Config.Digest.String(), &config)
-	return imageapi.SettingsOf(config.Config), err
+	return holtapi.ImageSettingsOf(config.Config), err
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
 // Target parses NAME[:TAG], or the full image name that a pod would use. namespace is the user's choice, and may be empty.

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/holt-project/holt/cli/progress"
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
 // upload is one push, over all its attempts.
@@ -64,7 +64,6 @@ func (u *upload) attempt(ctx context.Context, s server) error {
 }
 
 // missing asks for all blobs first, so that the progress bar knows its total.
-// After an error the list is incomplete.
 func (u *upload) missing(ctx context.Context, s server) (missing []blob, err error) {
 	var mu sync.Mutex
 	err = inParallel(ctx, u.image.blobs(), func(ctx context.Context, b blob) error {

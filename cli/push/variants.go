@@ -12,7 +12,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/imagefile"
 )
 
@@ -30,7 +30,7 @@ type variant struct {
 	platform ociv1.Platform
 	config   document
 	layers   []*layer
-	settings imageapi.Settings
+	settings holtapi.ImageSettings
 	// manifest is the source's manifest, and described has its layers. Docker's older form has neither.
 	manifest  document
 	described []ociv1.Descriptor
@@ -169,7 +169,7 @@ func (img *Image) addVariant(v *variant, config []byte, files []string) error {
 		return errSeveralImages
 	}
 	v.platform = c.Platform
-	v.settings = imageapi.SettingsOf(c.Config)
+	v.settings = holtapi.ImageSettingsOf(c.Config)
 	v.config = document{ociv1.MediaTypeImageConfig, config}
 	added := map[digest.Digest]*layer{}
 	for i, id := range c.RootFS.DiffIDs {

@@ -75,7 +75,7 @@ func tryLock(r machine.Role) error {
 // planDirectories adds the steps that delete Holt's directories. It continues after an error, and returns all errors
 // together.
 // A marker file that cannot be examined counts as missing, so the content of its directory is kept.
-func planDirectories(p *plan, m machine.Machine, notes map[string]string) error {
+func planDirectories(p *plan, m machine.Machine, known knownVolumes) error {
 	taken, err := planNodePaths(p, m.Agent)
 	if run := m.Agent.Settings["run-dir"]; isFile(filepath.Join(run, "boot")) || isFile(filepath.Join(run, kernel.ForwardingFile)) {
 		err = errors.Join(err, planDirectory(p, "Delete the agent's run directory", directory{dir: run, content: runContent}, nil))
@@ -90,7 +90,7 @@ func planDirectories(p *plan, m machine.Machine, notes map[string]string) error 
 		} else if r.Name == machine.Agent {
 			content = withTaggedVolumes(r.Path(""), content)
 		}
-		err = errors.Join(err, planDirectory(p, "Delete the "+r.Name+"'s data", directory{dir: r.Path(""), content: content, others: taken}, notes))
+		err = errors.Join(err, planDirectory(p, "Delete the "+r.Name+"'s data", directory{dir: r.Path(""), content: content, others: taken}, known))
 	}
 	// These files are only listed as kept. One that cannot be examined is left off the list.
 	for _, key := range []string{"keyring", "snapshot-dir", "audit-log-path"} {
@@ -108,8 +108,8 @@ func isFile(path string) bool {
 }
 
 // planDirectory adds the step that deletes Holt's content from a directory, and lists everything else in it as kept.
-// A directory that does not exist gets no step, and is not an error. notes describes volumes, by name.
-func planDirectory(p *plan, title string, f directory, notes map[string]string) error {
+// A directory that does not exist gets no step, and is not an error.
+func planDirectory(p *plan, title string, f directory, known knownVolumes) error {
 	if f.dir == "" {
 		return nil
 	}
@@ -145,12 +145,23 @@ func planDirectory(p *plan, title string, f directory, notes map[string]string) 
 		return nil
 	}
 	var tops, volumes []string
+	lastCopies := 0
 	for _, name := range found.own {
 		top, _, _ := strings.Cut(name, "/")
 		tops = append(tops, top)
-		if matches(volumePattern, name) || isLocalVolume(name) || matches(diskImagePattern, name) {
-			volumes = append(volumes, describeVolume(dir, name, notes))
+		// The run directory only has the mount points of disk images.
+		hasData := slices.Contains(f.content, volumePattern)
+		if hasData && (matches(volumePattern, name) || isLocalVolume(name) || matches(diskImagePattern, name)) {
+			line, isLastCopy := describeVolume(dir, name, known)
+			volumes = append(volumes, line)
+			if isLastCopy {
+				lastCopies++
+			}
 		}
+	}
+	if lastCopies > 0 {
+		p.addObjection("this machine has the last copy of some volumes (%d): move them with holt volume move --all --from NODE --to NODE, "+
+			"or delete what you do not need (see holt volume list)", lastCopies)
 	}
 	items := append([]string{dir + ": " + strings.Join(slices.Compact(tops), " ")}, volumes...)
 	p.add(title, items, f.remove)

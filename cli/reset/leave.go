@@ -16,7 +16,7 @@ import (
 
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/memberapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 )
@@ -30,9 +30,9 @@ var errOtherCluster = errors.New("the kubeconfig and this machine belong to diff
 type cluster struct {
 	api     *client.Client
 	admin   bool
-	removal []step            // removes the server from the cluster, if it is a member
-	node    string            // the Node to delete, if any
-	notes   map[string]string // what is known of each volume, by its name
+	removal []step // removes the server from the cluster, if it is a member
+	node    string // the Node to delete, if any
+	volumes knownVolumes
 }
 
 func (c *cluster) close() {
@@ -43,11 +43,11 @@ func (c *cluster) close() {
 
 // planLeaving adds the drain and prepares the server's removal. If either is unsafe or impossible, it adds
 // an objection to the plan.
-// The caller closes the returned cluster. After an error there is nothing to close.
+// The caller closes the returned cluster.
 func planLeaving(ctx context.Context, p *plan, m machine.Machine, o Options) (*cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	c := &cluster{notes: map[string]string{}}
+	c := &cluster{volumes: knownVolumes{}}
 	_, err := os.Lstat(m.Server.Path("raft"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("nothing was removed, because this server may hold the cluster's state: %w", err)
@@ -93,7 +93,6 @@ func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Option
 	if err != nil {
 		return err
 	}
-	// readVolumes ignores errors, because it only adds descriptions to the plan.
 	c.readVolumes(ctx, machine.NameIn(cert))
 	if last { // the cluster goes away with its last server, so a drain is pointless
 		return nil
@@ -102,7 +101,6 @@ func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Option
 }
 
 // certificate returns the role's certificate, if this cluster has issued it. Another cluster may use the same names.
-// The certificate is meaningless if there is an error.
 func (c *cluster) certificate(ctx context.Context, r machine.Role) (*x509.Certificate, error) {
 	id, cert, err := r.Identity()
 	if err != nil {
@@ -115,7 +113,7 @@ func (c *cluster) certificate(ctx context.Context, r machine.Role) (*x509.Certif
 	return cert, err
 }
 
-func (c *cluster) members(ctx context.Context) (l memberapi.MemberList, err error) {
+func (c *cluster) members(ctx context.Context) (l holtapi.MemberList, err error) {
 	err = c.api.Do(ctx, client.Request{Method: http.MethodGet, Path: join.PathMembers}, &l)
 	return l, err
 }
@@ -136,7 +134,7 @@ func (c *cluster) planRemoval(ctx context.Context, p *plan, server machine.Role,
 	}
 	name := machine.NameIn(cert)
 	// A machine that has replaced this one may have its name.
-	isSelf := func(s memberapi.MemberStatus) bool {
+	isSelf := func(s holtapi.MemberStatus) bool {
 		// A malformed address yields an empty host, which no certificate matches.
 		host, _, _ := net.SplitHostPort(s.Address)
 		return s.Name == name && cert.VerifyHostname(host) == nil
@@ -178,7 +176,7 @@ func (c *cluster) planRemoval(ctx context.Context, p *plan, server machine.Role,
 	return []step{leave}, false, nil
 }
 
-func otherVoters(l memberapi.MemberList, name string) (voters, alive int) {
+func otherVoters(l holtapi.MemberList, name string) (voters, alive int) {
 	for _, s := range l.Members {
 		if s.Name != name && s.Role != "non-voter" {
 			voters++

@@ -15,7 +15,7 @@ const stagedVolumes = "plugins/kubernetes.io"
 
 // planNodePaths adds the removal of Holt's part of /var/lib/kubelet and /var/log. It returns the paths in the data
 // directory that its steps remove. These steps read the data directory, so they must run before it is deleted.
-// If the lock file is missing or cannot be examined, nothing is removed. After an error, the caller must discard the plan.
+// If the lock file is missing or cannot be examined, nothing is removed.
 func planNodePaths(p *plan, agent machine.Role) (taken []string, err error) {
 	dataDir := agent.Path("")
 	if !isFile(agent.Path("lock")) {

@@ -74,7 +74,7 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 		return err
 	}
 	defer c.close()
-	// The plan functions without a result cannot fail. They only add steps, which p.execute runs.
+	// They only add steps, which p.execute runs.
 	planShutdown(&p, m.Agent) // comes first, because removing a server also stops its agent
 	p.steps = append(p.steps, c.removal...)
 	planStop(&p, m)
@@ -90,7 +90,7 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 	// These only read the machine and add steps, so all three run and report their problems together. No step runs after an error.
 	podsErr := planPods(&p, m.Agent)
 	networkErr := planNetwork(&p, m)
-	directoriesErr := planDirectories(&p, m, c.notes)
+	directoriesErr := planDirectories(&p, m, c.volumes)
 	if err := errors.Join(podsErr, networkErr, directoriesErr); err != nil {
 		return err
 	}

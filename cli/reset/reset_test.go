@@ -55,7 +55,7 @@ func TestForeignDataStays(t *testing.T) {
 	for range 2 {
 		var p plan
 		testkit.Must(t, planDirectories(&p, m, nil))
-		testkit.Must(t, p.execute(t.Context(), Options{In: strings.NewReader("yes\r\n"), Out: io.Discard}, ""))
+		testkit.Must(t, p.execute(t.Context(), Options{In: strings.NewReader("yes\r\n"), Force: true, Out: io.Discard}, ""))
 		if diff := cmp.Diff(before, shell(t, dir, state)); diff != "" {
 			t.Fatalf("(-before +after):\n%s", diff)
 		}

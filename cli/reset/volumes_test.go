@@ -1,6 +1,7 @@
 package reset
 
 import (
+	"io"
 	"strings"
 	"testing"
 
@@ -25,13 +26,43 @@ func TestAFrozenDiskImageLeavesNothing(t *testing.T) {
 	var p plan
 	var out strings.Builder
 	planThaw(&p, agent)
-	testkit.Must(t, planDirectories(&p, machine.Machine{Agent: agent}, map[string]string{"pvc-1": "claim a/b"}))
-	testkit.Must(t, p.execute(t.Context(), Options{Yes: true, Out: &out}, ""))
+	testkit.Must(t, planDirectories(&p, machine.Machine{Agent: agent}, knownVolumes{"pvc-1": {note: "claim a/b"}}))
+	testkit.Must(t, p.execute(t.Context(), Options{Yes: true, Force: true, Out: &out}, ""))
 	if !strings.Contains(out.String(), "the data of volume pvc-1 (claim a/b)") {
 		t.Errorf("the list does not name the volume:\n%s", &out)
 	}
 	if left := shell(t, dir, `ls -A; cat /proc/self/mounts /sys/block/loop*/loop/backing_file 2>&1 | grep -F "$PWD/" || true`); left != "" {
 		t.Errorf("left behind:\n%s", left)
+	}
+}
+
+func TestTheLastCopyOfAVolumeNeedsForce(t *testing.T) {
+	dir, inside := nstest.OwnMounts(t)
+	if !inside {
+		return
+	}
+	const trashed = `{"trash":{"deleted":"2026-01-01T00:00:00Z"}}`
+	for name, c := range map[string]struct {
+		tag        string
+		known      knownVolumes
+		isLastCopy bool
+	}{
+		"in-use":             {known: knownVolumes{"pvc-1": {note: "claim a/b"}}, isLastCopy: true},
+		"unclaimed":          {tag: `{"namespace":"a","claim":"b"}`, isLastCopy: true},
+		"deletion-is-undone": {tag: trashed, known: knownVolumes{"pvc-1": {note: "claim a/b"}}, isLastCopy: true},
+		"deleted":            {tag: trashed},
+		"ephemeral":          {tag: `{"ephemeral":true}`},
+		"replicated":         {known: knownVolumes{"pvc-1": {survives: true}}},
+	} {
+		shell(t, dir, "mkdir -p "+name+"/diskimages/pvc-1; cd "+name+"; touch lock; echo '"+c.tag+"' > diskimages/pvc-1/label.json")
+		agent := machine.Role{Name: machine.Agent, Settings: map[string]string{"data-dir": dir + "/" + name}}
+		var p plan
+		testkit.Must(t, planDirectories(&p, machine.Machine{Agent: agent}, c.known))
+		err := p.execute(t.Context(), Options{Yes: true, Out: io.Discard}, "")
+		isRejected := err != nil && strings.Contains(err.Error(), "the last copy")
+		if isRejected != c.isLastCopy || machine.Exists(agent.Path("diskimages/pvc-1")) != c.isLastCopy {
+			t.Errorf("%s: the reset has returned %v", name, err)
+		}
 	}
 }
 
@@ -49,11 +80,11 @@ func TestThePlanListsDataWithoutARecord(t *testing.T) {
 	var p plan
 	var out strings.Builder
 	testkit.Must(t, planDirectories(&p, machine.Machine{Agent: agent}, nil))
-	testkit.Must(t, p.execute(t.Context(), Options{Yes: true, Out: &out}, ""))
+	testkit.Must(t, p.execute(t.Context(), Options{Yes: true, Force: true, Out: &out}, ""))
 	for _, want := range []string{
 		"the data of volume pvc-1 (last used by claim shop/db; in the trash)",
-		"the data of volume pvc-2\n",
-		"the data of volume adopted\n",
+		"the data of volume pvc-2: the last copy\n",
+		"the data of volume adopted: the last copy\n",
 		"the data of volume any (last used by claim shop/cache)",
 		"volumes/unknown: it may be the data of a volume",
 	} {

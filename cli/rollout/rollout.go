@@ -43,14 +43,17 @@ type rollout struct {
 	out *log.Logger
 }
 
-// Run upgrades the cluster, and prints each step. It stops at the first failure.
+// Run upgrades the cluster, and prints each step.
 func Run(ctx context.Context, api API, o Options, out io.Writer) error {
 	r := &rollout{Options: o, api: api, out: log.New(out, "", 0)}
-	// Each phase runs only if the previous one succeeded. The switch below reports the first failure.
+	// Each phase runs only if the previous one succeeded.
 	pending, err := r.plan(ctx)
 	servers := withRole(pending, roleServer)
 	nodes := withRole(pending, roleNode)
 	stage := func(m *member) error { return r.stage(ctx, m) }
+	if err == nil {
+		err = r.announceDefaults(ctx)
+	}
 	if err == nil {
 		err = forEach(servers, 1, stage) // one at a time, so that the upload never slows the disks of a majority
 	}

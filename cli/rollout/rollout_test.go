@@ -19,13 +19,16 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/compat"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/upgrade"
 )
 
 // cluster has the servers a, b and c, and the nodes x, y and z. Its strings name the member with that property.
 type cluster struct {
-	leader, down, unreachable, released, full, broken, failsLater string
+	leader, down, unreachable, tooOld, full, broken, failsLater string
 	// signature must be in each request that stages or runs a binary.
 	signature string
 
@@ -46,13 +49,21 @@ func (c *cluster) Do(_ context.Context, r client.Request, out any) error {
 	case name == "members":
 		var list []any
 		for _, s := range []string{"a", "b", "c"} {
-			list = append(list, map[string]any{"name": s, "alive": s != c.down})
+			server := map[string]any{"name": s, "alive": s != c.down}
+			if s != c.down && s != c.tooOld {
+				server["capabilities"] = map[string]any{"features": []string{"sleep"}}
+			}
+			list = append(list, server)
 		}
 		answer = map[string]any{"leader": c.leader, "members": list}
 	case name == "nodes":
 		list := corev1.NodeList{Items: []corev1.Node{{ObjectMeta: metav1.ObjectMeta{Name: "virtual"}}}}
 		for _, s := range []string{"x", "y", "z"} {
-			n := corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s, Annotations: map[string]string{fence.Annotation: "true"}}}
+			n := corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: s, Annotations: map[string]string{
+				fence.Annotation: fence.Version, localvolume.PathAnnotation: "/volumes"}}}
+			if s != c.tooOld {
+				n.Annotations[appsleep.SupportAnnotation] = "v1"
+			}
 			if s != c.down {
 				n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 			}
@@ -62,8 +73,6 @@ func (c *cluster) Do(_ context.Context, r client.Request, out any) error {
 	case name == "transfer":
 		c.leader = "b"
 		c.steps = c.steps + ">"
-	case name == c.released:
-		return &apierrors.StatusError{ErrStatus: metav1.Status{Code: http.StatusNotImplemented}}
 	case name == c.unreachable:
 		return &apierrors.StatusError{ErrStatus: metav1.Status{Code: http.StatusBadGateway}}
 	case name == c.full && r.Method == http.MethodPut:
@@ -126,8 +135,18 @@ func TestOrderAndRefusals(t *testing.T) {
 			c.down = "y"
 			o.SkipNodes = []string{"y"}
 		}, "bc>axz", "done"},
-		{func(c *cluster, _ *Options) { c.unreachable = "y" }, "", "behind NAT, add --skip-node y"},
-		{func(c *cluster, _ *Options) { c.released = "y" }, "", "node y cannot be upgraded remotely"},
+		{func(c *cluster, _ *Options) { c.unreachable = "y" }, "", "cannot reach it, add --skip-node y"},
+		{func(c *cluster, _ *Options) { c.tooOld = "b" }, "", "server b is older than v0.4.0: " + compat.Advice},
+		{func(c *cluster, _ *Options) { c.tooOld = "y" }, "", "node y is older than v0.4.0: " + compat.Advice},
+		{func(c *cluster, o *Options) {
+			c.tooOld = "y"
+			o.SkipNodes = []string{"y"}
+		}, "", "node y is older than v0.4.0"},
+		{func(c *cluster, o *Options) {
+			c.tooOld = "y"
+			c.down = "y"
+			o.SkipNodes = []string{"y"}
+		}, "bc>axz", "done"},
 		{func(c *cluster, _ *Options) { c.full = "z" }, "", "node z: make room"},
 		{func(c *cluster, _ *Options) { c.broken = "b" }, "b", "server b rolled back to v1, because it crashed"},
 		{func(c *cluster, _ *Options) { c.broken = "x" }, "bc>ax", "node x rolled back"},

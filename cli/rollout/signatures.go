@@ -19,7 +19,7 @@ func (r *rollout) printKeys(servers []*member) {
 		if len(m.Keys) > 0 {
 			r.out.Printf("%s: requires a signature by the key %s", m, m.Keys)
 		} else {
-			r.out.Printf("%s: has no key of its own to verify signatures, because %s is missing or the server is running v0.2.0", m, upgrade.KeyFile)
+			r.out.Printf("%s: has no key of its own to verify signatures, because %s is missing", m, upgrade.KeyFile)
 		}
 	}
 }

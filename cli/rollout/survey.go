@@ -11,7 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/compat"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/upgrade"
@@ -48,13 +49,8 @@ func (r *rollout) refresh(ctx context.Context, m *member) error {
 	var s upgrade.Status
 	err := r.get(ctx, m.path(), &s)
 	switch {
-	case statusCode(err) == http.StatusNotImplemented:
-		return permanent{fmt.Errorf("%s cannot be upgraded remotely, which release v0.1.0 does not support: run install.sh on its machine", m)}
-	case statusCode(err) == http.StatusNotFound:
-		return permanent{fmt.Errorf("%s cannot be upgraded remotely while a server runs release v0.1.0: run install.sh on each machine in turn", m)}
 	case statusCode(err) == http.StatusBadGateway && m.role == roleNode:
-		return fmt.Errorf("%s: %w; if the servers cannot reach it, as with an older agent behind NAT, add --skip-node %s and upgrade it by hand",
-			m, err, m.name)
+		return fmt.Errorf("%s: %w; if the servers cannot reach it, add --skip-node %s and upgrade it by hand", m, err, m.name)
 	case err != nil:
 		return fmt.Errorf("%s: %w", m, err)
 	case s.Trial:
@@ -66,18 +62,27 @@ func (r *rollout) refresh(ctx context.Context, m *member) error {
 	return nil
 }
 
-// servers returns the servers by name. It fails unless all are healthy.
+// servers returns the servers by name. It fails unless all are healthy and recent enough.
 func (r *rollout) servers(ctx context.Context) (servers []*member, err error) {
 	var list struct {
 		Leader  string
 		Members []struct {
-			Name, Role string
-			Alive      bool
-			Lag        uint64
+			Name, Role   string
+			Alive        bool
+			Lag          uint64
+			Capabilities struct{ Features []string }
 		}
 	}
 	if err := r.get(ctx, join.PathMembers, &list); err != nil {
 		return nil, err
+	}
+	for _, s := range list.Members {
+		if !s.Alive {
+			continue
+		}
+		if err := compat.CheckFeatures("server "+s.Name, s.Capabilities.Features); err != nil {
+			return nil, permanent{err}
+		}
 	}
 	// From here on, problems are collected in err and returned together with the full list.
 	if list.Leader == "" {
@@ -99,8 +104,8 @@ func (r *rollout) servers(ctx context.Context) (servers []*member, err error) {
 	return servers, err
 }
 
-// nodes returns the nodes that have an agent and are not skipped. It fails unless all are healthy.
-// With such an error it still returns the Ready nodes.
+// nodes returns the nodes that have an agent and are not skipped. It fails unless all are healthy and recent enough.
+// If one is unhealthy, it still returns the Ready nodes.
 func (r *rollout) nodes(ctx context.Context) (nodes []*member, err error) {
 	var list corev1.NodeList
 	if err := r.get(ctx, "/api/v1/nodes", &list); err != nil {
@@ -109,6 +114,15 @@ func (r *rollout) nodes(ctx context.Context) (nodes []*member, err error) {
 	for _, name := range r.SkipNodes {
 		if !slices.ContainsFunc(list.Items, func(n corev1.Node) bool { return n.Name == name }) {
 			return nil, permanent{fmt.Errorf("--skip-node: there is no node %s: see kubectl get nodes", name)}
+		}
+	}
+	// A node that is skipped counts too, because its agent would go on running beside the new servers.
+	for _, n := range list.Items {
+		if !podrules.NodeReady(&n) {
+			continue
+		}
+		if err := compat.CheckAgent(&n); err != nil {
+			return nil, permanent{err}
 		}
 	}
 	// Problems are collected in err, so that one error lists all unhealthy nodes.

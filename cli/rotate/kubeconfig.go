@@ -9,8 +9,8 @@ import (
 	"os"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/usernames"
-	"github.com/holt-project/holt/internal/holtapi/memberapi"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/internal/linux/datadir"
@@ -83,7 +83,7 @@ func (r *run) writeKubeconfig(ctx context.Context, authority []byte) error {
 	if err != nil {
 		return err
 	}
-	var list memberapi.MemberList
+	var list holtapi.MemberList
 	if err := r.api.Do(ctx, client.Request{Method: http.MethodGet, Path: join.PathMembers}, &list); err != nil {
 		return err
 	}

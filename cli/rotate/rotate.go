@@ -13,7 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/rotateapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/shellword"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -73,18 +73,18 @@ func Run(ctx context.Context, o Options) (err error) {
 	if err != nil {
 		return err
 	}
-	state := status.State
+	state := status.RotationState
 	switch {
-	case state.Phase == rotateapi.None && len(o.Keys) == 0:
+	case state.Phase == holtapi.PhaseNone && len(o.Keys) == 0:
 		fmt.Fprintln(o.Out, "No rotation is under way. To begin one, run: holt rotate all")
 		return nil
-	case state.Phase != rotateapi.None && len(o.Keys) > 0 && !slices.Equal(o.Keys, state.Keys):
+	case state.Phase != holtapi.PhaseNone && len(o.Keys) > 0 && !slices.Equal(o.Keys, state.Keys):
 		return fmt.Errorf("a rotation of %s is under way: finish it first, with holt rotate", strings.Join(state.Keys, ", "))
 	}
 	for {
 		r.entered = time.Now()
 		r.announce(state)
-		if state.Phase == rotateapi.Use {
+		if state.Phase == holtapi.PhaseUse {
 			if err := r.prepareDrop(ctx, state); err != nil {
 				return err
 			}
@@ -92,7 +92,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		if state, err = r.await(ctx, state.Phase, true); err != nil {
 			return fmt.Errorf("%w; to continue, run: %s", err, r.resume())
 		}
-		if state.Phase == rotateapi.None {
+		if state.Phase == holtapi.PhaseNone {
 			fmt.Fprintln(o.Out, "Done. Existing backups contain the old keys. Servers with scheduled backups save a new one by themselves.\n"+
 				"To replace a backup that you saved yourself, run: holt snapshot save FILE")
 			return nil
@@ -100,11 +100,11 @@ func Run(ctx context.Context, o Options) (err error) {
 	}
 }
 
-func (r *run) announce(s rotateapi.State) {
-	if text, ok := map[rotateapi.Phase]string{
-		rotateapi.Add:  "Phase 1 of 3: all machines and pods learn the new keys (%s).\n",
-		rotateapi.Use:  "Phase 2 of 3: the new keys sign and encrypt (%s).\n",
-		rotateapi.Drop: "Phase 3 of 3: the old keys are dropped (%s).\n",
+func (r *run) announce(s holtapi.RotationState) {
+	if text, ok := map[holtapi.RotationPhase]string{
+		holtapi.PhaseAdd:  "Phase 1 of 3: all machines and pods learn the new keys (%s).\n",
+		holtapi.PhaseUse:  "Phase 2 of 3: the new keys sign and encrypt (%s).\n",
+		holtapi.PhaseDrop: "Phase 3 of 3: the old keys are dropped (%s).\n",
 	}[s.Phase]; ok {
 		fmt.Fprintf(r.Out, text, strings.Join(s.Keys, ", "))
 	}
@@ -120,26 +120,29 @@ func (r *run) resume() string {
 
 // prepareDrop returns once nothing in the cluster needs the old keys, and the administrator has agreed. It also returns nil,
 // without asking, if another command has meanwhile advanced the phase.
-func (r *run) prepareDrop(ctx context.Context, s rotateapi.State) error {
-	if now, err := r.await(ctx, rotateapi.Use, false); err != nil || now.Phase != rotateapi.Use {
+func (r *run) prepareDrop(ctx context.Context, s holtapi.RotationState) error {
+	if now, err := r.await(ctx, holtapi.PhaseUse, false); err != nil || now.Phase != holtapi.PhaseUse {
 		return err
 	}
 	renewed := time.Now()
-	if s.Has(rotateapi.CA) {
+	if s.Has(holtapi.KeyCA) {
 		if err := r.switchKubeconfig(ctx); err != nil {
 			return fmt.Errorf("the old CA was not dropped, because you do not have a working new kubeconfig yet: %w", err)
 		}
 		fmt.Fprintln(r.Out, "Dropping the old CA invalidates all join tokens and copies of admin.kubeconfig, "+
 			"as well as any exec sessions and kubeconfigs from before phase 2.")
 	}
-	if s.Has(rotateapi.Token) {
+	if s.Has(holtapi.KeyGossip) && !s.Has(holtapi.KeyCA) {
+		fmt.Fprintln(r.Out, "Dropping the old gossip key revokes all join tokens, because they would give a thief the new key.")
+	}
+	if s.Has(holtapi.KeyToken) {
 		fmt.Fprintln(r.Out, "Dropping the old token key invalidates the service account tokens that were copied out of the cluster or into environment variables.")
 	}
 	// An answer that cannot be read counts as no.
-	if (s.Has(rotateapi.CA) || s.Has(rotateapi.Token)) && !r.Confirm() {
+	if (s.Has(holtapi.KeyCA) || s.Has(holtapi.KeyToken)) && !r.Confirm() {
 		return fmt.Errorf("the old keys are still trusted; to drop them, run: %s --yes", r.resume())
 	}
-	if left := r.TokenGrace - time.Since(renewed); s.Has(rotateapi.Token) && left > 0 {
+	if left := r.TokenGrace - time.Since(renewed); s.Has(holtapi.KeyToken) && left > 0 {
 		fmt.Fprintf(r.Out, "Waiting %s for programs in pods to read their new tokens.\n", left.Round(time.Second))
 		// An interruption cuts the wait short, and is returned below.
 		sleep.For(ctx, left)
@@ -148,21 +151,21 @@ func (r *run) prepareDrop(ctx context.Context, s rotateapi.State) error {
 }
 
 // await waits until all machines and pods have caught up with the phase. With advance, it also starts the next phase.
-func (r *run) await(ctx context.Context, phase rotateapi.Phase, advance bool) (rotateapi.State, error) {
+func (r *run) await(ctx context.Context, phase holtapi.RotationPhase, advance bool) (holtapi.RotationState, error) {
 	reported := ""
 	nextReport := time.Now().Add(quietWait)
 	for {
 		force := r.Force && time.Since(r.entered) >= forceDelay
-		var step *rotateapi.Step
+		var step *holtapi.RotationStep
 		if advance {
-			step = &rotateapi.Step{From: phase, Keys: r.Keys, Force: force}
+			step = &holtapi.RotationStep{From: phase, Keys: r.Keys, Force: force}
 		}
 		s, err := r.ask(ctx, step)
 		if err != nil || s.Phase != phase {
-			return s.State, err
+			return s.RotationState, err
 		}
 		if !advance && (s.Waiting == 0 || (force && s.Waits[0].Optional)) {
-			return s.State, nil
+			return s.RotationState, nil
 		}
 		if text := describe(s); text != reported && time.Now().After(nextReport) {
 			reported = text
@@ -170,13 +173,13 @@ func (r *run) await(ctx context.Context, phase rotateapi.Phase, advance bool) (r
 			fmt.Fprint(r.Out, text)
 		}
 		if !sleep.For(ctx, pollInterval) {
-			return s.State, ctx.Err()
+			return s.RotationState, ctx.Err()
 		}
 	}
 }
 
 // describe lists what the phase is waiting for. It shows only a few pods, because all pods wait for the same thing.
-func describe(s rotateapi.Status) (text string) {
+func describe(s holtapi.RotationStatus) (text string) {
 	more := s.Waiting
 	pods := 0
 	for _, w := range s.Waits {
@@ -196,8 +199,8 @@ func describe(s rotateapi.Status) (text string) {
 }
 
 // ask sends the step, or without a step reads the status. Both may be repeated, so it outlasts the loss of a server.
-func (r *run) ask(ctx context.Context, step *rotateapi.Step) (rotateapi.Status, error) {
-	req := client.Request{Method: http.MethodGet, Path: rotateapi.Path}
+func (r *run) ask(ctx context.Context, step *holtapi.RotationStep) (holtapi.RotationStatus, error) {
+	req := client.Request{Method: http.MethodGet, Path: holtapi.PathRotation}
 	if step != nil {
 		req.Method = http.MethodPost
 		req.Body = step
@@ -205,14 +208,12 @@ func (r *run) ask(ctx context.Context, step *rotateapi.Step) (rotateapi.Status, 
 	began := time.Now()
 	reported := false
 	for {
-		var s rotateapi.Status
+		var s holtapi.RotationStatus
 		// An error that none of the cases below returns is retried, for up to retryTimeout.
 		err := r.api.Do(ctx, req, &s)
 		var status apierrors.APIStatus
 		rejected := errors.As(err, &status) && status.Status().Code < 500
 		switch {
-		case apierrors.IsNotFound(err):
-			return s, errors.New("the servers cannot rotate keys: upgrade the cluster first, with holt upgrade --to FILE")
 		case err == nil, client.IsUnknownAuthority(err), rejected, time.Since(began) > retryTimeout:
 			return s, err
 		case !reported && time.Since(began) > quietWait:

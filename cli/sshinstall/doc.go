@@ -8,6 +8,7 @@
 //   - The remote command is a constant. Flags, tokens and credentials travel in the connection's input and output, and no shell
 //     reads them.
 //   - The laptop keeps no state. Every run derives its plan from what the machines report, so any run can be interrupted.
+//   - The laptop builds the entries of its kubeconfig itself. It takes only the CA, the certificate and the key from the server's.
 //   - A cluster is created only if none of the machines has a configuration or an identity.
 //   - A machine that has joined keeps its binary and its settings.
 //   - An address is proposed as a server's cluster address only after the other servers have reached that very machine there.

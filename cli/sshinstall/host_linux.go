@@ -23,7 +23,7 @@ import (
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/clusterrecord"
-	"github.com/holt-project/holt/internal/holtapi/memberapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 )
@@ -179,7 +179,7 @@ func status(ctx context.Context, m machine.Machine) (Status, error) {
 	if err := api.RequireLeader(ctx); err != nil {
 		return Status{}, err
 	}
-	var members memberapi.MemberList
+	var members holtapi.MemberList
 	if err := api.Do(ctx, client.Request{Method: "GET", Path: join.PathMembers}, &members); err != nil {
 		return Status{}, err
 	}

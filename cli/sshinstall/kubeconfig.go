@@ -3,6 +3,7 @@ package sshinstall
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,6 +26,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/shellword"
 	"github.com/holt-project/holt/internal/yamlfile"
 )
@@ -134,25 +136,53 @@ func readYAML(file string, into any) error {
 
 // writeKubeconfig adds the cluster to the user's kubeconfig, and reports whether its context is the current one.
 func (r *run) writeKubeconfig(ctx context.Context) (isCurrent bool, err error) {
-	addresses := "--address=" + strings.Join(r.apiAddresses(ctx), ",")
-	output, err := r.runOnServer("kubeconfig", "--user="+r.User, "--role=cluster-admin", addresses)
+	hosts := r.apiAddresses(ctx)
+	addresses, err := kubeconfig.ParseAddresses(hosts)
+	if err != nil {
+		return false, fmt.Errorf("the servers' addresses: %w", err)
+	}
+	output, err := r.runOnServer("kubeconfig", "--user="+r.User, "--role=cluster-admin", "--address="+strings.Join(hosts, ","))
 	if err != nil {
 		return false, err
 	}
-	var issued v1.Config
-	if yaml.Unmarshal([]byte(output), &issued) != nil || len(issued.Clusters) == 0 || len(issued.AuthInfos) == 0 {
-		return false, fmt.Errorf("%s returned an invalid kubeconfig", r.server.destination)
+	id, err := identityIn(output)
+	if err != nil {
+		return false, fmt.Errorf("%s returned an invalid kubeconfig: %w", r.server.destination, err)
 	}
 	// The user may have edited the file during the installation.
-	if err := r.chooseContext(issued.Clusters[0].Cluster.CertificateAuthorityData); err != nil {
+	if err := r.chooseContext(id.AuthorityPEM); err != nil {
 		return false, err
 	}
-	isCurrent, err = addContexts(r.kubeconfigFiles, r.contextName, issued)
+	isCurrent, err = addContexts(r.kubeconfigFiles, r.contextName, addresses, id)
 	if err != nil {
 		return false, fmt.Errorf("write the kubeconfig: %w", err)
 	}
 	r.printf("Saved the context %q in %s.\n", r.contextName, r.kubeconfigFiles[0])
 	return isCurrent, nil
+}
+
+// identityIn returns the CA, the certificate and the key in a server's kubeconfig. Nothing else in that file may be used,
+// because fields such as exec, tokenFile and proxy-url would give the server control over the laptop.
+func identityIn(text string) (pki.Identity, error) {
+	var config v1.Config
+	// The parser's error is left out, because it may quote the key.
+	if yaml.Unmarshal([]byte(text), &config) != nil || len(config.Clusters) == 0 || len(config.AuthInfos) == 0 {
+		return pki.Identity{}, errors.New("it has no cluster or no user")
+	}
+	user := config.AuthInfos[0].AuthInfo
+	id := pki.Identity{
+		Pair:         pki.Pair{CertPEM: user.ClientCertificateData, KeyPEM: user.ClientKeyData},
+		AuthorityPEM: config.Clusters[0].Cluster.CertificateAuthorityData,
+	}
+	pair, err := tls.X509KeyPair(id.CertPEM, id.KeyPEM)
+	if err != nil {
+		return pki.Identity{}, fmt.Errorf("the user's certificate and key: %w", err)
+	}
+	// The CA decides which context is replaced, so a server must not be able to claim the CA of another cluster.
+	if !id.Trust().Trusts(pair.Leaf) {
+		return pki.Identity{}, errors.New("its CA has not signed the user's certificate")
+	}
+	return id, nil
 }
 
 // apiAddresses returns the addresses for the kubeconfig. The DNS name comes first, followed by the servers that answer.
@@ -182,9 +212,9 @@ func (r *run) apiAddresses(ctx context.Context) []string {
 	return append(addresses, unanswered...)
 }
 
-// addContexts writes a context for each cluster entry of issued into the first file. It edits the file as plain YAML, so that keys
+// addContexts writes a context for each address into the first file. It edits the file as plain YAML, so that keys
 // which it does not know survive. The current context changes only if there was none.
-func addContexts(files []string, name string, issued v1.Config) (isCurrent bool, err error) {
+func addContexts(files []string, name string, addresses kubeconfig.Addresses, id pki.Identity) (isCurrent bool, err error) {
 	all, err := readAll(files)
 	if err != nil {
 		return false, err
@@ -202,8 +232,8 @@ func addContexts(files []string, name string, issued v1.Config) (isCurrent bool,
 	}
 
 	user := name + userSuffix
-	setEntry(document, "user", user, issued.AuthInfos[0].AuthInfo)
-	for i, cluster := range withEarlierServers(issued.Clusters, all, name) {
+	setEntry(document, "user", user, v1.AuthInfo{ClientCertificateData: id.CertPEM, ClientKeyData: id.KeyPEM})
+	for i, cluster := range withEarlierServers(addresses.Clusters(id.AuthorityPEM), all, name) {
 		entry := name
 		if i > 0 {
 			entry = fmt.Sprint(name, "-", i+1)

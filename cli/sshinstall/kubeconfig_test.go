@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
+	"time"
 
 	"github.com/holt-project/holt/internal/kubeconfig"
+	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -24,14 +24,23 @@ func wantText(t *testing.T, text string, parts ...string) {
 	}
 }
 
+func newIdentity(t *testing.T) pki.Identity {
+	t.Helper()
+	authority, err := pki.NewAuthority(time.Now())
+	testkit.Must(t, err)
+	pair, err := authority.Issue(pki.Subject{User: "ann"}, time.Now())
+	testkit.Must(t, err)
+	return pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}
+}
+
 func save(t *testing.T, paths, authority, url string) string {
 	t.Helper()
 	r := &run{Options: Options{Kubeconfig: paths}}
 	testkit.Must(t, r.chooseContext([]byte(authority)))
-	_, err := addContexts(r.kubeconfigFiles, r.contextName, v1.Config{
-		Clusters:  []v1.NamedCluster{{Cluster: v1.Cluster{Server: url, CertificateAuthorityData: []byte(authority)}}},
-		AuthInfos: []v1.NamedAuthInfo{{AuthInfo: v1.AuthInfo{Token: "secret"}}},
-	})
+	addresses := kubeconfig.Addresses{URLs: []string{url}}
+	id := newIdentity(t)
+	id.AuthorityPEM = []byte(authority)
+	_, err := addContexts(r.kubeconfigFiles, r.contextName, addresses, id)
 	testkit.Must(t, err)
 	return r.contextName
 }
@@ -78,4 +87,15 @@ func TestAContextWithAnUntrustedServerDoesNotWork(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "new", "config")
 	name := save(t, file, "", server.URL)
 	wantText(t, fmt.Sprint(tryContext(t.Context(), file, name)), "certificate")
+}
+
+func TestAServerCannotClaimAnotherClustersCA(t *testing.T) {
+	id := newIdentity(t)
+	id.AuthorityPEM = newIdentity(t).AuthorityPEM
+	_, err := identityIn(string(id.Kubeconfig("https://a", "ann")))
+	wantText(t, fmt.Sprint(err), "has not signed")
+
+	id.Pair = pki.Pair{}
+	_, err = identityIn(string(id.Kubeconfig("https://a", "ann")))
+	wantText(t, fmt.Sprint(err), "certificate and key")
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/shellword"
 )

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -131,6 +132,9 @@ func (w *world) install(destinations string, o Options) (string, error) {
 	testkit.Must(w.t, o.validate())
 	r := &run{Options: o, connect: w.connect, dial: w.laptop.Dial}
 	r.tryContext = func(_ context.Context, paths, name string) error {
+		if content, _ := os.ReadFile(paths); strings.Contains(string(content), "planted") {
+			w.t.Errorf("the kubeconfig has fields that the server chose:\n%s", content)
+		}
 		_, err := kubeconfig.LoadContext(paths, name)
 		return errors.Join(err, w.apiErr)
 	}
@@ -200,6 +204,16 @@ func (m *fakeMachine) status(context.Context) (Status, error) {
 	return s, nil
 }
 
+// kubeconfig has a wrong address, and fields that the laptop must not copy. All of them contain the word planted.
+func (m *fakeMachine) kubeconfig(user string) (Output, error) {
+	pair, err := m.cluster.authority.Issue(pki.Subject{User: user}, time.Now())
+	id := pki.Identity{Pair: pair, AuthorityPEM: m.cluster.authority.CertPEM}
+	plant := strings.NewReplacer(
+		"  user:\n", "  user:\n    tokenFile: /planted\n    as: planted\n    exec: {command: /planted}\n",
+		"  cluster:\n", "  cluster:\n    proxy-url: http://planted.invalid\n    tls-server-name: planted\n")
+	return Output{Stdout: plant.Replace(string(id.Kubeconfig("https://planted.invalid", user)))}, err
+}
+
 func (m *fakeMachine) run(_ context.Context, c Command) (Output, error) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
@@ -218,12 +232,7 @@ func (m *fakeMachine) run(_ context.Context, c Command) (Output, error) {
 		token, err := pki.NewToken(flags["--role"], m.cluster.id)
 		return Output{Stdout: token.String()}, err
 	case "kubeconfig":
-		addresses, err := kubeconfig.ParseAddresses(strings.Split(flags["--address"], ","))
-		if err != nil {
-			return Output{}, err
-		}
-		content, err := addresses.Kubeconfig(pki.Identity{AuthorityPEM: m.cluster.authority.CertPEM}, flags["--user"], "")
-		return Output{Stdout: string(content)}, err
+		return m.kubeconfig(flags["--user"])
 	}
 	if err := m.install(c, flags); err != nil {
 		return Output{Stderr: fmt.Sprint(err, " ", c.Input), Failed: true}, nil

@@ -12,9 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -340,6 +340,11 @@ func TestAdoptingReplicas(t *testing.T) {
 			if !slices.Equal(s.asked, []string{"a/keep"}) {
 				s.t.Errorf("the agents were asked for %v", s.asked)
 			}
+		},
+		"the standby is not across a public network without WireGuard": func(s *scene) {
+			s.report("a", s.data("replicated"))
+			s.locked(func() { s.public = true })
+			s.wantRejected(s.adopt(Adoption{AcceptLoss: true}), "across a public network unencrypted")
 		},
 		"the standby has no damaged copy": func(s *scene) {
 			s.use(s.data("replicated"), "a", "b")

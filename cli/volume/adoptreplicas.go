@@ -7,10 +7,15 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/ports"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/ports"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 )
 
 // This file adopts the data of a replicated volume. No record can say which replica has the latest writes, but DRBD's metadata
@@ -102,7 +107,7 @@ func (a *adopter) setReplicas(ctx context.Context, spec *copies.Spec) error {
 		spec.Copies = replicas
 		return nil
 	}
-	standby, err := a.standby(spec, all)
+	standby, err := a.standby(ctx, spec, all)
 	if err != nil {
 		return err
 	}
@@ -140,21 +145,51 @@ func (a *adopter) checkStandby(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = a.standby(&copies.Spec{Request: max(a.bytes(), a.claimBytes()), FSType: a.fsType(), Mirror: &copies.Mirror{}}, all)
+	_, err = a.standby(ctx, &copies.Spec{Request: max(a.bytes(), a.claimBytes()), FSType: a.fsType(), Mirror: &copies.Mirror{}}, all)
 	return err
 }
 
 // standby returns a node for the second replica. It has no data for the volume, because the resync would overwrite that.
-func (a *adopter) standby(spec *copies.Spec, all []copies.VolumeCopies) (string, error) {
+func (a *adopter) standby(ctx context.Context, spec *copies.Spec, all []copies.VolumeCopies) (string, error) {
 	others := slices.DeleteFunc(all, func(record copies.VolumeCopies) bool { return record.Name == a.Volume })
+	leakingNode := ""
 	for _, name := range slices.Sorted(maps.Keys(a.disks.nodes)) {
 		node := a.disks.nodes[name]
-		if isReady(node) && !node.Spec.Unschedulable && !a.mayHaveData(name) && checkRoom(&copies.VolumeCopies{Spec: *spec}, node, others) == nil {
+		if !isReady(node) || node.Spec.Unschedulable || a.mayHaveData(name) || checkRoom(&copies.VolumeCopies{Spec: *spec}, node, others) != nil {
+			continue
+		}
+		leaks, err := a.wouldLeak(ctx, a.disks.nodes[a.chosen[0].Node], node)
+		if err != nil {
+			return "", err
+		}
+		if !leaks {
 			return name, nil
 		}
+		leakingNode = name
+	}
+	if leakingNode != "" {
+		return "", fmt.Errorf("the volume would be replicated across a public network unencrypted, because node %s or node %s has no WireGuard "+
+			"in its kernel; install the kernel module wireguard there, and reboot", a.chosen[0].Node, leakingNode)
 	}
 	return "", errors.New("a replicated volume needs a second node that is Ready, has the DRBD kernel module and enough room, " +
 		"and has no other data for this volume; add such a node, or remove the other data with holt volume discard")
+}
+
+// wouldLeak applies nodenet.Encryption.LeaksVolume with the cluster's setting.
+func (a *adopter) wouldLeak(ctx context.Context, from, to *corev1.Node) (bool, error) {
+	if !nodenet.EncryptAuto.LeaksVolume(from, to) {
+		return false, nil // then it leaks under no setting
+	}
+	var stored corev1.ConfigMap
+	err := a.API.Get(ctx, configMaps, metav1.NamespaceSystem, nodenet.ConfigMap, &stored)
+	if apierrors.IsNotFound(err) {
+		return true, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("read the cluster's setting for encryption: %w", err)
+	}
+	setting, _ := nodenet.ParseSetting(stored.Data) // the leader uses the same fallback
+	return setting.LeaksVolume(from, to), nil
 }
 
 // mayHaveData reports false only if the node's report shows that it has nothing under the volume's name.

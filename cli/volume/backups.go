@@ -14,39 +14,32 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // Backups lists the claims and their backups. An empty namespace or claim selects all.
-func (c Cluster) Backups(ctx context.Context, namespace, claim string) ([]backupapi.Claim, error) {
-	query := url.Values{backupapi.ParamNamespace: {namespace}, backupapi.ParamClaim: {claim}}
-	var listed []backupapi.Claim
-	err := c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: backupapi.PathList, Query: query.Encode()}, &listed)
+func (c Cluster) Backups(ctx context.Context, namespace, claim string) ([]holtapi.BackedUpClaim, error) {
+	query := url.Values{holtapi.ParamNamespace: {namespace}, holtapi.ParamClaim: {claim}}
+	var listed []holtapi.BackedUpClaim
+	err := c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathVolumeBackups, Query: query.Encode()}, &listed)
 	if err == nil && claim != "" && len(listed) == 0 {
 		err = fmt.Errorf("the namespace %s has no PVC %s, and no backups of one; to select another namespace, use -n", namespace, claim)
 	}
-	return listed, explainOldServer(err)
-}
-
-func explainOldServer(err error) error {
-	if apierrors.IsNotFound(err) {
-		return errors.New("a server of this cluster is too old to back up volumes; upgrade the cluster")
-	}
-	return err
+	return listed, err
 }
 
 // run starts an operation on the leader, shows its progress under a label, and returns its result.
-func (c Cluster) run(ctx context.Context, path string, query url.Values, label string) ([]backupapi.Claim, error) {
+func (c Cluster) run(ctx context.Context, path string, query url.Values, label string) ([]holtapi.BackedUpClaim, error) {
 	body, err := c.API.Stream(ctx, client.Request{Method: http.MethodPost, Path: path, Query: query.Encode()})
 	if err != nil {
-		return nil, explainOldServer(err)
+		return nil, err
 	}
 	defer body.Close()
 	updates := json.NewDecoder(body)
 	for {
-		var update backupapi.Update
+		var update holtapi.BackupUpdate
 		err := updates.Decode(&update)
 		switch {
 		case ctx.Err() != nil:
@@ -64,7 +57,7 @@ func (c Cluster) run(ctx context.Context, path string, query url.Values, label s
 }
 
 // Backup backs up a claim and the other claims of its pods, and then the cluster's state.
-func (c Cluster) Backup(ctx context.Context, namespace, claim string) ([]backupapi.Claim, error) {
+func (c Cluster) Backup(ctx context.Context, namespace, claim string) ([]holtapi.BackedUpClaim, error) {
 	taken, err := c.backUpClaim(ctx, namespace, claim)
 	if err != nil {
 		return nil, err
@@ -72,13 +65,13 @@ func (c Cluster) Backup(ctx context.Context, namespace, claim string) ([]backupa
 	return taken, c.backUpState(ctx)
 }
 
-func (c Cluster) backUpClaim(ctx context.Context, namespace, claim string) ([]backupapi.Claim, error) {
-	return c.run(ctx, backupapi.PathBackup, url.Values{backupapi.ParamNamespace: {namespace}, backupapi.ParamClaim: {claim}}, claim)
+func (c Cluster) backUpClaim(ctx context.Context, namespace, claim string) ([]holtapi.BackedUpClaim, error) {
+	return c.run(ctx, holtapi.PathVolumeBackup, url.Values{holtapi.ParamNamespace: {namespace}, holtapi.ParamClaim: {claim}}, claim)
 }
 
 // backUpState does nothing for a user who is not a cluster administrator. The leader then saves the state by itself if it has to.
 func (c Cluster) backUpState(ctx context.Context) error {
-	_, err := c.run(ctx, backupapi.PathState, nil, "")
+	_, err := c.run(ctx, holtapi.PathVolumeBackupState, nil, "")
 	if apierrors.IsForbidden(err) {
 		return nil
 	}
@@ -90,13 +83,13 @@ func (c Cluster) backUpState(ctx context.Context) error {
 
 // BackupAll is like Backup for each claim of a namespace, or of the cluster, that is not excluded. It continues after a
 // failure, and returns the backups that it has taken along with all errors.
-func (c Cluster) BackupAll(ctx context.Context, namespace string) (taken []backupapi.Claim, errs error) {
+func (c Cluster) BackupAll(ctx context.Context, namespace string) (taken []holtapi.BackedUpClaim, errs error) {
 	all, err := c.Backups(ctx, namespace, "")
 	if err != nil {
 		return nil, err
 	}
 	for _, claim := range all {
-		isSame := func(other backupapi.Claim) bool {
+		isSame := func(other holtapi.BackedUpClaim) bool {
 			return other.Namespace == claim.Namespace && other.Name == claim.Name
 		}
 		if claim.Protection == nil || claim.Protection.State == volumebackup.Excluded || slices.ContainsFunc(taken, isSame) {
@@ -122,10 +115,10 @@ type Selection struct {
 }
 
 // choose returns the claim with all its backups, and the selected one. It passes over damaged backups unless ID names one.
-func (c Cluster) choose(ctx context.Context, namespace, name string, s Selection) (backupapi.Claim, backupapi.Backup, error) {
+func (c Cluster) choose(ctx context.Context, namespace, name string, s Selection) (holtapi.BackedUpClaim, holtapi.VolumeBackup, error) {
 	listed, err := c.Backups(ctx, namespace, name)
 	if err != nil {
-		return backupapi.Claim{}, backupapi.Backup{}, err
+		return holtapi.BackedUpClaim{}, holtapi.VolumeBackup{}, err
 	}
 	claim := listed[0]
 	list := fmt.Sprintf("holt volume backups %s -n %s", name, namespace)
@@ -164,11 +157,11 @@ func (c Cluster) choose(ctx context.Context, namespace, name string, s Selection
 		oldest := claim.Backups[len(claim.Backups)-1]
 		problem = fmt.Sprintf("has no backup from %s or before, because its oldest is from %s", formatTime(s.At), formatTime(oldest.Taken))
 	}
-	return claim, backupapi.Backup{}, fmt.Errorf("PVC %s %s; see %s", name, problem, list)
+	return claim, holtapi.VolumeBackup{}, fmt.Errorf("PVC %s %s; see %s", name, problem, list)
 }
 
-func backupQuery(namespace string, backup backupapi.Backup) url.Values {
-	return url.Values{backupapi.ParamNamespace: {namespace}, backupapi.ParamBackup: {backup.ID}, backupapi.ParamVolume: {backup.Volume}}
+func backupQuery(namespace string, backup holtapi.VolumeBackup) url.Values {
+	return url.Values{holtapi.ParamNamespace: {namespace}, holtapi.ParamBackup: {backup.ID}, holtapi.ParamVolume: {backup.Volume}}
 }
 
 // Dump writes the saved output of a pod's backup command. After an error, out holds only a part of it.
@@ -177,13 +170,13 @@ func (c Cluster) Dump(ctx context.Context, namespace, name string, s Selection, 
 	if err != nil {
 		return err
 	}
-	newest := slices.IndexFunc(listed.Backups, func(b backupapi.Backup) bool { return b.Dump })
+	newest := slices.IndexFunc(listed.Backups, func(b holtapi.VolumeBackup) bool { return b.Dump })
 	if !backup.Dump && newest >= 0 {
 		dump := listed.Backups[newest]
 		return fmt.Errorf("the backup from %s holds the volume's files, so use holt volume restore; to get the newest dump, from %s, pass --backup %s",
 			formatTime(backup.Taken), formatTime(dump.Taken), dump.ID)
 	}
-	body, err := c.API.Stream(ctx, client.Request{Method: http.MethodGet, Path: backupapi.PathDump, Query: backupQuery(namespace, backup).Encode()})
+	body, err := c.API.Stream(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathVolumeDump, Query: backupQuery(namespace, backup).Encode()})
 	if err != nil {
 		return err
 	}
@@ -202,7 +195,7 @@ func (c Cluster) Dump(ctx context.Context, namespace, name string, s Selection, 
 
 // Forget deletes the backups of a volume, and says how many there were.
 func (c Cluster) Forget(ctx context.Context, volume string) error {
-	deleted, err := c.run(ctx, backupapi.PathForget, url.Values{backupapi.ParamVolume: {volume}}, volume)
+	deleted, err := c.run(ctx, holtapi.PathVolumeForget, url.Values{holtapi.ParamVolume: {volume}}, volume)
 	if err != nil {
 		return err
 	}

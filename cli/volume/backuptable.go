@@ -10,15 +10,15 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // stateDeleted is shown for a claim that has backups, but no longer exists.
 const stateDeleted = "Deleted"
 
 // PrintProtection writes one row for each claim.
-func PrintProtection(out io.Writer, claims []backupapi.Claim, now time.Time) error {
+func PrintProtection(out io.Writer, claims []holtapi.BackedUpClaim, now time.Time) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "NAMESPACE\tCLAIM\tSTATE\tLAST BACKUP\tSIZE\tLAST CHECK\tBACKUPS")
 	for _, claim := range claims {
@@ -51,10 +51,10 @@ func describeState(p volumebackup.Protection) string {
 }
 
 // PrintBackups writes one row for each backup of the claims.
-func PrintBackups(out io.Writer, claims []backupapi.Claim, now time.Time) error {
+func PrintBackups(out io.Writer, claims []holtapi.BackedUpClaim, now time.Time) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "CLAIM\tBACKUP\tTAKEN\tFILES\tSIZE\tSENT\tPAUSE\tVERIFIED\tVOLUME")
-	spansNamespaces := slices.ContainsFunc(claims, func(claim backupapi.Claim) bool { return claim.Namespace != claims[0].Namespace })
+	spansNamespaces := slices.ContainsFunc(claims, func(claim holtapi.BackedUpClaim) bool { return claim.Namespace != claims[0].Namespace })
 	for _, claim := range claims {
 		name := claim.Name
 		if spansNamespaces {
@@ -81,7 +81,7 @@ func PrintBackups(out io.Writer, claims []backupapi.Claim, now time.Time) error 
 }
 
 // BackupNotes returns a line for each thing that needs explaining about the claims.
-func BackupNotes(claims []backupapi.Claim) (lines []string) {
+func BackupNotes(claims []holtapi.BackedUpClaim) (lines []string) {
 	for _, claim := range claims {
 		subject := claim.Namespace + "/" + claim.Name + ": "
 		if at := slices.IndexFunc(claim.Backups, isFromOtherNamespace); at >= 0 {
@@ -94,6 +94,9 @@ func BackupNotes(claims []backupapi.Claim) (lines []string) {
 		if p.Reason != "" {
 			lines = append(lines, subject+p.Reason)
 		}
+		if claim.Output != "" {
+			lines = append(lines, subject+"the output was: "+claim.Output)
+		}
 		if p.Warning != "" {
 			lines = append(lines, subject+p.Warning)
 		}
@@ -102,7 +105,7 @@ func BackupNotes(claims []backupapi.Claim) (lines []string) {
 }
 
 // isFromOtherNamespace goes by the grant, which only such a backup needs.
-func isFromOtherNamespace(backup backupapi.Backup) bool { return backup.Grant != "" }
+func isFromOtherNamespace(backup holtapi.VolumeBackup) bool { return backup.Grant != "" }
 
 // formatTime uses the local zone and a form that --at accepts.
 func formatTime(t time.Time) string { return t.Local().Format(time.DateTime) }

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,8 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -57,7 +56,7 @@ func (c Cluster) claim(ctx context.Context, namespace, name string) (*corev1.Per
 	return claim, explainNotFound(err, namespace)
 }
 
-// explainNotFound adds the namespace to the error about a missing object. It returns other errors unchanged.
+// explainNotFound adds the namespace to the error about a missing object.
 func explainNotFound(err error, namespace string) error {
 	if !apierrors.IsNotFound(err) {
 		return err
@@ -111,13 +110,9 @@ func list[T any](ctx context.Context, api *client.Client, r schema.GroupVersionR
 	}
 }
 
-// records lists VolumeCopies objects. The list is empty if the servers are too old to know the kind.
+// records lists VolumeCopies objects.
 func (c Cluster) records(ctx context.Context, selector string) ([]copies.VolumeCopies, error) {
-	all, err := list[copies.VolumeCopies](ctx, c.API, copies.Resource, "", selector)
-	if apierrors.IsNotFound(err) {
-		return nil, nil
-	}
-	return all, err
+	return list[copies.VolumeCopies](ctx, c.API, copies.Resource, "", selector)
 }
 
 func isReady(node *corev1.Node) bool {
@@ -140,13 +135,10 @@ func (c Cluster) readyNode(ctx context.Context, name string) (*corev1.Node, erro
 	return node, nil
 }
 
-// explainAgentError rewrites the errors that mean that an agent is too old, or that no server can reach it.
+// explainAgentError rewrites the error that means that no server can reach an agent.
 func explainAgentError(node string, err error) error {
 	if status, ok := errors.AsType[*apierrors.StatusError](err); ok && apierrors.IsServiceUnavailable(status) {
 		return fmt.Errorf("node %s does not answer: %w", node, status) // the client has the same error from each server
-	}
-	if apierrors.IsNotFound(err) && strings.Contains(err.Error(), "nodes/proxy") {
-		return fmt.Errorf("the agent of node %s is too old for holt volume; upgrade it", node)
 	}
 	return err
 }

@@ -16,9 +16,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/contract/selectednode"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/selectednode"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/volumearchive"
 )
 
@@ -56,7 +56,7 @@ func (c Cluster) Import(ctx context.Context, o Import) error {
 			err = c.fill(ctx, o, &marked)
 		}
 	} else {
-		err = c.fill(ctx, o, &marked)
+		err = c.replacing(ctx, claim, func() error { return c.fill(ctx, o, &marked) })
 	}
 	if err == nil && marked {
 		err = await(ctx, stepTimeout, func(ctx context.Context) error {

@@ -26,10 +26,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
@@ -72,6 +72,7 @@ type scene struct {
 	reports map[string]volumedata.Report // a node without an entry has an agent that does not report
 	down    string                       // a node that is not Ready
 	denied  bool                         // whether listing nodes is forbidden
+	public  bool                         // whether the nodes have public addresses
 	notes   strings.Builder
 	asked   []string // the requests to agents, as NODE/OPERATION
 	writes  int
@@ -162,6 +163,9 @@ func (s *scene) node(name string) corev1.Node {
 		copies.OfferAnnotation: `{"bytes": 1000000000000}`, localvolume.PathAnnotation: "/" + name}}}
 	if report, reported := s.reports[name]; reported {
 		node.Annotations[volumedata.ReportAnnotation] = report.Encode()
+	}
+	if s.public {
+		node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: fmt.Sprint("203.0.113.", name[0])}}
 	}
 	if name != s.down {
 		node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}

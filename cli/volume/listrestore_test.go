@@ -6,7 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/testkit"
 )
 

@@ -14,8 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 )
 
 // settleTimeout bounds the wait for an agent's cleanup. The agent repeats the cleanup by itself.
@@ -243,7 +243,7 @@ func (c Cluster) moveDirectory(ctx context.Context, v stored, target *corev1.Nod
 	source := v.node()
 	dir := target.Annotations[localvolume.PathAnnotation]
 	if dir == "" {
-		return fmt.Errorf("node %s does not report where it keeps local volumes; upgrade its agent", target.Name)
+		return fmt.Errorf("node %s does not report where it keeps local volumes; choose another node", target.Name)
 	}
 	streamCtx, closeStream := context.WithCancel(ctx)
 	defer closeStream()
@@ -294,7 +294,7 @@ func (c Cluster) settle(ctx context.Context, v stored, limit time.Duration, on .
 		}
 		err := await(ctx, limit, func(ctx context.Context) error {
 			err := c.API.Do(ctx, v.request(http.MethodPost, node, "settle", nil), nil)
-			if apierrors.IsNotFound(err) { // the node is gone, or its agent is too old to have left anything
+			if apierrors.IsNotFound(err) { // the node is gone
 				return nil
 			}
 			return err

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 )
 
 // Promote makes the copy on a node the Current copy of a replicated volume, and discards the other copy. It is allowed only
@@ -58,7 +58,6 @@ func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acce
 		return fmt.Errorf("nothing was changed; if node %s does not return, run the command with --accept-loss", peer.Node)
 	}
 	secret := make([]byte, 16)
-	// crypto/rand.Read never returns an error.
 	rand.Read(secret)
 	spec.AcceptLoss(node, hex.EncodeToString(secret))
 	// Do not retry after a conflict, because the user's decision applies only to the state that was printed above.

@@ -13,11 +13,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/selectednode"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/selectednode"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 )
 

@@ -15,11 +15,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/selectednode"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/selectednode"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -75,8 +75,8 @@ func (c Cluster) Restore(ctx context.Context, o Restore) (string, error) {
 
 // noteNamesake points to the backups of another volume under the claim's name. A claim that was deleted by mistake is often
 // created again, and then its newest backup is of an empty volume. After a recovery, the present claim can be the older one.
-func (c Cluster) noteNamesake(listed backupapi.Claim, chosen backupapi.Backup) {
-	at := slices.IndexFunc(listed.Backups, func(b backupapi.Backup) bool {
+func (c Cluster) noteNamesake(listed holtapi.BackedUpClaim, chosen holtapi.VolumeBackup) {
+	at := slices.IndexFunc(listed.Backups, func(b holtapi.VolumeBackup) bool {
 		return b.Volume != chosen.Volume && b.Taken.Before(chosen.Taken) && !isFromOtherNamespace(b)
 	})
 	if at < 0 {
@@ -92,13 +92,13 @@ func (c Cluster) noteNamesake(listed backupapi.Claim, chosen backupapi.Backup) {
 
 // awaitedBackup returns the backup that a claim is waiting for, which is not its newest after --restore-at. Otherwise it
 // returns fallback.
-func (c Cluster) awaitedBackup(ctx context.Context, listed backupapi.Claim, fallback backupapi.Backup) backupapi.Backup {
+func (c Cluster) awaitedBackup(ctx context.Context, listed holtapi.BackedUpClaim, fallback holtapi.VolumeBackup) holtapi.VolumeBackup {
 	if listed.Protection == nil || listed.Protection.State != volumebackup.Restoring {
 		return fallback
 	}
 	claim, _ := c.findClaim(ctx, listed.Namespace, listed.Name) // a later request reports the error
 	request, _ := volumebackup.RestoreOf(claim)
-	at := slices.IndexFunc(listed.Backups, func(b backupapi.Backup) bool { return b.ID == request.Backup && !b.Damaged })
+	at := slices.IndexFunc(listed.Backups, func(b holtapi.VolumeBackup) bool { return b.ID == request.Backup && !b.Damaged })
 	if at < 0 {
 		return fallback
 	}
@@ -106,7 +106,7 @@ func (c Cluster) awaitedBackup(ctx context.Context, listed backupapi.Claim, fall
 }
 
 // dumpError explains how to load a dump.
-func dumpError(listed backupapi.Claim, backup backupapi.Backup) error {
+func dumpError(listed holtapi.BackedUpClaim, backup holtapi.VolumeBackup) error {
 	steps := "Start the database on an empty volume, and load the output. For PostgreSQL, run:\n"
 	if listed.Protection != nil && listed.Protection.State == volumebackup.Restoring {
 		steps = fmt.Sprintf("Let the waiting pod start on an empty volume:\n  kubectl annotate pvc %s -n %s %s- %s-\n"+
@@ -119,18 +119,18 @@ func dumpError(listed backupapi.Claim, backup backupapi.Backup) error {
 }
 
 // defaultTarget is the claim's own name if that is free or is being restored. Otherwise it adds the time of the backup.
-func defaultTarget(listed backupapi.Claim, backup backupapi.Backup) string {
+func defaultTarget(listed holtapi.BackedUpClaim, backup holtapi.VolumeBackup) string {
 	if listed.Protection == nil || listed.Protection.State == volumebackup.Restoring {
 		return listed.Name
 	}
 	return listed.Name + "-" + backup.Taken.Local().Format("20060102-150405")
 }
 
-func requestFor(backup backupapi.Backup) volumebackup.Restore {
+func requestFor(backup holtapi.VolumeBackup) volumebackup.Restore {
 	return volumebackup.Restore{Backup: backup.ID, Volume: backup.Volume, Grant: backup.Grant}
 }
 
-func (c Cluster) restoreIntoNewClaim(ctx context.Context, o Restore, name string, backup backupapi.Backup) error {
+func (c Cluster) restoreIntoNewClaim(ctx context.Context, o Restore, name string, backup holtapi.VolumeBackup) error {
 	claim := &corev1.PersistentVolumeClaim{
 		ObjectMeta: metav1.ObjectMeta{Namespace: o.Namespace, Name: name, Annotations: requestFor(backup).Annotations()},
 		Spec:       *backup.Spec.DeepCopy(),
@@ -185,7 +185,7 @@ func (c Cluster) withdraw(ctx context.Context, claim *corev1.PersistentVolumeCla
 			claim.Name, err)
 	}
 	return errors.New("nothing was restored, because the server has removed the request from the new PVC; " +
-		"upgrade all servers, and check for admission webhooks that change the annotations of PVCs")
+		"check for admission webhooks that change the annotations of PVCs")
 }
 
 // fitRequest leaves room for a file system's own data, because the size of a local volume says nothing about its content.
@@ -197,7 +197,7 @@ func fitRequest(claim *corev1.PersistentVolumeClaim, bytes int64) {
 	}
 }
 
-func (c Cluster) nodeForRestore(ctx context.Context, o Restore, backup backupapi.Backup) (string, error) {
+func (c Cluster) nodeForRestore(ctx context.Context, o Restore, backup holtapi.VolumeBackup) (string, error) {
 	if o.Node == "" && backup.Node == "" {
 		return "", errors.New("no node is available for the new volume; see kubectl get nodes, or choose one with --node")
 	}
@@ -211,7 +211,7 @@ func (c Cluster) nodeForRestore(ctx context.Context, o Restore, backup backupapi
 }
 
 // sameRestore returns an existing claim if an earlier run of the same command has created it.
-func (c Cluster) sameRestore(ctx context.Context, namespace, name string, backup backupapi.Backup) (*corev1.PersistentVolumeClaim, error) {
+func (c Cluster) sameRestore(ctx context.Context, namespace, name string, backup holtapi.VolumeBackup) (*corev1.PersistentVolumeClaim, error) {
 	claim, err := c.claim(ctx, namespace, name)
 	if err != nil {
 		return nil, err
@@ -223,7 +223,7 @@ func (c Cluster) sameRestore(ctx context.Context, namespace, name string, backup
 }
 
 // awaitRestore shows the progress of the restore that a claim has asked for.
-func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolumeClaim, backup backupapi.Backup) error {
+func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolumeClaim, backup holtapi.VolumeBackup) error {
 	lastGood := time.Now()
 	shownProblem := ""
 	for sleep.For(ctx, pollInterval) {
@@ -252,7 +252,7 @@ func (c Cluster) awaitRestore(ctx context.Context, claim *corev1.PersistentVolum
 }
 
 // checkRestored fails unless the leader has filled the claim from the backup. A user can remove the request too.
-func checkRestored(claim *corev1.PersistentVolumeClaim, backup backupapi.Backup) error {
+func checkRestored(claim *corev1.PersistentVolumeClaim, backup holtapi.VolumeBackup) error {
 	if from := volumebackup.LastRestore(claim); from.Backup == backup.ID && from.Volume == backup.Volume {
 		return nil
 	}
@@ -279,7 +279,7 @@ func (c Cluster) showRestore(claim *corev1.PersistentVolumeClaim) error {
 }
 
 // restoreInPlace gives the claim a new volume if its data is gone, as an import does.
-func (c Cluster) restoreInPlace(ctx context.Context, o Restore, backup backupapi.Backup) error {
+func (c Cluster) restoreInPlace(ctx context.Context, o Restore, backup holtapi.VolumeBackup) error {
 	claim, err := c.claimToFill(ctx, o.Namespace, o.Claim)
 	if apierrors.IsNotFound(err) {
 		return fmt.Errorf("PVC %s does not exist; to create it from the backup, leave out --in-place", o.Claim)
@@ -292,7 +292,7 @@ func (c Cluster) restoreInPlace(ctx context.Context, o Restore, backup backupapi
 			return err
 		}
 	}
-	question := fmt.Sprintf("This replaces all data in PVC %s/%s, so everything that was written after %s will be lost.\nType yes to continue: ",
+	question := fmt.Sprintf("This replaces all data in PVC %s/%s, including everything that was written after %s.\nType yes to continue: ",
 		o.Namespace, o.Claim, formatTime(backup.Taken))
 	if err := o.Confirm(question); err != nil {
 		return err
@@ -307,14 +307,18 @@ func (c Cluster) restoreInPlace(ctx context.Context, o Restore, backup backupapi
 		return c.restoreIntoEmptyClaim(ctx, o, claim, backup)
 	}
 	query := backupQuery(o.Namespace, backup)
-	query.Set(backupapi.ParamClaim, o.Claim)
-	if _, err := c.run(ctx, backupapi.PathRestore, query, o.Claim); err != nil {
+	query.Set(holtapi.ParamClaim, o.Claim)
+	err = c.replacing(ctx, claim, func() error {
+		_, err := c.run(ctx, holtapi.PathVolumeRestore, query, o.Claim)
+		return err
+	})
+	if err != nil {
 		return fmt.Errorf("%w\nThe PVC has either all of its old data or all of the backup. It is safe to run the command again", err)
 	}
 	return nil
 }
 
-func (c Cluster) restoreIntoEmptyClaim(ctx context.Context, o Restore, claim *corev1.PersistentVolumeClaim, backup backupapi.Backup) error {
+func (c Cluster) restoreIntoEmptyClaim(ctx context.Context, o Restore, claim *corev1.PersistentVolumeClaim, backup holtapi.VolumeBackup) error {
 	request := requestFor(backup)
 	previous, _ := volumebackup.RestoreOf(claim)
 	request.Retain = previous.Retain

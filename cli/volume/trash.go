@@ -6,15 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 )
 
 // Confirm gets a description of what is about to happen, and returns an error unless the user agrees.
@@ -68,26 +67,10 @@ func (c Cluster) trashKeep(ctx context.Context) (time.Duration, error) {
 	return keep, nil
 }
 
-// TurnTrashOn makes the nodes keep the data of deleted volumes. It fails if a node would erase it all the same.
+// TurnTrashOn makes the nodes keep the data of deleted volumes.
 func (c Cluster) TurnTrashOn(ctx context.Context, keep time.Duration) error {
-	disks, err := c.survey(ctx)
-	if err != nil {
-		return err
-	}
-	var outdated []string
-	for name := range disks.nodes {
-		if _, reported := disks.Report(name); !reported && disks.Ready(name) {
-			outdated = append(outdated, name)
-		}
-	}
-	if len(outdated) > 0 {
-		slices.Sort(outdated)
-		return fmt.Errorf("the agents of these nodes have no trash: %s; upgrade the whole cluster first, with holt upgrade --to FILE",
-			strings.Join(outdated, ", "))
-	}
-
 	setting := volumedata.TrashSetting(keep)
-	err = c.API.Create(ctx, configMaps, setting.DeepCopy())
+	err := c.API.Create(ctx, configMaps, setting.DeepCopy())
 	if apierrors.IsAlreadyExists(err) {
 		err = c.API.Update(ctx, configMaps, setting, "")
 	}
@@ -207,6 +190,24 @@ func describeData(f volumedata.Found) string {
 		text += " (PVC " + f.Namespace + "/" + f.Claim + ")"
 	}
 	return text
+}
+
+// replacing calls replace, and then says how to get the claim's old data back if its node has put that into the trash. It goes by
+// the node's report, because the trash may be off, and a disk image does not keep replaced data.
+// It says nothing to a user who may not read the reports.
+func (c Cluster) replacing(ctx context.Context, claim *corev1.PersistentVolumeClaim, replace func() error) error {
+	before, surveyErr := c.survey(ctx)
+	if err := replace(); err != nil || surveyErr != nil {
+		return err
+	}
+	after, _ := c.survey(ctx) // after an error, it has no reports
+	for _, f := range after.trash("", "") {
+		if f.Namespace == claim.Namespace && f.Claim == claim.Name && len(before.trash(f.Volume, f.Node)) == 0 {
+			adopt := volumedata.AdoptCommand(volumedata.Volume{Name: f.Volume}, []volumedata.Found{f})
+			c.notef("The old data is in the trash. To bring it back, run: %s", volumedata.ReplaceIfTaken(adopt, f.Volume, claim))
+		}
+	}
+	return nil
 }
 
 // Discard treats data that no claim uses as deleted, so it goes to the trash if that is on. node may be empty, unless the

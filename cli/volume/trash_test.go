@@ -9,8 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -99,9 +99,6 @@ func TestTrash(t *testing.T) {
 				}
 			}
 			wantKeep("24h0m0s")
-			s.locked(func() { delete(s.reports, "b") })
-			s.wantRejected(s.TurnTrashOn(s.context(), time.Hour), "have no trash: b;")
-			s.report("b")
 			testkit.Must(s.t, s.TurnTrashOn(s.context(), time.Hour))
 			wantKeep("1h0m0s")
 			for range 2 {

@@ -23,8 +23,8 @@ import (
 	"github.com/holt-project/holt/agent/streams"
 	"github.com/holt-project/holt/agent/volume/transfer"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/copies"
-	transferapi "github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	transferapi "github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -90,7 +90,7 @@ func newWorld(t *testing.T, spec copies.Spec) *world {
 		w.images[node] = imageFile(filepath.Join(dir, "image"))
 		testkit.Must(t, os.WriteFile(string(w.images[node]), bytes.Repeat([]byte(node), imageSize), 0o600))
 		cfg := streams.Config{Allow: func(*http.Request) bool { return true }}
-		if node != "c" { // the agent of c is too old
+		if node != "c" { // every transfer to c fails
 			cfg.Volumes = (&transfer.Service{API: api, Node: node, Dir: dir, PodsDir: dir, Images: w.images[node], Inventory: emptyTrash{}, Log: log}).Serve
 		}
 		mux.Handle(prefix+"/", http.StripPrefix(prefix, streams.Handler(cfg, nil, log)))
@@ -199,7 +199,7 @@ func TestAnInterruptionBetweenTwoMovesIsAnError(t *testing.T) {
 
 func TestAFailedMoveIsCancelledByItsSource(t *testing.T) {
 	w := newWorld(t, sized())
-	w.want(t, w.Move(t.Context(), "ns", "data", "", "c"), "too old", "a is Current, c is Retired")
+	w.want(t, w.Move(t.Context(), "ns", "data", "", "c"), "could not find", "a is Current, c is Retired")
 
 	w = newWorld(t, sized())
 	testkit.Must(t, os.Truncate(string(w.images["b"]), imageSize/2))

@@ -17,7 +17,7 @@ import (
 
 	"github.com/holt-project/holt/agent/announcer"
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/server/cluster/virtualip"
 )

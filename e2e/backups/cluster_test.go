@@ -22,7 +22,7 @@ import (
 	"github.com/holt-project/holt/e2e/debianimage"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
@@ -123,11 +123,11 @@ func (n namespace) volume(ctx context.Context, args ...string) (string, error) {
 }
 
 // backupsFrom runs holt volume backup or holt volume backups, and returns the backups of the claim, the newest first.
-func (n namespace) backupsFrom(t *testing.T, subcommand, claim string) []backupapi.Backup {
+func (n namespace) backupsFrom(t *testing.T, subcommand, claim string) []holtapi.VolumeBackup {
 	t.Helper()
 	out, err := n.volume(within(t), subcommand, claim, "-o", "json")
 	testkit.Must(t, err)
-	var claims []backupapi.Claim
+	var claims []holtapi.BackedUpClaim
 	testkit.Must(t, json.Unmarshal([]byte(out), &claims))
 	for _, listed := range claims {
 		if listed.Name == claim && len(listed.Backups) > 0 {

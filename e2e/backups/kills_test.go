@@ -14,8 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -233,7 +233,7 @@ func isPruning(r *rig) bool {
 
 // awaitPruned waits until a later prune has finished the work of the killed one, and records the only backup that is left.
 func (s *subject) awaitPruned(t *testing.T) {
-	var listed []backupapi.Backup
+	var listed []holtapi.VolumeBackup
 	testkit.Must(t, harness.AwaitCommand(within(t), "the repository of "+s.claim+" is pruned", func(context.Context) error {
 		listed = s.rig.backupsFrom(t, "backups", s.claim)
 		if len(listed) > 1 {

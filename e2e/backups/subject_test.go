@@ -10,8 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -36,7 +36,7 @@ type subject struct {
 }
 
 type recordedBackup struct {
-	backupapi.Backup
+	holtapi.VolumeBackup
 	content string
 }
 

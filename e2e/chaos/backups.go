@@ -21,8 +21,8 @@ import (
 	"github.com/holt-project/holt/e2e/chaos/judge"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/localcluster"
 )
 
@@ -59,19 +59,19 @@ type backups struct {
 }
 
 // list returns the database's claim with its backups.
-func (b *backups) list(ctx context.Context) (backupapi.Claim, error) {
-	var claims []backupapi.Claim
+func (b *backups) list(ctx context.Context) (holtapi.BackedUpClaim, error) {
+	var claims []holtapi.BackedUpClaim
 	err := harness.Await(ctx, "the backups are listed", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		return b.cluster.FailoverAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: backupapi.PathList}, &claims)
+		return b.cluster.FailoverAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathVolumeBackups}, &claims)
 	})
 	if err != nil {
-		return backupapi.Claim{}, err
+		return holtapi.BackedUpClaim{}, err
 	}
-	i := slices.IndexFunc(claims, func(c backupapi.Claim) bool { return c.Name == databaseClaim && c.Protection != nil })
+	i := slices.IndexFunc(claims, func(c holtapi.BackedUpClaim) bool { return c.Name == databaseClaim && c.Protection != nil })
 	if i < 0 {
-		return backupapi.Claim{}, fmt.Errorf("the list of backups lacks the PVC %s: %+v", databaseClaim, claims)
+		return holtapi.BackedUpClaim{}, fmt.Errorf("the list of backups lacks the PVC %s: %+v", databaseClaim, claims)
 	}
 	for _, backup := range claims[i].Backups {
 		b.taken[backup.ID] = backup.Taken
@@ -149,7 +149,7 @@ func (b *backups) checkPruned(repository string) error {
 
 // previous returns the time of the last backup before this one, which cannot have begun earlier. A backup's own time is no
 // such bound, because a fault can delay the message from which the leader takes it.
-func (b *backups) previous(backup backupapi.Backup) (latest time.Time) {
+func (b *backups) previous(backup holtapi.VolumeBackup) (latest time.Time) {
 	for _, taken := range b.taken {
 		if taken.Before(backup.Taken) && taken.After(latest) {
 			latest = taken
@@ -209,10 +209,10 @@ func (r *run) verifyBackups(ctx context.Context, prepared time.Time) error {
 
 // failuresOfListed leaves out the failures of backups that have expired before their restore began. That can happen to a backup
 // that only an old backup of the state was keeping.
-func (r *run) failuresOfListed(ctx context.Context, restored []backupapi.Backup, failures []error) error {
+func (r *run) failuresOfListed(ctx context.Context, restored []holtapi.VolumeBackup, failures []error) error {
 	now, err := r.backups.list(ctx)
 	for n, backup := range restored {
-		isListed := slices.ContainsFunc(now.Backups, func(other backupapi.Backup) bool { return other.ID == backup.ID })
+		isListed := slices.ContainsFunc(now.Backups, func(other holtapi.VolumeBackup) bool { return other.ID == backup.ID })
 		switch {
 		case failures[n] == nil:
 		case errors.Is(failures[n], errNotRestored) && !isListed && n > 0:

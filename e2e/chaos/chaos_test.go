@@ -76,11 +76,13 @@ func TestOnlySelectsTheRuns(t *testing.T) {
 // restores of volumes. It goes on until 90 s are over.
 func TestShortOperatorRun(t *testing.T) {
 	harness.RequirePrograms(t)
+	t.Parallel()
 	sequences := "restore after move,restore during move,restore pending claim,restore before claim,restore after rescue,delete then adopt"
 	restores := []string{"restore volume", "restore volume in place"}
 	only := sequences + "," + strings.Join(restores, ",")
 	s, err := parse([]string{"-for", "90s", "-seed", "7", "-only", only, "-out", "../../bin/chaos"})
 	testkit.Must(t, err)
+	s.out = t.Output()
 	report, err := operate(t.Context(), s)
 	testkit.Must(t, err)
 	for _, action := range []string{"restore after move", "restore before claim", "delete then adopt"} {
@@ -98,8 +100,10 @@ func TestShortOperatorRun(t *testing.T) {
 // TestShortRun is make chaos for one minute, with a schedule that is always the same.
 func TestShortRun(t *testing.T) {
 	harness.RequirePrograms(t)
+	t.Parallel()
 	s, err := parse([]string{"-for", "1m", "-seed", "7", "-out", "../../bin/chaos"})
 	testkit.Must(t, err)
+	s.out = t.Output()
 	testkit.Must(t, chaos(t.Context(), s))
 }
 

@@ -11,5 +11,5 @@
 //	operator/      the operator's run
 //	judge/         the rules of both runs
 //
-// A cluster is called chaos-PID, so runs can go side by side. A process of its own removes it if the run is killed.
+// A cluster is called chaos-PID-N, so runs can go side by side. A process of its own removes it if the run is killed.
 package main

@@ -53,6 +53,7 @@ type settings struct {
 	seed   uint64
 	length time.Duration
 	folder string
+	out    io.Writer
 	// binary replaces bin/holt, unless it is empty.
 	binary string
 	// volumeBackups is false for a binary from before the flag --backup-to.
@@ -68,6 +69,7 @@ type settings struct {
 }
 
 func parse(args []string) (s settings, err error) {
+	s.out = os.Stdout
 	flags := flag.NewFlagSet("chaos", flag.ContinueOnError)
 	flags.DurationVar(&s.length, "for", 10*time.Minute, "how long new steps begin, in each run")
 	flags.Uint64Var(&s.seed, "seed", 0, "of the schedule; 0 makes one up")
@@ -192,7 +194,7 @@ type trial struct {
 // onCluster creates a cluster for a run, and removes it afterward.
 func onCluster(ctx context.Context, s settings, t trial) (err error) {
 	var told bytes.Buffer
-	out := io.MultiWriter(os.Stdout, &told)
+	out := io.MultiWriter(s.out, &told)
 	fmt.Fprintln(out, "seed", s.seed)
 	programs, err := harness.FindPrograms()
 	if err != nil {

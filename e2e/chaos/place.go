@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -18,6 +19,9 @@ import (
 )
 
 const namePrefix = "chaos-"
+
+// lastPlace numbers the places of this process.
+var lastPlace atomic.Int32
 
 // place is the name of a run's cluster and its temporary folder. A process of its own removes both when the run ends,
 // also by kill -9.
@@ -32,7 +36,7 @@ func newPlace(ctx context.Context, holt string) (*place, error) {
 	if err := harness.RemoveLeftovers(ctx, namePrefix); err != nil {
 		return nil, err
 	}
-	p := &place{name: fmt.Sprint(namePrefix, os.Getpid())}
+	p := &place{name: fmt.Sprintf("%s%d-%d", namePrefix, os.Getpid(), lastPlace.Add(1))}
 	p.folder = filepath.Join(os.TempDir(), "holt-"+p.name)
 	p.cleaner = exec.Command("/bin/sh", "-c", `cat; "$1" down --name "$2"; rm -rf "$3"`, "cleaner", holt, p.name, p.folder)
 	p.cleaner.SysProcAttr = &syscall.SysProcAttr{Setsid: true}

@@ -1,78 +1,40 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"math"
 	"net/http"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/logstore"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
-	"github.com/holt-project/holt/internal/testkit/ociarchive"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit/releasedata"
 	"github.com/holt-project/holt/server/monitoring/history/series"
 )
 
 // appCluster is a cluster of the release that has run a project of holt deploy.
 type appCluster struct {
-	recording
-	*harness.Cluster
-	scratch string // a directory for files that commands read and write
-	facts   releasedata.App
+	*recordedCluster
+	facts releasedata.App
 }
 
-// app records what releases have stored since v0.3.0: a project with a sized volume, a pushed image, and the history.
-func (r recording) app(ctx context.Context) (err error) {
-	scratch, err := os.MkdirTemp("", "holt-formats-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(scratch)
-	size := harness.Size{Servers: 1, Agents: 1, ServerFlags: map[string]string{"sites": "false", "snapshot-interval": "0"}}
-	cluster, err := harness.Up(ctx, r.programs, fmt.Sprint(clusterPrefix, os.Getpid()), size, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, cluster.Down(context.WithoutCancel(ctx))) }()
-
-	a := &appCluster{recording: r, Cluster: cluster, scratch: scratch}
-	steps := []func(context.Context) error{a.deploy, a.pushImage, a.exportVolume, a.readHistory, a.readObjects, a.moveToLoopback}
-	for _, step := range steps {
-		if err := step(ctx); err != nil {
-			return err
-		}
-	}
-	return a.addFiles()
-}
-
-// run runs command lines of holt and kubectl in turn.
-func (a *appCluster) run(ctx context.Context, lines ...string) error {
-	programs := map[string]string{"holt": a.programs.Holt, "kubectl": a.programs.Kubectl}
-	for _, line := range lines {
-		words := strings.Fields(line)
-		cmd := exec.CommandContext(ctx, programs[words[0]], words[1:]...)
-		cmd.Env = append(os.Environ(), "KUBECONFIG="+a.Local.Kubeconfig())
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("%s: %w: %s", line, err, out)
-		}
-	}
-	return nil
+// app records a project with a sized volume, a pushed image, and the history.
+func (r recording) app(ctx context.Context) error {
+	return r.withCluster(ctx, map[string]string{"snapshot-interval": "0"}, func(c *recordedCluster) error {
+		a := &appCluster{recordedCluster: c}
+		return runSteps(ctx, a.deploy, a.pushImage, a.exportVolume, a.readHistory, a.readObjects, a.moveToLoopback, a.addFiles)
+	})
 }
 
 func (a *appCluster) deploy(ctx context.Context) error {
@@ -83,16 +45,11 @@ func (a *appCluster) deploy(ctx context.Context) error {
 
 // pushImage also leaves the log of a deleted pod, which has printed the image's file.
 func (a *appCluster) pushImage(ctx context.Context) error {
-	var image bytes.Buffer
-	layer := ociarchive.Layer{"/note": {Data: []byte(releasedata.Note + "\n")}}
-	if err := ociarchive.Write(&image, ociarchive.Spec{Name: "holt.local/note:1", Layers: []ociarchive.Layer{layer}}); err != nil {
+	file, err := a.writeNoteImage()
+	if err != nil {
 		return err
 	}
-	file := filepath.Join(a.scratch, "note.tar")
-	if err := os.WriteFile(file, image.Bytes(), 0o600); err != nil {
-		return err
-	}
-	err := a.run(ctx,
+	err = a.run(ctx,
 		"holt push "+file,
 		"kubectl apply -f "+manifest("reader.yaml"),
 		"kubectl wait pod/reader --for=jsonpath={.status.phase}=Succeeded")
@@ -131,7 +88,7 @@ func (a *appCluster) readHistory(ctx context.Context) error {
 		return err
 	}
 	var page json.RawMessage
-	request := client.Request{Method: http.MethodGet, Path: historyapi.Path, Query: "namespace=notes&fields=true&limit=2000"}
+	request := client.Request{Method: http.MethodGet, Path: holtapi.PathChanges, Query: "namespace=notes&fields=true&limit=2000"}
 	if err := a.API.Do(ctx, request, &page); err != nil {
 		return err
 	}
@@ -163,37 +120,7 @@ func (a *appCluster) readObjects(ctx context.Context) error {
 		a.addJSON("app/objects.json", all), a.addJSON("app/images.json", images))
 }
 
-// moveToLoopback stops both hosts, and gives them addresses of loopback, because the server of a test will try to reach them.
-func (a *appCluster) moveToLoopback(ctx context.Context) error {
-	if err := a.Local.Stop(ctx, agentName); err != nil {
-		return err
-	}
-	patch := []byte(`{"status":{"addresses":[{"type":"InternalIP","address":"127.72.0.2"}]}}`)
-	nodes := corev1.SchemeGroupVersion.WithResource("nodes")
-	if err := a.API.Patch(ctx, nodes, "", agentName, "status", types.MergePatchType, patch, &corev1.Node{}); err != nil {
-		return err
-	}
-	if err := a.Local.Stop(ctx, serverName); err != nil {
-		return err
-	}
-	moved := &releasedServer{recording: a.recording, dir: a.scratch}
-	if err := os.Symlink(a.Local.DataDir(serverName), moved.data("")); err != nil {
-		return err
-	}
-	if err := moved.start(ctx); err != nil {
-		moved.kill()
-		return err
-	}
-	if err := moved.process.Process.Signal(os.Interrupt); err != nil { // unlike a kill, this lets it save the history
-		return err
-	}
-	if err := moved.process.Wait(); err != nil {
-		return err
-	}
-	return moved.makeSnapshot(ctx) // a server that replayed the log would find the old addresses there
-}
-
-func (a *appCluster) addFiles() error {
+func (a *appCluster) addFiles(context.Context) error {
 	agent := a.Local.DataDir(agentName)
 	return errors.Join(
 		a.addTree("app/server", a.Local.DataDir(serverName)),

@@ -21,13 +21,14 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/releasedata"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/backup/recovery"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
@@ -43,7 +44,7 @@ func TestBackupOfEachRelease(t *testing.T) {
 		testkit.Must(t, err)
 		defer backup.Close()
 		c := config(t, filepath.Join(dir, "restored"))
-		_, err = server.Restore(t.Context(), c, backup, releasedata.Read[encryption.Ring](t, dir, "keys.json"))
+		_, err = recovery.Restore(t.Context(), c.RestoreTarget(), backup, releasedata.Read[encryption.Ring](t, dir, "keys.json"))
 		testkit.Must(t, err)
 		// A restore gives all objects new revisions, and replaces the two objects that describe the servers.
 		want := releasedata.Read[objects](t, dir, "objects.json")

@@ -7,9 +7,11 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"testing/fstest"
 	"time"
 
@@ -31,13 +33,7 @@ func main() {
 		ctx, cancel := context.WithTimeout(ctx, 15*time.Minute)
 		defer cancel()
 		r := recording{programs, fstest.MapFS{}}
-		if err := r.server(ctx); err != nil {
-			return err
-		}
-		if err := r.agent(ctx); err != nil {
-			return err
-		}
-		if err := r.app(ctx); err != nil {
+		if err := runSteps(ctx, r.server, r.agent, r.app, r.shop); err != nil {
 			return err
 		}
 		return r.write(os.Args[2])
@@ -84,6 +80,8 @@ func (r recording) addMatches(to, dir string, patterns ...string) error {
 }
 
 func (r recording) write(file string) error {
+	// A server's reserve is random bytes that only hold disk space, and the server creates it again.
+	maps.DeleteFunc(r.files, func(name string, _ *fstest.MapFile) bool { return strings.Contains(name, "/raft/reserve/") })
 	var data bytes.Buffer
 	archive := zip.NewWriter(&data)
 	if err := errors.Join(archive.AddFS(r.files), archive.Close()); err != nil {

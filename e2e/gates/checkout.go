@@ -36,3 +36,12 @@ func commitsSince(commit string) (int, error) {
 	}
 	return strconv.Atoi(count)
 }
+
+// filesChangedSince includes uncommitted changes to tracked files, and both names of a file that has moved.
+func filesChangedSince(commit string) ([]string, error) {
+	names, err := git("diff", "--name-only", "--no-renames", "-z", commit, "--")
+	if err != nil {
+		return nil, err
+	}
+	return strings.FieldsFunc(names, func(r rune) bool { return r == 0 }), nil
+}

@@ -47,17 +47,3 @@ func readGates() ([]gate, error) {
 	}
 	return gates, nil
 }
-
-// selectGates returns the gate with that name, or all parts of that group.
-func selectGates(gates []gate, name string) ([]gate, error) {
-	var selected []gate
-	for _, g := range gates {
-		if g.name == name || strings.HasPrefix(g.name, name+"/") {
-			selected = append(selected, g)
-		}
-	}
-	if len(selected) == 0 {
-		return nil, fmt.Errorf("there is no gate %q; make gates lists them", name)
-	}
-	return selected, nil
-}

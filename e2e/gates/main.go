@@ -9,13 +9,8 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strconv"
 	"syscall"
-	"text/tabwriter"
 )
-
-// maxMinutes is how long a gate should take at most.
-const maxMinutes = 30
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -36,7 +31,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	args = flags.Args()
 	record := record(*recordPath)
 
-	gates, err := readGates()
+	c, err := readCatalog()
 	if err != nil {
 		return err
 	}
@@ -46,43 +41,21 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	switch {
 	case len(args) == 1 && args[0] == "show":
-		return show(gates, passes, out)
+		return show(c, passes, out)
 	case len(args) == 1 && args[0] == "names":
 		var names []string
-		for _, g := range gates {
+		for _, g := range c.gates {
 			names = append(names, g.name)
 		}
 		return json.NewEncoder(out).Encode(names)
 	case len(args) == 1 && args[0] == "run":
-		return runGates(ctx, record, gates, []gate{mostOverdue(gates, passes)}, out)
+		return runGates(ctx, record, c.gates, []gate{mostOverdue(c.gates, passes)}, out)
 	case len(args) == 2 && args[0] == "run":
-		selected, err := selectGates(gates, args[1])
+		selected, err := c.find(args[1])
 		if err != nil {
 			return err
 		}
-		return runGates(ctx, record, gates, selected, out)
+		return runGates(ctx, record, c.gates, selected, out)
 	}
 	return errors.New("usage: gates [-record FILE] show | names | run [NAME]")
-}
-
-func show(gates []gate, passes map[string]pass, out io.Writer) error {
-	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "GATE\tLAST PASSED AT\tDATE\tCOMMITS AGO\tMINUTES")
-	for _, g := range gates {
-		p, passed := passes[g.name]
-		if !passed {
-			fmt.Fprintf(table, "%s\tnever\t-\t-\t-\n", g.name)
-			continue
-		}
-		age := "unknown"
-		if commits, err := commitsSince(p.commit); err == nil {
-			age = strconv.Itoa(commits)
-		}
-		minutes := strconv.Itoa(p.minutes)
-		if p.minutes > maxMinutes {
-			minutes += " (too long: split it)"
-		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", g.name, p.commit, p.date, age, minutes)
-	}
-	return table.Flush()
 }

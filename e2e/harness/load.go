@@ -113,6 +113,11 @@ type Load struct {
 // StartLoad begins to send rate requests a second, to the URLs in turn. Each has a connection of its own.
 func StartLoad(rate int, urls ...string) *Load { return startLoad(httpClient, rate, urls) }
 
+// StartLoadWithTimeout is StartLoad with another limit for each request.
+func StartLoadWithTimeout(rate int, timeout time.Duration, urls ...string) *Load {
+	return startLoad(&http.Client{Timeout: timeout, Transport: httpClient.Transport}, rate, urls)
+}
+
 // StartKeptAliveLoad is StartLoad over connections that are used again. It gives an idle connection up well before
 // an ending whoami closes it.
 func StartKeptAliveLoad(rate int, urls ...string) *Load {
@@ -157,7 +162,7 @@ func (l *Load) run(rate int) {
 func (l *Load) send(url string) {
 	begun := time.Now()
 	var content io.Reader
-	if l.client != httpClient {
+	if l.client.Transport != httpClient.Transport {
 		// Package http would repeat a request after a cut of a kept connection, unless its body cannot be read again.
 		content = io.MultiReader()
 	}

@@ -242,7 +242,6 @@ func TestBrokenPathsAreNoticed(t *testing.T) {
 	n2 := rent(t, "n2")
 	n2.startAgent(t, s1.joinFlags("agent", s1.ip)...)
 	pods := s1.deploy(t, 2)
-	s1.kubectl(t, "delete", "configmap/holt-network", "-n", "kube-system") // as in a cluster of v0.3.0
 	s1.awaitStatus(t, "pod traffic is not encrypted")
 
 	undo := n2.site.drop(t, "meta l4proto udp meta length gt 1400")
@@ -251,7 +250,7 @@ func TestBrokenPathsAreNoticed(t *testing.T) {
 
 	// The pair keeps its plain path for as long as WireGuard is blocked.
 	undo = n2.site.drop(t, "udp dport 51872")
-	s1.kubectl(t, "create", "configmap", "holt-network", "-n", "kube-system", "--from-literal=encryption=auto")
+	s1.kubectl(t, "patch", "configmap/holt-network", "-n", "kube-system", `--patch={"data": {"encryption": "auto"}}`)
 	began := time.Now()
 	s1.awaitStatus(t, "is not encrypted yet")
 	if took := time.Since(began); took > 15*time.Second {

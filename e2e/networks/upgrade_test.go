@@ -16,25 +16,15 @@ import (
 	"github.com/holt-project/holt/internal/testkit"
 )
 
-// oldRelease is the last one that knew only flat networks.
-const oldRelease = "v0.3.0"
+// oldRelease is the last one that left a cluster without a setting unencrypted.
+const oldRelease = "v0.4.0"
 
-// installOldRelease makes the machine start that release through a link, which a test may replace.
-func (m *machine) installOldRelease(t *testing.T) {
+// installRelease makes the machine start oldRelease through a link, which a test may replace.
+func (m *machine) installRelease(t *testing.T) {
 	repository, err := testkit.Repository()
 	testkit.Must(t, err)
 	m.holt = filepath.Join(t.TempDir(), "holt")
 	testkit.Must(t, os.Symlink(filepath.Join(repository, "bin", "holt-"+oldRelease), m.holt))
-}
-
-func TestAnOldAgentBehindNATIsNoticed(t *testing.T) {
-	begin(t)
-	vps := rent(t, "vps")
-	vps.startServer(t)
-	home := atHome(t, "home")
-	home.installOldRelease(t)
-	home.startAgent(t, vps.joinFlags("agent", vps.ip)...)
-	vps.awaitStatus(t, "cannot reach the pods on node home.*upgrade its agent")
 }
 
 func TestUpgradeAndEncryptionKeepPodTraffic(t *testing.T) {
@@ -43,11 +33,14 @@ func TestUpgradeAndEncryptionKeepPodTraffic(t *testing.T) {
 	n2 := rent(t, "n2")
 	machines := []*machine{s1, n2}
 	for _, m := range machines {
-		m.installOldRelease(t)
+		m.installRelease(t)
 	}
-	s1.startServer(t)
+	s1.startServer(t, "--pod-encryption=never")
 	n2.startAgent(t, s1.joinFlags("agent", s1.ip)...)
 	pods := s1.deploy(t, 2)
+	s1.kubectl(t, "delete", "configmap", "holt-network", "holt-volume-trash", "-n", "kube-system") // as in an upgraded cluster
+	setting := []string{"get", "configmap/holt-network", "-n", "kube-system", "--ignore-not-found", "-o=jsonpath={.data.encryption}"}
+	allowWireGuard := n2.site.drop(t, "udp dport 51872")
 	s1.checkFullNodes(t, pods)
 	addresses := func() string {
 		return s1.kubectl(t, "get", "nodes,pods,services", "-o=jsonpath={..addresses} {..podIPs} {..restartCount} {..clusterIPs} {..ingress}")
@@ -68,8 +61,13 @@ func TestUpgradeAndEncryptionKeepPodTraffic(t *testing.T) {
 			return version, err
 		})
 	}
-	s1.awaitStatus(t, "pod traffic is not encrypted")
-	s1.kubectl(t, "create", "configmap", "holt-network", "-n", "kube-system", "--from-literal=encryption=auto")
+	s1.awaitKubectl(t, "^24h", "get", "configmap/holt-volume-trash", "-n", "kube-system", "-o=jsonpath={.data.keep}")
+	s1.awaitStatus(t, "is not encrypted yet")
+	if stored := s1.kubectl(t, setting...); stored != "" {
+		t.Errorf("the setting %q was stored before the nodes had shaken hands", stored)
+	}
+	allowWireGuard()
+	s1.awaitKubectl(t, "^auto$", setting...)
 	for _, m := range machines {
 		await(t, "^$", func() (string, error) { return m.Shell(t, "ip -brief link show type vxlan"), nil })
 	}

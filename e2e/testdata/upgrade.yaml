@@ -1,5 +1,4 @@
-# The workloads of TestUpgrade. The pods tolerate every taint: a restart of an agent on a busy machine can outlast the
-# default toleration of two seconds.
+# The workloads of TestReplaceBinaries. All have the default tolerations.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -12,8 +11,6 @@ spec:
     metadata:
       labels: {app: web}
     spec:
-      tolerations:
-      - operator: Exists
       containers:
       - name: whoami
         image: holt.local/whoami:1
@@ -40,9 +37,35 @@ spec:
       labels: {app: shell}
     spec:
       terminationGracePeriodSeconds: 1
-      tolerations:
-      - operator: Exists
       containers:
       - name: shell
         image: holt.local/toolbox:1
         command: [/bin/toolbox, tick, 200ms]
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: notes
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Mi}}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: notes
+spec:
+  selector:
+    matchLabels: {app: notes}
+  template:
+    metadata:
+      labels: {app: notes}
+    spec:
+      terminationGracePeriodSeconds: 1
+      containers:
+      - name: notes
+        image: holt.local/toolbox:1
+        command: [/bin/toolbox, sleep]
+        volumeMounts:
+        - {name: data, mountPath: /data}
+      volumes:
+      - name: data
+        persistentVolumeClaim: {claimName: notes}

@@ -1,17 +1,17 @@
 # shellcheck shell=bash
-# Three machines go from release v0.1.0 to this build by install.sh, under load.
+# Three machines go from release v0.4.0 to this build by install.sh, under load.
 
 : "${work:?}" "${dist_holt:?}" # from run.sh
 
 default_steps() { echo by_script; }
 
-# The release is installed by hand, as its README says. Its server and agent need an address each.
+# The release is installed by hand. The server and the agent of a machine have a unit and an address each, and share the binary.
 step_install() {
 	for n in 1 2 3; do power_on "$n"; done
 	for n in 1 2 3; do
 		copy_archive "$n"
-		on "$n" 'cat >/usr/local/bin/holt; chmod +x /usr/local/bin/holt' <bin/holt-v0.1.0
-		git show c7fcd8f:packaging/systemd/holt@.service | on "$n" "cat >/etc/systemd/system/holt@.service
+		on "$n" 'cat >/usr/local/bin/holt; chmod +x /usr/local/bin/holt' <bin/holt-v0.4.0
+		git show 3a3559b4:packaging/systemd/holt@.service | on "$n" "cat >/etc/systemd/system/holt@.service
 			ip address add 10.0.0.2$n/24 dev eth0
 			mkdir /etc/holt
 			cd /etc/holt
@@ -48,12 +48,12 @@ write_and_ask() {
 	write "$name" && echo "configmap/$name" >>"$work/written" && ask_each "$@"
 }
 
-# The node ports of a machine are closed while install.sh restarts its agent, so the load asks the other machines.
+# The load asks the other machines, so that its writes go on while connections to the restarting agent wait.
 step_by_script() {
 	local before
 	before=$(containers)
 	for n in 1 2 3; do
-		start_load write_and_ask $((n % 3 + 1)) $(((n + 1) % 3 + 1))
+		patience=150 start_load write_and_ask $((n % 3 + 1)) $(((n + 1) % 3 + 1))
 		on "$n" '/srv/holt-*-amd64/install.sh'
 		eventually all_answer "$n"
 		stop_load "install.sh on machine $n"

@@ -14,7 +14,7 @@ default_steps() {
 		failover standby link isolated no_majority last_copy both_reboot accept_loss disk split_brain restore \
 		adopt_newer adopt_trashed adopt_single adopt_moved \
 		backup restore_in_place \
-		growth snapshot archive drain restart upgrade reboot wireguard move replacement power_cuts postgres figures reset
+		growth snapshot archive drain restart upgrade reboot wireguard encryption move replacement power_cuts postgres figures reset
 }
 
 # These units only make a boot longer.
@@ -93,6 +93,7 @@ step_reset() {
 	n=$(standby)
 	switch_off $((3 - n))
 	prints "default/reset|$volume" on "$n" 'holt reset --dry-run 2>&1 || true'
+	prints "$volume.*: the last copy" on "$n" 'holt reset --dry-run 2>&1 || true'
 	switch_on $((3 - n))
 	eventually is_healthy
 	leave "$n"

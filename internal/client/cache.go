@@ -27,9 +27,6 @@ import (
 // watchBackoff sets the delay before a broken watch is resumed.
 var watchBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 3 * time.Second}
 
-// absentRetryDelay is how long the cache waits before it asks again for an optional resource that the server lacks.
-const absentRetryDelay = 10 * time.Second
-
 // pointer is the pointer type of an API type.
 type pointer[T any] interface {
 	*T
@@ -38,8 +35,6 @@ type pointer[T any] interface {
 
 // Cache is a local copy of a collection, kept by list and watch.
 type Cache[T any, P pointer[T]] struct {
-	// Optional says that older servers lack the resource. The cache then waits for it quietly. It must be set before Run.
-	Optional bool
 	// Query holds extra parameters for the list and watch requests. It must be set before Run.
 	Query url.Values
 
@@ -142,10 +137,6 @@ func (c *Cache[T, P]) Run(ctx context.Context) {
 		level := slog.LevelWarn
 		if errors.Is(err, io.EOF) || errors.Is(err, context.Canceled) {
 			level = slog.LevelDebug // routine: servers close old watches, and Return cancels watches to move them
-		}
-		if c.Optional && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) {
-			level = slog.LevelDebug
-			delay = absentRetryDelay
 		}
 		c.log.Log(ctx, level, "watch stopped; reconnecting", "resource", c.resource.Resource, "error", err)
 		// A cancellation cuts the wait short, and the loop then stops.

@@ -145,29 +145,6 @@ func TestCache(t *testing.T) {
 	}
 }
 
-func TestAnOptionalResourceIsAwaitedQuietly(t *testing.T) {
-	for _, want := range []struct {
-		code          int
-		reason, level string
-	}{{404, "NotFound", "DEBUG"}, {403, "Forbidden", "DEBUG"}, {500, "InternalError", "WARN"}} {
-		c := newCluster(t)
-		s := c.serve(t, func(w http.ResponseWriter, _ *http.Request) { status(w, want.code, want.reason) })
-		ctx, cancel := context.WithCancel(t.Context())
-		var logged strings.Builder
-		endAtFirstLine := func(_ []string, a slog.Attr) slog.Attr {
-			cancel()
-			return a
-		}
-		cache := client.NewCache[corev1.ConfigMap](c.client(t, s.URL), configMaps, "", func() {},
-			slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: endAtFirstLine})))
-		cache.Optional = true
-		cache.Run(ctx)
-		if !strings.Contains(logged.String(), "level="+want.level) {
-			t.Errorf("after %s, the log has %q", want.reason, &logged)
-		}
-	}
-}
-
 func TestWatchesReturnToTheFirstServerOnceItIsReady(t *testing.T) {
 	c := newCluster(t)
 	watched := make(chan string, 10)

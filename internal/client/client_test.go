@@ -209,7 +209,6 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// A server of v0.3.0 may never finish its response when it forwards a signed binary that is rejected early.
 func TestAnErrorResponseThatNeverEnds(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

@@ -20,7 +20,7 @@ const startupTimeout = 12 * time.Second
 
 // RequireLeader fails if the servers have no leader, or with ErrNoAnswer if they are all unreachable or silent. A command
 // calls it first if it would otherwise keep retrying through an outage. All other errors are ignored and left for the command
-// to find, including the error from an older server that lacks the route.
+// to find.
 func (c *Client) RequireLeader(ctx context.Context) error {
 	began := time.Now()
 	for {

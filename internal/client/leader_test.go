@@ -22,7 +22,7 @@ func answering(code int, status string) http.HandlerFunc {
 func TestRequireLeader(t *testing.T) {
 	outage := answering(http.StatusServiceUnavailable, `"message": "no leader"`)
 	starting := answering(http.StatusServiceUnavailable, `"message": "starting", "details": {"retryAfterSeconds": 1}`)
-	older := answering(http.StatusForbidden, `"message": "forbidden"`)
+	forbidden := answering(http.StatusForbidden, `"message": "forbidden"`)
 	healthy := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }
 	afterStarting := func(then http.HandlerFunc) http.HandlerFunc {
 		var calls atomic.Int32
@@ -42,7 +42,7 @@ func TestRequireLeader(t *testing.T) {
 		"a server that is cut off": {[]http.HandlerFunc{outage, healthy}, "<nil>"},
 		"a starting server":        {[]http.HandlerFunc{afterStarting(healthy)}, "<nil>"},
 		"a start during an outage": {[]http.HandlerFunc{afterStarting(outage)}, "no leader"},
-		"an older server":          {[]http.HandlerFunc{older}, "<nil>"},
+		"another error":            {[]http.HandlerFunc{forbidden}, "<nil>"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := newCluster(t)

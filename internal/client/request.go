@@ -17,8 +17,7 @@ import (
 const (
 	// maxResponse limits the size of a response body.
 	maxResponse = 256 << 20
-	// errorBodyTimeout limits the wait for the body of an error response. When a server of v0.3.0 forwards a signed binary
-	// that is rejected early, it sends the whole message but does not end the response.
+	// errorBodyTimeout limits the wait for the body of an error response, so that a server which never ends it cannot hide the error.
 	errorBodyTimeout = 5 * time.Second
 )
 

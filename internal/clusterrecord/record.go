@@ -12,8 +12,7 @@ import (
 )
 
 const (
-	// Variable is the environment variable that overrides the record's path. An empty value turns the record off. It is not a
-	// setting, because an older release would refuse to start with a setting that it does not know.
+	// Variable is the environment variable that overrides the record's path. An empty value turns the record off.
 	Variable = "HOLT_CLUSTER_RECORD"
 	// Name is the file name for a server that has no configuration file, or whose file is server.yaml.
 	Name = "server" + suffix

@@ -12,8 +12,7 @@ import (
 // resendInterval is how often a question is sent again until it is answered.
 const resendInterval = 100 * time.Millisecond
 
-// datagram is a question if it has a claim. Otherwise it is the answer "yes" to the question with that ID. Members running
-// v0.1.0 or v0.2.0 ignore both.
+// datagram is a question if it has a claim. Otherwise it is the answer "yes" to the question with that ID.
 type datagram struct {
 	ID    uint64 `json:"id"`
 	To    string `json:"to,omitempty"`    // the member's name, because another machine may have its address now

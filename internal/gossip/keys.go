@@ -14,7 +14,6 @@ const KeySize = 32
 // NewKey generates a random key.
 func NewKey() []byte {
 	key := make([]byte, KeySize)
-	// crypto/rand.Read never returns an error.
 	rand.Read(key)
 	return key
 }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -49,7 +49,7 @@ type Config struct {
 	Port    int
 	// Keys have 32 bytes each. The first key encrypts, and all keys decrypt.
 	Keys [][]byte
-	// Note is a short text that the other members can read. Older releases have none.
+	// Note is a short text that the other members can read.
 	Note string
 
 	transport memberlist.Transport // nil for real sockets

@@ -165,7 +165,7 @@ func (c *http1Conn) readRequest() (*http.Request, int) {
 	c.inHead = true
 	c.head = append(c.head[:0], buffered...)
 	c.headDeadline = time.Time{}
-	// ReadRequest reads through c.Read, which leaves its error in c.headErr. The switch below checks both errors.
+	// ReadRequest reads through c.Read, which leaves its error in c.headErr.
 	r, err := http.ReadRequest(c.reader)
 	head := c.head[:len(c.head)-c.reader.Buffered()]
 	c.inHead = false

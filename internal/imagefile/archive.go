@@ -94,7 +94,6 @@ type DockerImage struct {
 
 // List returns either the entries of an OCI layout's index, or images in Docker's form. Docker's newer archives have both forms,
 // but their index may omit an image without a tag.
-// After an error both lists are meaningless.
 func (a *Archive) List() (entries []ociv1.Descriptor, docker []DockerImage, err error) {
 	// has returns false only for a missing file. After any other error it returns true, and readJSON reports the error.
 	isLayout := a.has(ociv1.ImageLayoutFile) && a.has(ociv1.ImageIndexFile)

@@ -34,8 +34,8 @@ var ErrMissedRotation = errors.New("the cluster no longer trusts the CA of this 
 // RenewExpired returns a certificate for the signing request of an agent whose certificate has expired or is not valid yet.
 // TLS would reject that certificate, so it travels in the request, and its key signs the signing request.
 //
-// All servers are asked at once, because some may be down or too old. If none grants the renewal and one rejects it, the
-// error matches ErrRefused.
+// All servers are asked at once, because some may be down. If none grants the renewal and one rejects it, the error matches
+// ErrRefused.
 func RenewExpired(ctx context.Context, servers []string, id pki.Identity, csr []byte) ([]byte, error) {
 	if len(servers) == 0 {
 		return nil, errors.New("no server address is known: pass one with --join")
@@ -75,17 +75,9 @@ func RenewExpired(ctx context.Context, servers []string, id pki.Identity, csr []
 	return nil, clearestError(errs)
 }
 
-var errTooOld = fmt.Errorf("%w: the servers are too old to renew such a certificate", ErrRefused)
-
 func renewExpiredAt(ctx context.Context, server string, config *tls.Config, body []byte) ([]byte, error) {
 	answer, err := call(ctx, config, http.MethodPost, server+PathJoin, body)
-	refused, isRefused := errors.AsType[refusedError](err)
-	switch {
-	case isRefused && refused.code == http.StatusUnauthorized: // it has looked for a token
-		return nil, errTooOld
-	case isRefused:
-		return nil, err
-	case err != nil:
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", server, err)
 	}
 	var renewal Renewal
@@ -95,14 +87,11 @@ func renewExpiredAt(ctx context.Context, server string, config *tls.Config, body
 	return renewal.Certificate, nil
 }
 
-// clearestError prefers a server's reason for a rejection to an old server's answer, and that to failed connections.
+// clearestError prefers a server's reason for a rejection to failed connections.
 func clearestError(errs []error) error {
 	all := errors.Join(errs...)
 	if refused, ok := errors.AsType[refusedError](all); ok {
 		return refused
-	}
-	if errors.Is(all, errTooOld) {
-		return errTooOld
 	}
 	return all
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -18,7 +17,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/compat"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
@@ -53,9 +53,8 @@ type Request struct {
 	// Proof is set by an agent that joins again under its name.
 	Proof *pki.Proof `json:"proof,omitempty"`
 	// Renew asks for the renewal of the certificate in Proof, and needs no token. The answer is a Renewal instead of a Grant.
-	// Servers of v0.3.0 and older ignore it, and reject the missing token.
 	Renew bool `json:"renew,omitempty"`
-	// Rotates is false for the releases v0.1.0 and v0.2.0, which cannot follow a rotation.
+	// Rotates must be true. A request without it comes from a program that is too old.
 	Rotates bool `json:"rotates,omitempty"`
 }
 
@@ -65,7 +64,7 @@ type Grant struct {
 	GossipKey   []byte `json:"gossipKey"`
 	// OtherGossipKeys decrypt gossip too, during a rotation.
 	OtherGossipKeys [][]byte `json:"otherGossipKeys,omitempty"`
-	// Trust is nil if the server is of release v0.1.0 or v0.2.0.
+	// Trust has the cluster's CAs. Join moves them into the identity, so a stored Grant has none.
 	Trust *pki.Trust `json:"trust,omitempty"`
 	// KeyRing is for servers only. It has the keys that encrypt their stored data.
 	KeyRing *encryption.Ring `json:"keyRing,omitempty"`
@@ -187,6 +186,9 @@ func joinAt(ctx context.Context, server string, a Applicant) (id pki.Identity, g
 	}
 	// Only a server may get the secret. An agent's certificate may name any address, and must not pass.
 	trusted := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: pool, VerifyConnection: pki.OnlyServers}
+	if err := checkRelease(ctx, trusted, server); err != nil {
+		return id, g, err
+	}
 	answer, err := call(ctx, trusted, http.MethodPost, server+PathJoin, body)
 	if err != nil {
 		return id, g, err
@@ -194,16 +196,34 @@ func joinAt(ctx context.Context, server string, a Applicant) (id pki.Identity, g
 	if err := json.Unmarshal(answer, &g); err != nil {
 		return id, g, fmt.Errorf("cannot decode the server's response: %w", err)
 	}
-	trust := pki.Trust{AuthorityPEM: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: authority.Raw})}
-	if g.Trust != nil {
-		trust = *g.Trust
-		g.Trust = nil // only the identity stores the CAs
+	if g.Trust == nil {
+		return id, g, errors.New("the server's response does not contain the cluster's CAs")
 	}
-	id = pki.NewIdentity(pki.Pair{CertPEM: g.Certificate, KeyPEM: key}, trust)
+	id = pki.NewIdentity(pki.Pair{CertPEM: g.Certificate, KeyPEM: key}, *g.Trust)
+	g.Trust = nil // only the identity stores the CAs
 	if _, err := id.ClientTLS(); err != nil {
 		return pki.Identity{}, Grant{}, fmt.Errorf("the server granted a certificate that cannot be used: %w", err)
 	}
 	return id, g, nil
+}
+
+// checkRelease fails if the server is too old, before it has granted anything. No answer to an applicant has a version, so the
+// check asks for a renewal without a certificate. A recent server calls that a bad request, while one that is too old knows
+// no renewals on this route, and rejects the missing token.
+func checkRelease(ctx context.Context, config *tls.Config, server string) error {
+	body, err := json.Marshal(Request{Renew: true})
+	if err != nil {
+		return err
+	}
+	_, err = call(ctx, config, http.MethodPost, server+PathJoin, body)
+	refused, isRefused := errors.AsType[refusedError](err)
+	switch {
+	case !isRefused:
+		return err
+	case refused.code == http.StatusUnauthorized:
+		return fmt.Errorf("%w: %w", ErrRefused, compat.TooOld("the server at "+server))
+	}
+	return nil
 }
 
 // fetchAuthority gets the CA certificate from a server that is not yet trusted. It returns the certificate only if it has the

@@ -16,7 +16,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 )
@@ -81,17 +81,25 @@ func (a Addresses) Kubeconfig(id pki.Identity, user, namespace string) ([]byte, 
 	if err := yaml.Unmarshal(plain, &c); err != nil {
 		return nil, err
 	}
-	c.Clusters = nil
+	c.Clusters = a.Clusters(id.AuthorityPEM)
 	c.Contexts = nil
+	for _, cluster := range c.Clusters {
+		context := v1.Context{Cluster: cluster.Name, AuthInfo: user, Namespace: namespace}
+		c.Contexts = append(c.Contexts, v1.NamedContext{Name: cluster.Name, Context: context})
+	}
+	return yaml.Marshal(c)
+}
+
+// Clusters returns a kubeconfig's entry for each URL.
+func (a Addresses) Clusters(authorityPEM []byte) []v1.NamedCluster {
+	var clusters []v1.NamedCluster
 	for i, url := range a.URLs {
 		name := primary
 		if i > 0 {
 			name = fmt.Sprint(primary, "-", i+1)
 		}
-		cluster := v1.Cluster{Server: url, TLSServerName: a.ServerName, CertificateAuthorityData: id.AuthorityPEM}
-		c.Clusters = append(c.Clusters, v1.NamedCluster{Name: name, Cluster: cluster})
-		context := v1.Context{Cluster: name, AuthInfo: user, Namespace: namespace}
-		c.Contexts = append(c.Contexts, v1.NamedContext{Name: name, Context: context})
+		cluster := v1.Cluster{Server: url, TLSServerName: a.ServerName, CertificateAuthorityData: authorityPEM}
+		clusters = append(clusters, v1.NamedCluster{Name: name, Cluster: cluster})
 	}
-	return yaml.Marshal(c)
+	return clusters
 }

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"strings"
 
-	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/pki"
@@ -62,7 +62,7 @@ func (c *Context) connect(ctx context.Context, servers []string, userAgent strin
 
 // tlsConfig returns a configuration that accepts only the cluster's servers. If the kubeconfig has no CA, it trusts this
 // machine's CAs instead, which suits a proxy with a public name.
-func tlsConfig(c v1.Cluster) (*tls.Config, error) {
+func tlsConfig(c *clientcmdapi.Cluster) (*tls.Config, error) {
 	switch {
 	case !strings.HasPrefix(c.Server, "https://"):
 		return nil, errors.New("the server's address must begin with https://")

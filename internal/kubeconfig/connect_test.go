@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/text/encoding/unicode"
+
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit"
@@ -194,6 +196,51 @@ clusters:
 	testkit.Must(t, err)
 	if !slices.Equal(c.servers, []string{"https://one.test", "https://two.test"}) || c.Namespace != "shop" {
 		t.Errorf("got %v and the namespace %s", c.servers, c.Namespace)
+	}
+}
+
+func TestEncodingsAndBrokenFiles(t *testing.T) {
+	f := newFixture(t, pki.ServersGroup)
+	text := string(f.ann.Kubeconfig(f.url, "ann"))
+	wide, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)
+	testkit.Must(t, err)
+	for content, want := range map[string]string{
+		wide:                          "certificate ann",
+		"\ufeff" + text:               "certificate ann",
+		text + "\nnewer: field\n":     "certificate ann",
+		"":                            "has no current context",
+		"# nothing yet\n":             "has no current context",
+		"current-context: gone":       `has no context "gone"`,
+		"a: b\n c: d":                 "line 2",
+		"{apiVersion: v1, kind: Pod}": "fix the file",
+	} {
+		f.want(f.write("config", content), want)
+	}
+}
+
+func TestErrorsQuoteNoCredentials(t *testing.T) {
+	f := newFixture(t, pki.ServersGroup)
+	for users, want := range map[string]string{
+		"[{name: ann, user: {token: hunter2}}, {name: ann, user: {}}]": `duplicate name "ann"`,
+		"[{name: ann, user: {token: {{hunter2}}}}]":                    "is not valid",
+		"[{name: ann, user: {token: *hunter2}}]":                       "is not valid",
+		"[{name: ann, user: {token: !!int hunter2}}]":                  "is not valid",
+	} {
+		_, err := Load(f.write("config", "users: "+users))
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: got %v", users, err)
+		}
+	}
+}
+
+func TestAPluginGetsTheExtensionOfItsCluster(t *testing.T) {
+	f := newFixture(t, pki.ServersGroup)
+	extension := "extensions: [{name: " + pluginGroup + "/exec, extension: {audience: holt}}]"
+	c, err := Load(f.config(extension, f.plugin("")))
+	testkit.Must(t, err)
+	input, err := pluginInput(c.user.Exec, c.cluster, false)
+	if err != nil || !strings.Contains(string(input), `"config":{"audience":"holt"}`) {
+		t.Errorf("got %s, %v", input, err)
 	}
 }
 

@@ -81,3 +81,11 @@ func SameCluster(own, other []byte) bool {
 	}
 	return true
 }
+
+func indexOfContext(config v1.Config, name string) int {
+	return slices.IndexFunc(config.Contexts, func(n v1.NamedContext) bool { return n.Name == name })
+}
+
+func indexOfCluster(config v1.Config, name string) int {
+	return slices.IndexFunc(config.Clusters, func(n v1.NamedCluster) bool { return n.Name == name })
+}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
-	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 )
 
 // credential has the fields of an ExecCredential's status.
@@ -30,8 +30,8 @@ func (c credential) expired() bool { return !c.Expires.IsZero() && time.Now().Af
 
 // login is a client.Login. It keeps a credential until it expires or a server rejects it.
 type login struct {
-	cluster v1.Cluster
-	user    v1.AuthInfo
+	cluster *clientcmdapi.Cluster
+	user    *clientcmdapi.AuthInfo
 	// unattended is Context.Unattended.
 	unattended bool
 
@@ -99,7 +99,7 @@ func (l *login) renew(ctx context.Context) error {
 }
 
 // storedCredential returns the credential that the kubeconfig contains or refers to. It reports all unreadable files at once.
-func storedCredential(u v1.AuthInfo) (credential, error) {
+func storedCredential(u *clientcmdapi.AuthInfo) (credential, error) {
 	certificate, certificateErr := inlineOrFile(u.ClientCertificateData, u.ClientCertificate)
 	key, keyErr := inlineOrFile(u.ClientKeyData, u.ClientKey)
 	fromFile, tokenErr := inlineOrFile(nil, u.TokenFile)
@@ -111,7 +111,7 @@ func storedCredential(u v1.AuthInfo) (credential, error) {
 	return c, errors.Join(certificateErr, keyErr, tokenErr)
 }
 
-func impersonation(u v1.AuthInfo) http.Header {
+func impersonation(u *clientcmdapi.AuthInfo) http.Header {
 	h := http.Header{authenticationv1.ImpersonateGroupHeader: u.ImpersonateGroups}
 	if u.Impersonate != "" {
 		h.Set(authenticationv1.ImpersonateUserHeader, u.Impersonate)

@@ -10,7 +10,7 @@ import (
 	"os/exec"
 	"time"
 
-	v1 "k8s.io/client-go/tools/clientcmd/api/v1"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/holt-project/holt/internal/terminal"
 )
@@ -18,8 +18,8 @@ import (
 const pluginGroup = "client.authentication.k8s.io"
 
 // runPlugin gets a credential as kubectl does. It sets no time limit, because the plugin may wait for a person.
-func runPlugin(ctx context.Context, p *v1.ExecConfig, cluster v1.Cluster, unattended bool) (credential, error) {
-	interactive := !unattended && terminal.Interactive() && p.InteractiveMode != v1.NeverExecInteractiveMode
+func runPlugin(ctx context.Context, p *clientcmdapi.ExecConfig, cluster *clientcmdapi.Cluster, unattended bool) (credential, error) {
+	interactive := !unattended && terminal.Interactive() && p.InteractiveMode != clientcmdapi.NeverExecInteractiveMode
 	input, err := pluginInput(p, cluster, interactive)
 	if err != nil {
 		return credential{}, err
@@ -62,11 +62,11 @@ func runPlugin(ctx context.Context, p *v1.ExecConfig, cluster v1.Cluster, unatte
 }
 
 // pluginInput returns the ExecCredential that the plugin receives in KUBERNETES_EXEC_INFO.
-func pluginInput(p *v1.ExecConfig, cluster v1.Cluster, interactive bool) ([]byte, error) {
+func pluginInput(p *clientcmdapi.ExecConfig, cluster *clientcmdapi.Cluster, interactive bool) ([]byte, error) {
 	switch {
 	case p.APIVersion != pluginGroup+"/v1" && p.APIVersion != pluginGroup+"/v1beta1":
 		return nil, fmt.Errorf("the apiVersion of the credential plugin must be %s/v1 or v1beta1", pluginGroup)
-	case p.InteractiveMode == v1.AlwaysExecInteractiveMode && !interactive:
+	case p.InteractiveMode == clientcmdapi.AlwaysExecInteractiveMode && !interactive:
 		return nil, errors.New("the credential plugin is interactive, but the standard input is not a terminal")
 	}
 	spec := map[string]any{"interactive": interactive}
@@ -79,10 +79,8 @@ func pluginInput(p *v1.ExecConfig, cluster v1.Cluster, interactive bool) ([]byte
 		if cluster.ProxyURL != "" {
 			info["proxy-url"] = cluster.ProxyURL
 		}
-		for _, e := range cluster.Extensions {
-			if e.Name == pluginGroup+"/exec" {
-				info["config"] = e.Extension
-			}
+		if config, ok := cluster.Extensions[pluginGroup+"/exec"]; ok {
+			info["config"] = config
 		}
 		spec["cluster"] = info
 	}

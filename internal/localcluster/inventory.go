@@ -34,7 +34,6 @@ type Inventory struct {
 }
 
 // TakeInventory inspects the machine, including the files below $HOLT_SANDBOX_ROOT (by default /var/lib/holt/sandboxes).
-// After an error, the inventory is incomplete and must not be used.
 func TakeInventory() (Inventory, error) {
 	var inv Inventory
 	groups, err := findCgroups()

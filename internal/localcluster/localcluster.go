@@ -180,8 +180,7 @@ func (s *Cluster) UpgradeKeyFile(host string) string { return hostPaths(s.dir, h
 // ClusterRecord takes the place of /etc/holt/server.cluster for a host. The host's server writes it.
 func (s *Cluster) ClusterRecord(host string) string { return hostPaths(s.dir, host).clusterRecord }
 
-// Hosts lists the hosts, servers first. A server is shown as the leader only if it responds within two seconds. After an
-// error, the list is incomplete.
+// Hosts lists the hosts, servers first. A server is shown as the leader only if it responds within two seconds.
 func (s *Cluster) Hosts(ctx context.Context) ([]Host, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

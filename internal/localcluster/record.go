@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/internal/clusterrecord"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 

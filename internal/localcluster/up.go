@@ -6,10 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -220,36 +217,14 @@ func (s *Cluster) checkFirst(ctx context.Context) (*pending, error) {
 		return notStarted(first, reason), nil
 	}
 
-	for role, file := range map[string]string{RoleServer: serverTokenFile, RoleAgent: agentTokenFile} {
-		token, err := first.joinToken(ctx, role)
+	for _, file := range []string{serverTokenFile, agentTokenFile} {
+		token, err := os.ReadFile(filepath.Join(first.paths.data, file))
 		if err != nil {
-			return notStarted(first, err.Error()), nil
+			return notStarted(first, "it has not written its join tokens: "+err.Error()), nil
 		}
 		if err := datadir.WriteFile(filepath.Join(s.dir, file), token); err != nil {
 			return nil, err
 		}
 	}
 	return nil, s.admin.adopt(config, s.rec.Hosts)
-}
-
-// joinToken returns a token that the first server has written. A server that was restored writes none, because a backup has only
-// the hashes of the tokens, so it is asked for a new one.
-func (h *host) joinToken(ctx context.Context, role string) ([]byte, error) {
-	isRestored := slices.ContainsFunc(h.Command, func(arg string) bool { return strings.HasPrefix(arg, "--restore=") })
-	if !isRestored {
-		token, err := os.ReadFile(filepath.Join(h.paths.data, role+"-token"))
-		if err != nil {
-			return nil, fmt.Errorf("it has not written its join tokens: %w", err)
-		}
-		return token, nil
-	}
-	create := exec.CommandContext(ctx, h.Command[0], "token", "create", "--role="+role, "--ttl=0",
-		"--kubeconfig="+filepath.Join(h.paths.data, "admin.kubeconfig"))
-	var stderr strings.Builder
-	create.Stderr = &stderr
-	token, err := create.Output()
-	if err != nil {
-		return nil, fmt.Errorf("it cannot create a join token: %w: %s", err, strings.TrimSpace(stderr.String()))
-	}
-	return token, nil
 }

@@ -7,8 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/podpeer"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/podpeer"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 )
 
 // SetPeer adds or replaces a pod that the API reports, or removes it if peer is nil. It ignores a pod with an address in

@@ -9,8 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/holt-project/holt/internal/contract/limits"
-	"github.com/holt-project/holt/internal/contract/podpeer"
+	"github.com/holt-project/holt/internal/contract/cluster/limits"
+	"github.com/holt-project/holt/internal/contract/network/podpeer"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 

@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/holt-project/holt/internal/contract/limits"
+	"github.com/holt-project/holt/internal/contract/cluster/limits"
 )
 
 // sitesLabel, in the namespaceSelector of an ingress rule, stands for the agents that serve Ingresses and Gateways.

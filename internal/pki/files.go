@@ -11,8 +11,7 @@ import (
 )
 
 // identityFile holds a whole identity: the key, its certificate, the trusted CAs, and the lineage if there is one. Using a
-// single file means that a crash never leaves a key next to the wrong certificate. The releases v0.1.0 and v0.2.0 read only
-// its first three blocks.
+// single file means that a crash never leaves a key next to the wrong certificate.
 const identityFile = "identity.pem"
 
 // lineageBlock is the PEM type of the lineage.

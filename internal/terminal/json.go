@@ -18,7 +18,6 @@ func WriteJSON(w io.Writer, value any, indent string) error {
 	if err := encoder.Encode(value); err != nil {
 		return err
 	}
-	// Writes to a bytes.Buffer cannot fail.
 	var escaped bytes.Buffer
 	escaped.Grow(encoded.Len())
 	for _, r := range encoded.String() {

@@ -22,6 +22,8 @@ const (
 	spareSpace = 64 << 20
 	// failureFile, in the data directory, holds Status.Failure.
 	failureFile = "upgrade-failure"
+	// stagingPrefix begins the name of a stagingDir, in every release.
+	stagingPrefix = ".holt-upgrade-"
 )
 
 // stagingDir holds the staged binary and the record of its trial.
@@ -30,7 +32,7 @@ type stagingDir string
 // stagingDirFor derives the name from the data directory, because a server and an agent may share the installed binary.
 func stagingDirFor(installed, dataDir string) stagingDir {
 	sum := sha256.Sum256([]byte(dataDir))
-	return stagingDir(filepath.Join(filepath.Dir(installed), fmt.Sprintf(".holt-upgrade-%x", sum[:4])))
+	return stagingDir(filepath.Join(filepath.Dir(installed), fmt.Sprintf("%s%x", stagingPrefix, sum[:4])))
 }
 
 func (dir stagingDir) binary() string { return filepath.Join(string(dir), "holt") }
@@ -79,8 +81,7 @@ func checkSpace(dir string, size int64) error {
 	return nil
 }
 
-// writeBinary writes an executable file, syncs it to disk, and returns its SHA-256 sum. After an error, the sum must not be
-// used, and a partial file may be left.
+// writeBinary writes an executable file, syncs it to disk, and returns its SHA-256 sum. After an error, a partial file may be left.
 func writeBinary(path string, content io.Reader) (string, error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {

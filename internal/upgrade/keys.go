@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// KeyFile holds the public keys that a binary must be signed with. It is not a setting, because an older release would
-	// refuse to start with a setting that it does not know.
+	// KeyFile holds the public keys that a binary must be signed with. It is not a setting, so that a new key needs no
+	// restart.
 	KeyFile = "/etc/holt/upgrade.pub"
 	// KeyFileVariable is the environment variable that overrides KeyFile.
 	KeyFileVariable = "HOLT_UPGRADE_KEYS"
@@ -76,7 +76,6 @@ func (k Keys) parsed() (keys []minisign.PublicKey) {
 func keyID(id uint64) string { return fmt.Sprintf("%X", id) }
 
 // readLines reads a text file that an editor or a shell may have converted. It accepts a byte order mark, UTF-16 and CRLF.
-// After an error, the lines are incomplete and must not be used.
 func readLines(path string) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {

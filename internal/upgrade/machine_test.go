@@ -52,11 +52,10 @@ func playHolt(args []string) error {
 	}
 	version := string(bytes.TrimSpace(self[len(self)-versionSize:]))
 	switch {
-	case version == "released":
+	case version == "v0.1.0":
 		return errors.New("unknown command")
 	case args[1] == "describe":
-		_, err := fmt.Printf(`{"version": %q}`, version)
-		return errors.Join(err, os.WriteFile("described", nil, 0o600))
+		return describe(ctx, version)
 	case args[1] == "watchdog":
 		return upgrade.Watchdog(ctx, args[2], slog.Default())
 	case version == "crashes":
@@ -70,6 +69,18 @@ func playHolt(args []string) error {
 		return err
 	}
 	return p.Run(ctx, func(ctx context.Context) error { return serve(ctx, p) })
+}
+
+func describe(ctx context.Context, version string) error {
+	if err := upgrade.CheckPredecessor(ctx); err != nil {
+		return err
+	}
+	feature := "sleep"
+	if version == "v0.3.0" {
+		feature = "pod-ranges"
+	}
+	_, err := fmt.Printf(`{"version": %q, "capabilities": {"features": [%q]}}`, version, feature)
+	return errors.Join(err, os.WriteFile("described", nil, 0o600))
 }
 
 func serve(ctx context.Context, p *upgrade.Process) error {

@@ -20,7 +20,7 @@ const (
 	//	POST   ?sha256=&signature=&timeout= begins the trial of the staged binary
 	//	DELETE                              removes the staged binary
 	//
-	// The signature is optional. It is in the query, because a v0.2.0 server does not forward headers.
+	// The signature is optional.
 	Path = "/holt/v1/upgrade"
 	// ProofHeader carries Proof to an agent.
 	ProofHeader = "X-Holt-Upgrade"

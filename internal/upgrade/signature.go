@@ -67,7 +67,7 @@ func (r Required) Verifying(binary io.Reader, size int64, signature string) (io.
 		var cause string
 		switch {
 		case signature == "":
-			cause = "it has no signature: " + signAdvice + "; to send the signature, your holt CLI must be newer than v0.2.0"
+			cause = "it has no signature: " + signAdvice
 		case malformed != nil:
 			cause = "its signature is malformed: " + signAdvice
 		case at < 0:

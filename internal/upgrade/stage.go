@@ -3,7 +3,6 @@
 package upgrade
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,11 +14,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/holt-project/holt/internal/compat"
 	"github.com/holt-project/holt/internal/linux/datadir"
-	"github.com/holt-project/holt/internal/sleep"
 )
-
-const describeTimeout = 30 * time.Second
 
 // stage writes the binary to the staging directory, and keeps it only if it passes all checks.
 func (p *Process) stage(ctx context.Context, content io.Reader, sum string, size int64, accept func(Description) error) (err error) {
@@ -59,30 +56,22 @@ func (p *Process) discard() error {
 
 // check runs holt upgrade describe with the staged binary, which must accept this process's flags and configuration file.
 func (p *Process) check(ctx context.Context, accept func(Description) error) error {
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
-	defer cancel()
-	for {
-		cmd := exec.CommandContext(ctx, p.staging.binary(), append([]string{"upgrade", "describe", "--"}, os.Args[1:]...)...)
-		cmd.WaitDelay = describeTimeout
-		out, err := cmd.Output()
-		if errors.Is(err, syscall.ETXTBSY) && sleep.For(ctx, pollInterval) { // a forked child still has the file open
-			continue
-		}
-		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-			err = fmt.Errorf("%w: %.300s", err, bytes.TrimSpace(exit.Stderr))
-		}
-		var d Description
-		if err == nil {
-			err = json.Unmarshal(out, &d)
-		}
-		if err != nil {
-			return fmt.Errorf("the binary cannot run on this machine (%w); it must be newer than v0.1.0 and accept this machine's settings", err)
-		}
-		if accept == nil {
-			return nil
-		}
-		return accept(d)
+	d, err := describe(ctx, p.staging.binary(), os.Args[1:])
+	if err != nil {
+		return fmt.Errorf("the binary cannot run on this machine (%w); it must accept this machine's settings, and %s",
+			err, compat.DowngradeAdvice)
 	}
+	features, err := d.features()
+	if err != nil {
+		return err
+	}
+	if err := compat.CheckDowngrade("the binary ("+d.Version+")", features); err != nil {
+		return err
+	}
+	if accept == nil {
+		return nil
+	}
+	return accept(d)
 }
 
 // beginTrial starts the watchdog, and has Run execute the staged binary. If the rollback cannot be prepared, it discards

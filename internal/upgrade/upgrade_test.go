@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holt-project/holt/internal/compat"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/upgrade"
 )
@@ -210,7 +211,8 @@ func TestRefusals(t *testing.T) {
 	m.start("", "")
 	optedOut.start("opt-out", "")
 	good := build(t, "new")
-	released := build(t, "released")
+	withoutDescribe := build(t, "v0.1.0")
+	tooOld := build(t, "v0.3.0")
 	distant := build(t, "distant")
 	text := []byte("text")
 	for _, c := range []struct {
@@ -223,7 +225,9 @@ func TestRefusals(t *testing.T) {
 		{m, http.MethodPut, query(good), good[:1000], "SHA-256"},
 		{m, http.MethodPut, "size=9999999999", text, "size must be"},
 		{m, http.MethodPut, query(text), text, "exec format error"},
-		{m, http.MethodPut, query(released), released, "unknown command"},
+		{m, http.MethodPut, query(withoutDescribe), withoutDescribe, "unknown command"},
+		{m, http.MethodPut, query(withoutDescribe), withoutDescribe, compat.DowngradeAdvice},
+		{m, http.MethodPut, query(tooOld), tooOld, "the binary (v0.3.0) is older than v0.4.0: " + compat.DowngradeAdvice},
 		{m, http.MethodPut, query(distant), distant, "other formats"},
 		{m, http.MethodPost, query(distant) + "&timeout=1m", nil, "not staged"},
 		{m, http.MethodPost, "timeout=1m", nil, "not staged"},
@@ -234,4 +238,19 @@ func TestRefusals(t *testing.T) {
 		}
 		c.at.want("old", "")
 	}
+}
+
+func TestAStagedBinaryRejectsAProcessThatIsTooOld(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	m := newMachine(t)
+	m.install("v0.3.0")
+	m.start("", "")
+	m.await("v0.3.0", false)
+	binary := build(t, "new")
+	const want = "the running binary (v0.3.0) is older than v0.4.0: " + compat.Advice
+	if _, err := m.ask(http.MethodPut, query(binary), binary); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+	m.want("v0.3.0", "")
 }

@@ -77,7 +77,7 @@ func (d digest) content(ctx context.Context, r io.ReaderAt, size int64, extents 
 	return ctx.Err()
 }
 
-// pages hashes the pages that are not zeros, each with its offset. Writes to a hash cannot fail.
+// pages hashes the pages that are not zeros, each with its offset.
 func (d digest) pages(chunk []byte, offset int64) {
 	var position [8]byte
 	for page := range slices.Chunk(chunk, pageSize) {

@@ -1,12 +1,18 @@
 # The provisioner "holt". It installs a machine once. Later runs keep the machine's program and settings.
 
 require "tempfile"
+require "yaml"
 require_relative "cluster"
 
 module Holt
   class Provisioner < Vagrant.plugin("2", :provisioner)
     UPLOADS = "/var/tmp/holt-vagrant".freeze
     ADMIN_KUBECONFIG = "/var/lib/holt/server/admin.kubeconfig".freeze
+    KUBECONFIG_FIELDS = {
+      "cluster" => %w[server certificate-authority-data],
+      "user" => %w[client-certificate-data client-key-data],
+      "context" => %w[cluster user]
+    }.freeze
 
     class Error < Vagrant::Errors::VagrantError
       def initialize(message)
@@ -60,7 +66,7 @@ module Holt
       cluster.programs.check
       flags = member.role == "server" ? "--bind #{member.address} --virtual-ip #{Cluster::VIRTUAL_IP}" : "--node-ip #{member.address}"
       if (server = other_server)
-        upload_text read(server, "holt token create --role #{member.role} --ttl 0"), "token"
+        upload_text read(server, "holt token create --role #{member.role}"), "token"
         flags += " --join https://#{Cluster::VIRTUAL_IP}:6443 --token-file #{UPLOADS}/token"
       else
         cluster.write(example_mark, "")
@@ -102,8 +108,15 @@ module Holt
       FileUtils.touch(equipped_mark)
     end
 
+    # kubeconfig drops all but the addresses, the CA, the certificate and the key. With a field such as exec, a machine could
+    # run a program on the host.
     def kubeconfig
-      read(member.role == "server" ? machine : other_server, "cat #{ADMIN_KUBECONFIG}")
+      config = YAML.safe_load(read(member.role == "server" ? machine : other_server, "cat #{ADMIN_KUBECONFIG}"))
+      kept = config.slice("apiVersion", "kind", "current-context")
+      KUBECONFIG_FIELDS.each do |kind, fields|
+        kept["#{kind}s"] = config["#{kind}s"].map { |entry| { "name" => entry["name"], kind => entry[kind].slice(*fields) } }
+      end
+      YAML.dump(kept)
     end
 
     # Node ports are open only at a node's own address. The Ingress serves the example at the virtual IP too.

@@ -7,7 +7,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/server/kinds"
 )
 

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/limits"
+	"github.com/holt-project/holt/internal/contract/cluster/limits"
 	"github.com/holt-project/holt/server/objects/protected"
 	"github.com/holt-project/holt/server/objects/tenants"
 	"github.com/holt-project/holt/server/objects/writepath"

@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
-	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -23,12 +23,10 @@ type PodRanges struct {
 	First, Services dualstack.Prefixes
 	Balancers       func(fsm.View) []loadbalancer.Range
 	Servers         []netip.Addr
-	// AllKnow fails unless all servers support added ranges.
-	AllKnow func(context.Context) error
 }
 
 // Step rejects a new range whose addresses are already in use, and the removal of a range that contains a node's subnet.
-func (p PodRanges) Step(ctx context.Context, a *Attributes) error {
+func (p PodRanges) Step(_ context.Context, a *Attributes) error {
 	m, _ := a.Object.(*corev1.ConfigMap)
 	if a.Operation == Delete {
 		m, _ = a.Old.(*corev1.ConfigMap)
@@ -53,11 +51,6 @@ func (p PodRanges) Step(ctx context.Context, a *Attributes) error {
 	}
 	if len(errs) > 0 {
 		return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), m.Name, errs)
-	}
-	if a.Operation == Create { // from then on, no older server can join
-		if err := p.AllKnow(ctx); err != nil {
-			return apierrors.NewForbidden(a.Kind.GroupResource(), m.Name, err)
-		}
 	}
 	return nil
 }

@@ -1,8 +1,6 @@
 package admission_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -12,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
-	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
@@ -21,9 +19,8 @@ import (
 
 func TestPodRanges(t *testing.T) {
 	w := newWorld("10.43.0.0/16", admission.DefaultNodePorts)
-	older := errors.New("server s2 is older")
 	guard := admission.PodRanges{First: dualstack.ValidPrefixes("10.42.0.0/16"), Services: dualstack.ValidPrefixes("10.43.0.0/16"),
-		Servers: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, AllKnow: func(context.Context) error { return older },
+		Servers: []netip.Addr{netip.MustParseAddr("192.0.2.1")},
 		Balancers: func(fsm.View) []loadbalancer.Range {
 			return []loadbalancer.Range{{First: netip.MustParseAddr("203.0.113.8"), Last: netip.MustParseAddr("203.0.113.9")}}
 		}}
@@ -39,8 +36,6 @@ func TestPodRanges(t *testing.T) {
 		}
 	}
 	stored := ranges(podranges.ConfigMap, "10.44.0.0/16,10.50.0.0/16")
-	want("s2 is older", admission.Create, stored, nil)
-	older = nil
 	want("<nil>", admission.Create, stored, nil)
 	w.add(t, stored)
 	want("<nil>", admission.Delete, nil, stored)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/holt-project/holt/internal/contract/limits"
+	"github.com/holt-project/holt/internal/contract/cluster/limits"
 )
 
 // SiteSizes is the step that rejects an object of a site (an Ingress or Gateway) if it exceeds a limit of its namespace all

@@ -101,7 +101,7 @@ type byHeader struct{}
 
 func (byHeader) Authenticate(r *http.Request) (auth.User, error) {
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
-		return auth.User{Name: "system:holt:server:a", Groups: []string{auth.ServersGroup}}, nil
+		return auth.User{Name: "system:holt:server:a", Groups: []string{auth.ServersGroup}, Trusted: true}, nil
 	}
 	name := r.Header.Get("Test-User")
 	if name == "nobody" {

@@ -34,3 +34,14 @@ func BenchmarkWrites(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkForwardedWrite counts the allocations of the client, the follower and the leader together.
+func BenchmarkForwardedWrite(b *testing.B) {
+	_, follower := pair(b, plain)
+	n := 0
+	b.ReportAllocs()
+	for b.Loop() {
+		n++
+		follower.must("POST", configMaps, configMap(fmt.Sprintf("x%d", n), "1"), 201)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"runtime"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -18,16 +19,9 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/managedfields"
+	"github.com/holt-project/holt/server/routes"
+	"github.com/holt-project/holt/server/transport/forward"
 )
-
-// Leadership reports the cluster's leader.
-type Leadership interface {
-	// Leader returns the leader's name, the host:port of its API, and whether it is this server. Name and address are empty
-	// while no leader is known.
-	Leader() (name, address string, self bool)
-	// LeaderOverdue returns nil while a write should keep waiting for a leader, given when it began to wait.
-	LeaderOverdue(began time.Time) error
-}
 
 // Authenticator identifies the user of a request. An error rejects the request with 401. For a request without credentials it
 // may return auth.Anonymous or an error.
@@ -51,13 +45,14 @@ type Config struct {
 	// Store is this server's store. The errors of its log are classified by the interfaces in errors.go. An error from
 	// Propose that implements none of them counts as an unknown outcome.
 	Store      *storage.Store
-	Leadership Leadership
+	Leadership forward.Leadership
 	Auth       Authenticator
 	Authz      Authorizer
 	Start      Start
 	// CutOff may be nil. The caller runs it.
 	CutOff *CutOff
-	// NeedsCredentials reports whether an anonymous request for the path gets 401. It may be nil.
+	// NeedsCredentials reports whether an anonymous request for the path gets 401. It may be nil, and is not
+	// asked about the Routes that anyone may call.
 	NeedsCredentials func(path string) bool
 	// Discovery serves /api and /apis down to the group versions; OpenAPI serves /openapi/. If one is nil, its paths get 404.
 	Discovery, OpenAPI http.Handler
@@ -66,15 +61,11 @@ type Config struct {
 	// Roles finds the administrators outside of system:masters, who also get the reserved seats. It may be nil. Unlike
 	// Authz, it does not decide whether a request is allowed.
 	Roles auth.Rules
-	// Extra holds handlers by path prefix, such as "/holt/v1/". They run after authentication, and after their path has
-	// been authorized as a non-resource URL. Each must limit the size of the bodies that it reads.
-	Extra map[string]http.Handler
-	// Streams are like Extra, but for responses that never end. They count as watches of the user.
-	// A path that ends with a slash is a prefix, and no other path may begin with it.
-	Streams map[string]func(http.ResponseWriter, *http.Request, auth.User)
-	// Finite lists the paths of Streams whose responses do end. CutOff leaves them alone, so they wait for a leader as
-	// other requests do.
-	Finite []string
+	// Routes is the table of the paths that are served besides the Kubernetes API.
+	Routes routes.Table
+	// Handlers serve the Routes, after authentication and authorization. A route belongs to the handler at its own path, or
+	// else to the nearest one above it. Each handler must limit the size of the bodies that it reads.
+	Handlers map[string]forward.Handler
 	// Answers serve the ReviewOnly kinds and subresources, by the type of the body.
 	Answers map[schema.GroupVersionKind]Answer
 	// Measures return the objects of the Computed kinds.
@@ -147,5 +138,6 @@ func (c Config) withDefaults() Config {
 }
 
 func (c *Config) needsCredentials(path string) bool {
-	return c.NeedsCredentials != nil && c.NeedsCredentials(path)
+	isPublic := slices.ContainsFunc(c.Routes.At(path), func(route routes.Route) bool { return route.Callers == routes.Anyone })
+	return !isPublic && c.NeedsCredentials != nil && c.NeedsCredentials(path)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/transport/forward"
 	"github.com/holt-project/holt/server/transport/relay"
 )
 
@@ -192,7 +193,7 @@ func (c *connects) proxyNode(w http.ResponseWriter, r *request) error {
 	}
 	// The request goes out with this server's certificate, and a Node's status can name a server's port. That server must
 	// not run a client's request with a server's rights.
-	relay.Proxy(w, r.http, to, http.Header{headerUser: {auth.Anonymous}}, c.out.fail)
+	relay.Proxy(w, r.http, to, http.Header{forward.HeaderUser: {auth.Anonymous}}, c.out.fail)
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/transport/forward"
 )
 
 // A server is cut off after it has found no leader in cutOffChecks checks in a row. That is longer than an election.
@@ -24,7 +25,7 @@ type CutOff struct {
 }
 
 // Run follows the leadership until ctx ends.
-func (c *CutOff) Run(ctx context.Context, leadership Leadership) {
+func (c *CutOff) Run(ctx context.Context, leadership forward.Leadership) {
 	for ctx.Err() == nil {
 		connected, cutOff := context.WithCancel(context.Background())
 		c.connected.Store(&connected)
@@ -44,7 +45,7 @@ func (c *CutOff) Run(ctx context.Context, leadership Leadership) {
 	}
 }
 
-func hasLeader(l Leadership) bool {
+func hasLeader(l forward.Leadership) bool {
 	name, _, self := l.Leader()
 	return self || name != ""
 }

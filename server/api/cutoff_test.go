@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/routes"
 )
 
 // inNodesGroup is byHeader, whose users are agents if they have a node's name.
@@ -35,11 +36,11 @@ func TestAServerWithoutALeaderSendsAgentsAway(t *testing.T) {
 		reg := kinds.Builtin()
 		cutOff := &api.CutOff{}
 		l := &log{store: fsm.New(reg.Schema(), 0), name: "s2"}
-		server, err := api.New(api.Config{Kinds: reg, Store: storage.New(l.store, l, 0), Leadership: l, Auth: inNodesGroup{}, Authz: &byRule{},
-			CutOff: cutOff, Streams: map[string]func(http.ResponseWriter, *http.Request, auth.User){
-				feed:   func(_ http.ResponseWriter, r *http.Request, _ auth.User) { <-r.Context().Done() },
-				finite: func(_ http.ResponseWriter, r *http.Request, _ auth.User) { <-r.Context().Done() },
-			}, Finite: []string{finite}})
+		cfg := api.Config{Kinds: reg, Store: storage.New(l.store, l, 0), Leadership: l, Auth: inNodesGroup{}, Authz: &byRule{}, CutOff: cutOff}
+		endless := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+		mount(&cfg, routes.Route{Path: feed, Kind: routes.Feed}, endless)
+		mount(&cfg, routes.Route{Path: finite, Kind: routes.Stream}, endless)
+		server, err := api.New(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

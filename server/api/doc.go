@@ -6,9 +6,11 @@
 //	  watch -> options -> storage -> frames
 //	  write -> leader: writepath, admission, proposal
 //	           else:   forward to the leader with the caller's identity
+//	  route -> the place that the table of package routes names -> handler
 //
-// Server runs the pipeline up to the dispatch. It then calls reader, watches, connects, reviews, computed or forwarder.
-// The forwarder sends a write to the leader, or on the leader to the writer. All parts respond through the responder.
+// Server runs the pipeline up to the dispatch. It then calls reader, watches, connects, reviews, computed or writes.
+// writes sends a write to the leader through package forward, or on the leader to the writer. All parts respond through the
+// responder. One of Holt's own routes is served only if it has a row in Config.Routes (routes.go).
 //
 // Invariants:
 //

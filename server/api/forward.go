@@ -5,167 +5,99 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log/slog"
 	"net/http"
-	"net/http/httptrace"
 	"net/textproto"
-	"net/url"
-	"strconv"
-	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/backoff"
-	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/transport/fairness"
+	"github.com/holt-project/holt/server/transport/forward"
 )
 
-// The headers between servers. The identity headers are trusted only if the peer has a server's certificate (fromServer).
+// The values of forward.HeaderUndone.
 const (
-	headerUser   = "X-Remote-User"
-	headerUID    = "X-Remote-Uid"
-	headerGroup  = "X-Remote-Group"
-	headerExtra  = "X-Remote-Extra-"
-	headerPrefix = "X-Remote-"
-	// headerTrusted is the user's field Trusted, as "true" or "false".
-	headerTrusted = "X-Holt-Trusted"
-	// headerUndone marks a response that is not for the client, because the forwarding server must retry. Its values follow.
-	headerUndone = "X-Holt-Undone"
-
 	undoneNotLeader = "not-leader" // certainly not applied by this attempt: the server is not the leader
 	undoneLost      = "lost"       // it may have been applied
 	undoneForgotten = "forgotten"  // not applied by this attempt: its ID is too old
 	undoneVoid      = "void"       // not applied by any attempt: an attempt voided the ID, and its response was lost
 )
 
-// forwardBackoff spaces the attempts to reach the leader. Its delays are short enough that a write succeeds soon after an
-// election, and long enough not to disturb the election.
-var forwardBackoff = backoff.Policy{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
-
 // fromServer reports whether the TLS peer itself is a server of the cluster. A token, of whatever group, is not enough.
 func fromServer(r *http.Request, u auth.User) bool {
 	return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && r.Header.Get("Authorization") == "" && u.In(auth.ServersGroup)
 }
 
-func remoteUser(h http.Header) auth.User {
-	u := auth.User{Name: h.Get(headerUser), UID: h.Get(headerUID), Groups: h.Values(headerGroup)}
-	// Releases up to v0.2.0 do not send the header. Their administrators must keep working, and those servers do not hide
-	// the cluster's keys anyway.
-	u.Trusted = u.Privileged() && h.Get(headerTrusted) != "false"
-	for k, values := range h {
-		if name, ok := strings.CutPrefix(k, headerExtra); ok {
-			// Servers escape these names when they forward a request, so a malformed one is simply skipped.
-			key, err := url.PathUnescape(strings.ToLower(name))
-			if err != nil {
-				continue
-			}
-			if u.Extra == nil {
-				u.Extra = map[string][]string{}
-			}
-			u.Extra[key] = values
-		}
-	}
-	return u
-}
-
-func setRemoteUser(h http.Header, u auth.User) {
-	for k := range h {
-		if strings.HasPrefix(k, headerPrefix) {
-			h.Del(k)
-		}
-	}
-	h.Set(headerUser, u.Name)
-	if u.UID != "" {
-		h.Set(headerUID, u.UID)
-	}
-	for _, g := range u.Groups {
-		h.Add(headerGroup, g)
-	}
-	for k, values := range u.Extra {
-		for _, v := range values {
-			h.Add(headerExtra+url.PathEscape(k), v)
-		}
-	}
-}
-
-// forwarder sends writes to the leader. If this server is the leader, it passes them to the writer.
-type forwarder struct {
-	leadership Leadership
-	writer     *writer
-	transport  http.RoundTripper // to the other servers; if nil, writes fail on a follower
-	bodies     split[*fairness.Quota]
-	out        *responder
-	timeout    requestTimeout
-	log        *slog.Logger
+// writes takes each write to the leader. If this server is the leader, it passes the write to the writer.
+type writes struct {
+	forwarder *forward.Forwarder
+	writer    *writer
+	bodies    split[*fairness.Quota]
+	out       *responder
+	timeout   requestTimeout
 }
 
 // serve carries out a write on the leader. If the leader changes or cannot be reached, it retries until the request times
 // out or the leader is overdue. forwarded is set if the request came from another server.
-func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
-	body, release, err := f.body(w, r, forwarded)
+func (s *writes) serve(w http.ResponseWriter, r *request, forwarded bool) {
+	body, release, err := s.body(w, r, forwarded)
 	if err != nil {
-		f.out.fail(w, r.http, err)
+		s.out.fail(w, r.http, err)
 		return
 	}
 	defer release()
 	r.body = body
-	if r.attempt, err = f.firstAttempt(r, forwarded); err != nil {
-		f.out.fail(w, r.http, err)
+	if r.attempt, err = s.firstAttempt(r, forwarded); err != nil {
+		s.out.fail(w, r.http, err)
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(r.http.Context(), f.timeout.of(r.query))
+	ctx, cancel := context.WithTimeout(r.http.Context(), s.timeout.of(r.query))
 	defer cancel()
-	var firstFailure time.Time
-	for delay := forwardBackoff.First; ; delay = forwardBackoff.Next(delay) {
-		// Unless done is set, the client has no response yet. The cases below decide which error it gets if no retry
-		// succeeds.
-		done, err := f.try(ctx, w, r, forwarded)
-		switch {
-		case done:
-			return
-		case forwarded: // the forwarding server does the retrying
-			w.Header().Set(headerUndone, encodeUndone(err))
-			f.out.fail(w, r.http, err)
-			return
-		case r.attempt.mayStartOver(err):
-			r.attempt = f.startAttempt(r)
-			err = errNoLeader{}
-		case r.attempt.repeated || errors.Is(err, errLost):
-			r.attempt.repeated = true
-			err = unknownError{err}
-		}
-
-		if firstFailure.IsZero() {
-			firstFailure = time.Now()
-		}
-		overdue := f.leadership.LeaderOverdue(firstFailure)
-		if isOutage(overdue) && !isUnknown(err) {
-			err = overdue
-		}
-		mayRetry := overdue == nil && !errors.Is(err, fsm.ErrForgotten)
-		if !mayRetry || !sleep.For(ctx, backoff.Jitter(delay)) {
-			f.out.fail(w, r.http, err)
-			return
-		}
+	var errForClient error // what the client gets if no retry succeeds
+	failure := s.forwarder.OnLeader(ctx, forward.Job{
+		Forwarded: forwarded,
+		Here:      func() error { return s.writeHere(ctx, w, r) },
+		There:     func(address string) error { return s.writeThere(ctx, w, r, address) },
+		Retry: func(err error) bool {
+			errForClient = s.prepareRetry(r, err)
+			return !errors.Is(errForClient, fsm.ErrForgotten)
+		},
+	})
+	switch {
+	case failure == nil:
+	case forwarded: // the forwarding server does the retrying
+		w.Header().Set(forward.HeaderUndone, encodeUndone(failure.Last))
+		s.out.fail(w, r.http, failure.Last)
+	case isOutage(failure.Overdue) && !isUnknown(errForClient):
+		s.out.fail(w, r.http, failure.Overdue)
+	default:
+		s.out.fail(w, r.http, errForClient)
 	}
 }
 
+// prepareRetry sets up the attempt that follows one that failed with err. It returns what is known about the write so far.
+func (s *writes) prepareRetry(r *request, err error) error {
+	switch {
+	case r.attempt.mayStartOver(err):
+		r.attempt = s.startAttempt(r)
+		return forward.ErrNoLeader
+	case r.attempt.repeated || errors.Is(err, forward.ErrLost):
+		r.attempt.repeated = true
+		return unknownError{err}
+	}
+	return err
+}
+
 // body reads the body of a write, within the request's timeout. The caller must call release when it is done with the
-// body. After an error, there is nothing to release.
-func (f *forwarder) body(w http.ResponseWriter, r *request, forwarded bool) (body []byte, release func(), err error) {
-	bodies := f.bodies.of(r.user)
+// body.
+func (s *writes) body(w http.ResponseWriter, r *request, forwarded bool) (body []byte, release func(), err error) {
+	bodies := s.bodies.of(r.user)
 	if forwarded { // the forwarding server has counted the body already
 		bodies = fairness.NewQuota(fairness.Limits{Seats: maxBody + bodyStep, Share: maxBody + bodyStep})
 	}
 	control := http.NewResponseController(w)
-	deadline := time.Now().Add(f.timeout.of(r.query)) // deadlines use the real clock, not Config.Now
+	deadline := time.Now().Add(s.timeout.of(r.query)) // deadlines use the real clock, not Config.Now
 	if err := control.SetReadDeadline(deadline); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return nil, nil, err
 	}
@@ -178,29 +110,26 @@ func (f *forwarder) body(w http.ResponseWriter, r *request, forwarded bool) (bod
 
 // firstAttempt returns the attempt that the forwarding server sent. For a request that came straight from a client, it
 // starts a new one.
-func (f *forwarder) firstAttempt(r *request, forwarded bool) (attempt, error) {
+func (s *writes) firstAttempt(r *request, forwarded bool) (attempt, error) {
 	if h := r.http.Header.Get(headerAttempt); forwarded && h != "" {
 		return parseAttempt(h)
 	}
-	return f.startAttempt(r), nil
+	return s.startAttempt(r), nil
 }
 
 // startAttempt starts a write under a new ID. A deletecollection gets no ID; repeat.go explains why.
-func (f *forwarder) startAttempt(r *request) attempt {
+func (s *writes) startAttempt(r *request) attempt {
 	if r.info.Verb == "deletecollection" {
 		return attempt{}
 	}
-	return newAttempt(f.writer.store.View().Index())
+	return newAttempt(s.writer.store.View().Index())
 }
 
-// errLost means that an attempt got no response, so it may have been applied.
-var errLost = errors.New("lost contact with the leader before it responded")
-
-// encodeUndone returns the value of headerUndone that passes err to the forwarding server. There, decodeUndone turns it
+// encodeUndone returns the value of forward.HeaderUndone that passes err to the forwarding server. There, decodeUndone turns it
 // back into an error.
 func encodeUndone(err error) string {
 	switch {
-	case errors.Is(err, errLost):
+	case errors.Is(err, forward.ErrLost):
 		return undoneLost
 	case errors.Is(err, fsm.ErrForgotten):
 		return undoneForgotten
@@ -213,164 +142,75 @@ func encodeUndone(err error) string {
 func decodeUndone(undone string) error {
 	switch undone {
 	case undoneNotLeader:
-		return errNoLeader{}
+		return forward.ErrNoLeader
 	case undoneForgotten:
 		return fsm.ErrForgotten
 	case undoneVoid:
 		return fsm.ErrVoid
 	}
-	return errLost
+	return forward.ErrLost
 }
 
-// errNoLeader means that no leader is known.
-type errNoLeader struct{}
-
-func (errNoLeader) Error() string   { return "the cluster has no leader" }
-func (errNoLeader) NotLeader() bool { return true }
-
-// try makes one attempt. It returns true if it has responded to the client. Otherwise the error says why it could not.
-func (f *forwarder) try(ctx context.Context, w http.ResponseWriter, r *request, forwarded bool) (done bool, err error) {
-	_, address, self := f.leadership.Leader()
+// writeHere makes one attempt on this server. It returns an error, and does not respond, if another attempt may succeed.
+func (s *writes) writeHere(ctx context.Context, w http.ResponseWriter, r *request) error {
+	r.warnings = nil
+	res, err := s.writer.write(ctx, r)
 	switch {
-	case self:
-		r.warnings = nil
-		// The first two cases leave the response to the caller, which may retry. Any other error is final and goes to the
-		// client.
-		res, err := f.writer.write(ctx, r)
-		switch {
-		case isNotLeader(err), errors.Is(err, fsm.ErrForgotten), errors.Is(err, fsm.ErrVoid):
-			return false, err
-		case isUnknown(err):
-			return false, fmt.Errorf("%w: %w", errLost, err)
-		case err != nil:
-			r.caller.report(true)
-			f.out.fail(w, r.http, err)
-		default:
-			r.caller.report(false)
-			f.out.send(w, r, res)
-		}
-		return true, nil
-	case forwarded, address == "", f.transport == nil: // forwarding twice could make a loop
-		return false, errNoLeader{}
-	}
-	return f.forward(ctx, w, r, address)
-}
-
-// forward sends the write to the leader and relays the response. Its results are those of try.
-func (f *forwarder) forward(ctx context.Context, w http.ResponseWriter, r *request, address string) (done bool, err error) {
-	var sent atomic.Bool
-	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }}
-	trace.Got1xxResponse = func(int, textproto.MIMEHeader) error { // the leader waits for a webhook
-		r.caller.w.leaveSeat()
-		return nil
-	}
-	ctx, cancel := context.WithCancel(httptrace.WithClientTrace(ctx, trace))
-	defer cancel()
-	out, err := f.newLeaderRequest(ctx, r, address)
-	if err != nil {
-		f.out.fail(w, r.http, err)
-		return true, nil
-	}
-
-	// Most responses arrive before the timer fires, so they need no goroutine that watches the leader.
-	answered := make(chan struct{})
-	timer := time.AfterFunc(leaderPollInterval, func() { f.cancelOnLeaderChange(cancel, answered, address) })
-	stopWatching := sync.OnceFunc(func() {
-		timer.Stop()
-		close(answered)
-	})
-	defer stopWatching()
-
-	// If nothing was sent, the write was certainly not applied. Otherwise it may have been, which errLost tells the caller.
-	res, err := f.transport.RoundTrip(out)
-	switch {
-	case err != nil && !sent.Load():
-		f.log.Debug("the leader cannot be reached", "address", address, "error", err)
-		return false, errNoLeader{}
+	case isNotLeader(err), errors.Is(err, fsm.ErrForgotten), errors.Is(err, fsm.ErrVoid):
+		return err
+	case isUnknown(err):
+		return fmt.Errorf("%w: %w", forward.ErrLost, err)
 	case err != nil:
-		return false, fmt.Errorf("%w: %w", errLost, err)
+		r.caller.report(true)
+		s.out.fail(w, r.http, err)
+	default:
+		r.caller.report(false)
+		s.out.send(w, r, res)
 	}
-	defer res.Body.Close()
-	if mark := res.Header.Get(headerUndone); mark != "" {
-		return false, decodeUndone(mark)
-	}
-
-	// Send the client nothing until the body has arrived, so that the write can be retried if the response is cut short.
-	head := newBuffer()
-	defer releaseBuffer(head)
-	if _, err := head.ReadFrom(io.LimitReader(res.Body, maxBufferedResponse)); err != nil {
-		return false, fmt.Errorf("%w: %w", errLost, err)
-	}
-	stopWatching()
-	// Neither call leaves an error to handle: a malformed header is ignored, and a failed relay aborts the response.
-	r.caller.takeAnnotations(res.Header)
-	f.relay(w, r, res, head.Bytes())
-	return true, nil
+	return nil
 }
 
-// maxBufferedResponse bounds how many bytes of the leader's response a follower holds. The list that answers a
-// deletecollection can be much larger, and the rest is streamed.
-const maxBufferedResponse = maxBody + 1<<20
-
-// leaderPollInterval is how often a forwarded write checks that the leader has not changed.
-const leaderPollInterval = 50 * time.Millisecond
-
-// cancelOnLeaderChange cancels a forwarded write as soon as the server at address stops being the known leader, so that
-// the write is retried. It returns when answered is closed.
-func (f *forwarder) cancelOnLeaderChange(cancel context.CancelFunc, answered <-chan struct{}, address string) {
-	t := time.NewTicker(leaderPollInterval)
-	defer t.Stop()
-	for {
-		if _, current, self := f.leadership.Leader(); self || current != address {
-			cancel()
-			return
+// writeThere is like writeHere, for the leader at the address.
+func (s *writes) writeThere(ctx context.Context, w http.ResponseWriter, r *request, address string) error {
+	header := http.Header{}
+	for _, name := range []string{"Accept", "Accept-Encoding", "Content-Type", "User-Agent"} {
+		if values := r.http.Header.Values(name); len(values) > 0 {
+			header[name] = values
 		}
-		select {
-		case <-t.C:
-		case <-answered:
-			return
-		}
-	}
-}
-
-func (f *forwarder) newLeaderRequest(ctx context.Context, r *request, address string) (*http.Request, error) {
-	u := url.URL{Scheme: "https", Host: address, Path: r.http.URL.Path, RawPath: r.http.URL.RawPath, RawQuery: r.http.URL.RawQuery}
-	out, err := http.NewRequestWithContext(ctx, r.http.Method, u.String(), bytes.NewReader(r.body))
-	if err != nil {
-		return nil, apierrors.NewInternalError(fmt.Errorf("forward to the leader: %w", err))
-	}
-	for _, k := range []string{"Accept", "Accept-Encoding", "Content-Type", "User-Agent"} {
-		if v := r.http.Header.Values(k); len(v) > 0 {
-			out.Header[k] = v
-		}
-	}
-	out.Header.Set(headerAuditID, r.id)
-	setRemoteUser(out.Header, r.user)
-	out.Header.Set(headerTrusted, strconv.FormatBool(r.user.Trusted))
-	if r.impersonator != "" {
-		out.Header.Set(headerImpersonator, url.PathEscape(r.impersonator))
 	}
 	if r.attempt.hasID() {
-		out.Header.Set(headerAttempt, r.attempt.header())
+		header.Set(headerAttempt, r.attempt.header())
 	}
-	return out, nil
+	held := newBuffer()
+	defer releaseBuffer(held)
+	return s.forwarder.Send(ctx, w, &forward.Request{
+		Address:        address,
+		Method:         r.http.Method,
+		URL:            r.http.URL,
+		Header:         header,
+		Body:           bytes.NewReader(r.body),
+		Caller:         r.forwardedCaller(),
+		AuditID:        r.id,
+		AbortIfDeposed: true,
+		Waiting: func(int, textproto.MIMEHeader) error { // the leader waits for a webhook
+			r.caller.w.leaveSeat()
+			return nil
+		},
+		Hold:   held,
+		Accept: func(res *http.Response) error { return acceptResponse(w, r, res) },
+	})
 }
 
-// relay sends the leader's response, whose first bytes are head. If the rest fails, it aborts the client's stream, so a
-// truncated body never looks complete.
-func (f *forwarder) relay(w http.ResponseWriter, r *request, res *http.Response, head []byte) {
-	for k, values := range res.Header {
-		if k != headerAuditID && k != "Connection" && k != "Date" {
-			w.Header()[k] = values
+// acceptResponse passes the headers of the leader's response on, unless the response says that the write was not done.
+func acceptResponse(w http.ResponseWriter, r *request, res *http.Response) error {
+	if undone := res.Header.Get(forward.HeaderUndone); undone != "" {
+		return decodeUndone(undone)
+	}
+	r.caller.takeAnnotations(res.Header)
+	for name, values := range res.Header {
+		if name != forward.HeaderAuditID && name != "Connection" && name != "Date" {
+			w.Header()[name] = values
 		}
 	}
-	w.WriteHeader(res.StatusCode)
-	_, err := w.Write(head)
-	if err == nil && len(head) == maxBufferedResponse {
-		_, err = io.Copy(w, res.Body)
-	}
-	if err != nil {
-		f.log.Debug("failed to relay the leader's response", "path", r.info.Path, "error", err)
-		panic(http.ErrAbortHandler)
-	}
+	return nil
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // pair is a leader and a follower that forwards to it, on one store.
-func pair(t *testing.T, wrap func(http.Handler) http.Handler) (leader, follower *cluster) {
+func pair(t testing.TB, wrap func(http.Handler) http.Handler) (leader, follower *cluster) {
 	leader = newCluster(t)
 	s := httptest.NewUnstartedServer(wrap(leader.handler()))
 	s.TLS = &tls.Config{ClientAuth: tls.RequestClientCert}
@@ -62,7 +62,7 @@ func TestForwardedForNobody(t *testing.T) {
 	leader.must("GET", configMaps+"/a", "", 404)
 }
 
-// The leader believes what the follower has found out. A follower of v0.2.0 says nothing, and then the groups decide.
+// The leader believes what the follower has found out.
 func TestForwardedTrust(t *testing.T) {
 	leader, follower := pair(t, plain)
 	for _, c := range []struct {
@@ -71,7 +71,7 @@ func TestForwardedTrust(t *testing.T) {
 		want   bool
 	}{
 		{auth.AdminGroup, []string{"true"}, true}, {auth.AdminGroup, []string{"false"}, false},
-		{auth.AdminGroup, nil, true}, {"people", nil, false},
+		{auth.AdminGroup, nil, false}, {"people", []string{"true"}, false},
 	} {
 		r, err := http.NewRequestWithContext(t.Context(), "DELETE", "https://"+follower.log.address+configMaps+"/a", nil)
 		if err != nil {

@@ -204,7 +204,6 @@ func protobufFrame(to *bytes.Buffer, t fsm.EventType, object []byte) error {
 	if err != nil {
 		return fmt.Errorf("encode watch event: %w", err)
 	}
-	// Writes to a bytes.Buffer cannot fail.
 	to.Write(binary.BigEndian.AppendUint32(to.AvailableBuffer(), uint32(len(data))))
 	to.Write(data)
 	return nil

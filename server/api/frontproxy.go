@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/holt-project/holt/server/transport/forward"
 	"github.com/holt-project/holt/server/transport/relay"
 )
 
@@ -81,8 +82,8 @@ func (p *frontProxy) serve(w *responseWriter, r *request) {
 	}
 	// If the other server cannot be reached, the relay calls unavailable to send the error.
 	relay.Front(w, out, to, func(h http.Header) {
-		setRemoteUser(h, r.user)
-		h.Set(headerAuditID, r.id)
+		forward.SetUser(h, r.user)
+		h.Set(forward.HeaderAuditID, r.id)
 	}, unavailable)
 }
 

@@ -10,11 +10,13 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/version"
+
+	"github.com/holt-project/holt/server/transport/forward"
 )
 
 // openPaths serves the paths that need no authentication: the version and the health checks.
 type openPaths struct {
-	leadership Leadership // nil while the server opens its data directory
+	leadership forward.Leadership // nil while the server opens its data directory
 	start      Start
 	release    version.Info
 	out        *responder

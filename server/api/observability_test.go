@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/routes"
 )
 
 // auditLog records everything at one level.
@@ -147,7 +148,7 @@ func TestAuditOfAWatch(t *testing.T) {
 func TestAuditOfAPanic(t *testing.T) {
 	l := &auditLog{Decision: audit.Decision{Level: audit.Metadata}}
 	c := newCluster(t, audited(l), func(cfg *api.Config) {
-		cfg.Extra = map[string]http.Handler{"/boom": http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("boom") })}
+		mount(cfg, routes.Route{Path: "/boom"}, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("boom") }))
 	})
 	l.take(t, 2)
 	c.must("GET", "/boom", "", 500)

@@ -7,8 +7,8 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodepeer"
-	"github.com/holt-project/holt/internal/contract/podpeer"
+	"github.com/holt-project/holt/internal/contract/network/podpeer"
+	"github.com/holt-project/holt/internal/contract/nodes/nodepeer"
 )
 
 // podPeers shows the pods that have an address of their own. It takes no selector, because a selector would reveal the

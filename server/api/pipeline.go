@@ -6,13 +6,14 @@ import (
 	"net/http"
 	"net/url"
 	"runtime/debug"
-	"slices"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/impersonation"
+	"github.com/holt-project/holt/server/routes"
+	"github.com/holt-project/holt/server/transport/forward"
 	"github.com/holt-project/holt/server/transport/stall"
 )
 
@@ -53,7 +54,7 @@ func (s *Server) serveProtected(x *responseWriter, r *http.Request) {
 	// client gets notCaughtUp instead.
 	notCaughtUp := s.cfg.Start.checkCaughtUp(r.Context(), 0)
 
-	user, forwarded, err := s.identify(r)
+	sender, forwarded, err := s.identify(r)
 	if err != nil {
 		s.startAudit(x, r, info.attributes(auth.User{}), false)
 		x.audit.authenticationFailed()
@@ -65,12 +66,12 @@ func (s *Server) serveProtected(x *responseWriter, r *http.Request) {
 	}
 
 	t := traffic(r, info, s.cfg.Kinds.ByResource(info.gvr()))
-	stream := s.streamHandler(info)
-	t.LongRunning = t.LongRunning || stream != nil
+	route := s.routeOf(info)
+	t.LongRunning = t.LongRunning || route != nil && route.Kind != routes.Call
 	x.countIn(s.cfg.Meter.Series(t))
-	attributes := info.attributes(user)
+	attributes := info.attributes(sender.User)
 	s.startAudit(x, r, attributes, forwarded)
-	user, err = s.authorize(x, r, attributes, forwarded)
+	user, err := s.authorize(x, r, attributes, forwarded)
 	if err != nil {
 		if notCaughtUp != nil {
 			err = notCaughtUp
@@ -90,27 +91,23 @@ func (s *Server) serveProtected(x *responseWriter, r *http.Request) {
 		s.proxy(x, &request{http: r, info: info, user: user, query: r.URL.Query(), id: x.id})
 		return
 	}
-	if stream != nil {
-		feed := &request{http: r, user: user}
-		serve := func() { stream(x, feed.http, user) }
-		if slices.Contains(s.cfg.Finite, info.Path) {
-			s.serveCountedStream(x, feed, serve)
-		} else {
-			s.deferWatch(x, feed, serve)
-		}
-		return
-	}
-	if !info.ResourceRequest {
+	if route == nil && !info.ResourceRequest {
 		s.withSeat(s.bounds.reads, x, r, user, info, func() { s.serveNonResource(x, r) })
 		return
 	}
-	resourceRequest := &request{http: r, info: info, user: user, query: r.URL.Query(), series: x.series, id: x.id}
-	resourceRequest.impersonator = impersonator(r, attributes.User, user, forwarded)
-	s.serveResource(x, resourceRequest, forwarded)
+	authorized := &request{http: r, info: info, user: user, impersonator: sender.Impersonator, series: x.series, id: x.id}
+	if sender.User.Name != user.Name {
+		authorized.impersonator = sender.User.Name
+	}
+	if route != nil {
+		s.serveRoute(x, authorized, route, forwarded)
+		return
+	}
+	authorized.query = r.URL.Query()
+	s.serveResource(x, authorized, forwarded)
 }
 
-// authorize applies any impersonation and authorizes the request. It returns the user that the request runs as. After an
-// error, the user must not be used.
+// authorize applies any impersonation and authorizes the request. It returns the user that the request runs as.
 func (s *Server) authorize(x *responseWriter, r *http.Request, a auth.Attributes, forwarded bool) (auth.User, error) {
 	if !forwarded { // the forwarding server has already applied any impersonation
 		var err error
@@ -118,7 +115,6 @@ func (s *Server) authorize(x *responseWriter, r *http.Request, a auth.Attributes
 			return a.User, err
 		}
 	}
-	// The authorizer only allows or denies, and has no errors of its own.
 	ok, reason := s.cfg.Authz.Authorize(r.Context(), a)
 	x.audit.authorized(ok, reason)
 	if !ok && s.cfg.Denied != nil {
@@ -145,48 +141,20 @@ func (s *Server) recovered(x *responseWriter, r *http.Request) {
 	}
 }
 
-// serveNonResource serves discovery, OpenAPI and the extra handlers.
+// serveNonResource serves discovery and OpenAPI.
 func (s *Server) serveNonResource(w http.ResponseWriter, r *http.Request) {
 	if !s.validTimeout(w, r, r.URL.Query()) {
 		return
 	}
 	p := r.URL.Path
-	extra := s.extra(p)
 	switch {
-	case extra != nil:
-		extra.ServeHTTP(w, r)
 	case s.cfg.Discovery != nil && (under(p, "/api") || under(p, "/apis")):
 		s.cfg.Discovery.ServeHTTP(w, r)
 	case s.cfg.OpenAPI != nil && under(p, "/openapi"):
 		s.cfg.OpenAPI.ServeHTTP(w, r)
 	default:
-		s.out.fail(w, r, errNoRoute())
+		s.rejectUnrouted(w, r)
 	}
-}
-
-// extra returns the handler with the longest prefix of path, or nil.
-func (s *Server) extra(path string) http.Handler {
-	longest := ""
-	for prefix := range s.cfg.Extra {
-		if strings.HasPrefix(path, prefix) && len(prefix) > len(longest) {
-			longest = prefix
-		}
-	}
-	return s.cfg.Extra[longest]
-}
-
-// streamHandler returns the request's handler among the Streams, or nil.
-func (s *Server) streamHandler(info RequestInfo) func(http.ResponseWriter, *http.Request, auth.User) {
-	if info.ResourceRequest {
-		return nil
-	}
-	for path, serve := range s.cfg.Streams {
-		isPrefix := strings.HasSuffix(path, "/") && strings.HasPrefix(info.Path, path)
-		if path == info.Path || isPrefix {
-			return serve
-		}
-	}
-	return nil
 }
 
 func under(path, root string) bool { return path == root || strings.HasPrefix(path, root+"/") }
@@ -235,10 +203,10 @@ func (s *Server) serveResource(w *responseWriter, r *request, forwarded bool) {
 		s.withSeat(s.bounds.reads, w, r.http, r.user, r.info, func() { s.reviews.serve(w, r) })
 	case r.info.write() && forwarded:
 		s.bounds.reports.wait(r)
-		s.forwarder.serve(w, r, true)
+		s.writes.serve(w, r, true)
 	case r.info.write():
 		s.bounds.reports.wait(r) // wait before taking a seat, because a Lease may need it
-		s.withSeat(s.bounds.writes, w, r.http, r.user, r.info, func() { s.forwarder.serve(w, r, false) })
+		s.withSeat(s.bounds.writes, w, r.http, r.user, r.info, func() { s.writes.serve(w, r, false) })
 	default:
 		s.withSeat(s.bounds.reads, w, r.http, r.user, r.info, func() { s.read(w, r) })
 	}
@@ -375,26 +343,26 @@ func subresourceSupportsVerb(r *request, named bool) bool {
 
 // identify finds out on whose behalf the request is made, and whether another server has forwarded it. Any failure to
 // authenticate is logged, and returned as Unauthorized.
-func (s *Server) identify(r *http.Request) (user auth.User, forwarded bool, err error) {
-	user, err = s.cfg.Auth.Authenticate(r)
+func (s *Server) identify(r *http.Request) (sender forward.Caller, forwarded bool, err error) {
+	user, err := s.cfg.Auth.Authenticate(r)
 	if err != nil {
 		s.log.Debug("authentication failed", "path", r.URL.Path, "error", err)
 		if !apierrors.IsUnauthorized(err) { // only this kind of error is meant for the client
 			err = apierrors.NewUnauthorized("Unauthorized")
 		}
-		return user, false, err
+		return sender, false, err
 	}
 	if user.Name == auth.Anonymous && s.cfg.needsCredentials(r.URL.Path) {
-		return user, false, apierrors.NewUnauthorized("Unauthorized")
+		return sender, false, apierrors.NewUnauthorized("Unauthorized")
 	}
-	if len(r.Header.Values(headerUser)) == 0 || !fromServer(r, user) {
-		return user, false, nil
+	if len(r.Header.Values(forward.HeaderUser)) == 0 || !fromServer(r, user) {
+		return forward.Caller{User: user}, false, nil
 	}
-	user = remoteUser(r.Header)
-	if user.Name == "" { // the request must not run with the forwarding server's rights
-		return user, false, apierrors.NewUnauthorized("Unauthorized")
+	sender = forward.CallerOf(r.Header)
+	if sender.User.Name == "" { // the request must not run with the forwarding server's rights
+		return sender, false, apierrors.NewUnauthorized("Unauthorized")
 	}
-	return user, true, nil
+	return sender, true, nil
 }
 
 // actingAs returns the user that the request runs as. That is its sender, a.User, unless the sender impersonates another

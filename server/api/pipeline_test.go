@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/routes"
 )
 
 func TestOpenPaths(t *testing.T) {
@@ -83,7 +84,8 @@ func TestMountedHandlers(t *testing.T) {
 	c := newCluster(t, func(cfg *api.Config) {
 		cfg.Discovery = say("discovery")
 		cfg.OpenAPI = say("openapi")
-		cfg.Extra = map[string]http.Handler{"/holt/v1/": say("holt"), "/boom": boom}
+		mount(cfg, routes.Route{Path: "/holt/v1/"}, say("holt"))
+		mount(cfg, routes.Route{Path: "/boom"}, boom)
 	})
 	for path, want := range map[string]string{"/api": "discovery", "/apis": "discovery", "/api/v1": "discovery", "/apis/apps": "discovery",
 		"/apis/apps/v1": "discovery", "/openapi/v2": "openapi", "/openapi/v3/api/v1": "openapi", "/holt/v1/join": "holt"} {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/server/api"
+	"github.com/holt-project/holt/server/routes"
 )
 
 func TestInvalidTimeoutIsRefused(t *testing.T) {
@@ -13,7 +14,7 @@ func TestInvalidTimeoutIsRefused(t *testing.T) {
 	c := newCluster(t, func(cfg *api.Config) {
 		cfg.Discovery = ok
 		cfg.OpenAPI = ok
-		cfg.Extra = map[string]http.Handler{"/extra/": ok}
+		mount(cfg, routes.Route{Path: "/extra/"}, ok)
 	})
 	for _, path := range []string{"/version", "/livez", "/apis", "/openapi/v3", "/extra/x", configMaps,
 		"/apis/apiextensions.k8s.io/v1/customresourcedefinitions"} {

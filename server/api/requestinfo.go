@@ -9,7 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/auth"
 )
 
@@ -158,26 +157,8 @@ func (i RequestInfo) gvr() schema.GroupVersionResource {
 	return schema.GroupVersionResource{Group: i.Group, Version: i.Version, Resource: i.Resource}
 }
 
-// whyTarget returns the object that a request of holt why is about, if the request's path has the prefix.
-func (i RequestInfo) whyTarget(prefix string) (namespace, name string, ok bool) {
-	rest, ok := strings.CutPrefix(i.Path, prefix)
-	parts := strings.Split(rest, "/")
-	if !ok || i.Verb != "get" || len(parts) != 2 || parts[0] == "" || parts[1] == "" {
-		return "", "", false
-	}
-	return parts[0], parts[1], true
-}
-
-// attributes returns the input of the authorizer. Asking why a pod or an Ingress fails is authorized as a get of that object.
+// attributes returns the input of the authorizer.
 func (i RequestInfo) attributes(u auth.User) auth.Attributes {
-	if namespace, name, ok := i.whyTarget(whyapi.PathWhyIngress); ok {
-		return auth.Attributes{User: u, Verb: i.Verb, Path: i.Path, ResourceRequest: true, Group: "networking.k8s.io", Version: "v1",
-			Resource: "ingresses", Namespace: namespace, Name: name}
-	}
-	if namespace, name, ok := i.whyTarget(whyapi.PathWhy); ok {
-		return auth.Attributes{User: u, Verb: i.Verb, Path: i.Path, ResourceRequest: true, Version: "v1", Resource: "pods",
-			Namespace: namespace, Name: name}
-	}
 	return auth.Attributes{
 		User: u, Verb: i.Verb, Path: i.Path, ResourceRequest: i.ResourceRequest, Group: i.Group, Version: i.Version,
 		Namespace: i.Namespace, Resource: i.Resource, Subresource: i.Subresource, Name: i.Name,

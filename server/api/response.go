@@ -130,7 +130,7 @@ func (o *responder) encode(r *request, res response, a accepted) (_ [][]byte, er
 	return [][]byte{data}, err
 }
 
-// convert converts a response's objects to the version of the URL. After an error, the response must not be used.
+// convert converts a response's objects to the version of the URL.
 func (o *responder) convert(r *request, res response) (response, error) {
 	convertible := r.kind.Version != nil || r.kind.Custom != nil
 	if !convertible || res.value != nil {
@@ -207,7 +207,6 @@ func writeAll(out io.Writer, segments [][]byte) error {
 			}
 			continue
 		}
-		// Unlike the writes to out, a write to this bytes.Buffer cannot fail.
 		b.Write(s)
 	}
 	_, err := b.WriteTo(out)

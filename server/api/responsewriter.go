@@ -11,18 +11,15 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/holt-project/holt/server/transport/fairness"
+	"github.com/holt-project/holt/server/transport/forward"
 )
-
-// headerAuditID carries a request's ID, as in Kubernetes. The ID appears in the response, the request log and the audit
-// log. A client may choose it, and a server that forwards a request always passes it on.
-const headerAuditID = "Audit-Id"
 
 // maxID bounds the IDs that clients choose, in bytes, as in Kubernetes.
 const maxID = 64
 
 // requestID returns the ID that the client chose, or a new one.
 func requestID(r *http.Request) string {
-	if id := r.Header.Get(headerAuditID); id != "" && len(id) <= maxID {
+	if id := r.Header.Get(forward.HeaderAuditID); id != "" && len(id) <= maxID {
 		return id
 	}
 	return uuid.NewString()
@@ -52,7 +49,7 @@ type responseWriter struct {
 // begin gives a request its ID and starts its clock.
 func begin(w http.ResponseWriter, r *http.Request) *responseWriter {
 	x := &responseWriter{ResponseWriter: w, id: requestID(r), began: time.Now()} // metrics use the real clock
-	w.Header().Set(headerAuditID, x.id)
+	w.Header().Set(forward.HeaderAuditID, x.id)
 	return x
 }
 

@@ -11,11 +11,12 @@ import (
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/routes"
 )
 
-// routes lists a path for all that is registered: each kind with its collections, objects and subresources, in every
+// allPaths lists a path for all that is registered: each kind with its collections, objects and subresources, in every
 // version, what is mounted beside them, and what stands for nothing.
-func routes(all *kinds.Registry) []string {
+func allPaths(all *kinds.Registry) []string {
 	paths := []string{"/api", "/apis", "/apis/apps/v1", "/openapi/v3", "/extra/x", "/evil", "/",
 		"/api/v1/watch", "/api/v1/watch/pods", "/api/v1/proxy/nodes/x", "/api/v1/namespaces/default/evil/x", "//api/v1//pods"}
 	for _, k := range all.Served() {
@@ -47,7 +48,7 @@ func TestEveryRouteIsDecidedAndRecordedOnce(t *testing.T) {
 	c := newCluster(t, audited(l), func(cfg *api.Config) {
 		cfg.Discovery = say
 		cfg.OpenAPI = say
-		cfg.Extra = map[string]http.Handler{"/extra/": say}
+		mount(cfg, routes.Route{Path: "/extra/"}, say)
 	})
 	l.take(t, 1)
 	for _, allowed := range []bool{false, true} {
@@ -55,7 +56,7 @@ func TestEveryRouteIsDecidedAndRecordedOnce(t *testing.T) {
 		if !allowed {
 			c.authz.forbid = func(auth.Attributes) bool { return true }
 		}
-		for _, path := range routes(c.cfg.Kinds) {
+		for _, path := range allPaths(c.cfg.Kinds) {
 			for _, method := range []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "EVIL"} {
 				c.authz.asked = nil
 				code := c.code(method, path)

@@ -18,6 +18,8 @@ import (
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/routes"
+	"github.com/holt-project/holt/server/transport/forward"
 )
 
 func serviceAccount(namespace string, i int) string {
@@ -93,7 +95,8 @@ func TestAnEvictionClosesAHijackedConnection(t *testing.T) {
 	}
 	c := newCluster(t, func(cfg *api.Config) {
 		cfg.Limits = api.Limits{Streams: 2}
-		cfg.Streams = map[string]func(http.ResponseWriter, *http.Request, auth.User){"/relay": relay}
+		cfg.Routes = routes.Table{{Path: "/relay", Kind: routes.Feed}}
+		cfg.Handlers = map[string]forward.Handler{"/relay": {Serve: relay}}
 	})
 	for _, user := range []string{serviceAccount("hog", 0), serviceAccount("hog", 1), serviceAccount("shop", 0)} {
 		conn, res, err := websocket.DefaultDialer.Dial("ws"+c.url[len("http"):]+"/relay", http.Header{"Test-User": {user}})

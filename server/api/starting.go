@@ -3,12 +3,13 @@ package api
 import (
 	"context"
 	"net/http"
-	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/routes"
+	"github.com/holt-project/holt/server/transport/forward"
 )
 
 // catchUpWait is how long a request waits for a starting server. It covers an ordinary restart, and soon lets the client
@@ -17,12 +18,10 @@ const catchUpWait = 500 * time.Millisecond
 
 // Start keeps clients away from a server that has not caught up since its start. Such a server would list, watch,
 // authenticate and authorize from an old or empty state. The zero value keeps no client away.
+// The routes that are marked as early are served regardless.
 type Start struct {
 	// CaughtUp returns an error with the reason until the server has caught up once. It may wait until ctx ends.
 	CaughtUp func(ctx context.Context) error
-	// Early lists the paths, with all paths below them, that are served before that. Other servers may use all of
-	// Config.Extra.
-	Early []string
 }
 
 // checkCaughtUp waits up to wait for the server to catch up. If it has not, it returns the error for the client.
@@ -72,21 +71,25 @@ func (s *Server) servedEarly(r *http.Request) bool {
 	if s.open.handler(path) != nil {
 		return true
 	}
-	if slices.ContainsFunc(s.cfg.Start.Early, func(root string) bool { return under(path, root) }) {
+	route := s.cfg.Routes.Find(r.Method, path)
+	if route == nil {
+		return false
+	}
+	if route.Early {
 		return true
 	}
-	// Other servers may use all the extra handlers.
-	if s.extra(path) == nil || r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
+	// Other servers may make any call, because they ask each other for their state.
+	if route.Kind != routes.Call || r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 		return false
 	}
 	return fromServer(r, auth.FromCertificate(r.TLS.PeerCertificates[0]))
 }
 
-// rejectEarly rejects a request that came before the server caught up. It sets headerUndone for a forwarded write, because
-// a plain 503 would promise that no earlier attempt was applied.
+// rejectEarly rejects a request that came before the server caught up. It marks the response to a forwarded request as
+// undone, because a plain 503 would promise that no earlier attempt was applied.
 func rejectEarly(out *responder, w http.ResponseWriter, r *http.Request, err error) {
-	if r.Header.Get(headerUser) != "" {
-		w.Header().Set(headerUndone, undoneNotLeader)
+	if r.Header.Get(forward.HeaderUser) != "" {
+		w.Header().Set(forward.HeaderUndone, undoneNotLeader)
 	}
 	if isOutage(err) { // kubectl hides the message of a failed discovery, but it prints warnings
 		w.Header().Add("Warning", warning(err.Error()))

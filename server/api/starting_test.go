@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/server/api"
+	"github.com/holt-project/holt/server/routes"
 )
 
 const replaying = "it replays the log"
@@ -26,8 +27,9 @@ func TestNoClientIsServedBeforeTheServerHasCaughtUp(t *testing.T) {
 	var behind, endsSoon atomic.Bool
 	c := newCluster(t, func(cfg *api.Config) {
 		ok := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
-		cfg.Extra = map[string]http.Handler{"/holt/v1/members": ok, "/holt/v1/keys": ok}
-		cfg.Start = api.Start{Early: []string{"/holt/v1/members"}, CaughtUp: func(ctx context.Context) error {
+		mount(cfg, routes.Route{Path: "/holt/v1/members", Early: true}, ok)
+		mount(cfg, routes.Route{Path: "/holt/v1/keys"}, ok)
+		cfg.Start = api.Start{CaughtUp: func(ctx context.Context) error {
 			if ctx.Err() == nil && endsSoon.Load() {
 				behind.Store(false)
 			}

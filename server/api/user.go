@@ -1,28 +1,15 @@
 package api
 
 import (
-	"net/http"
-	"net/url"
-
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/transport/forward"
 )
 
-// headerImpersonator tells the leader who really sent a forwarded write that impersonates another user. The name is escaped
-// like a path, because it may contain characters that a header cannot. Servers up to v0.3.0 neither send nor read it.
-const headerImpersonator = "X-Holt-Impersonator"
-
-// impersonator returns the name of the request's sender if the request runs as another user, and otherwise "".
-func impersonator(r *http.Request, sender, actingAs auth.User, forwarded bool) string {
-	if forwarded {
-		name, _ := url.PathUnescape(r.Header.Get(headerImpersonator)) // a server has escaped it
-		return name
-	}
-	if sender.Name != actingAs.Name {
-		return sender.Name
-	}
-	return ""
+// forwardedCaller returns what another server needs to know to act on the user's behalf.
+func (r *request) forwardedCaller() forward.Caller {
+	return forward.Caller{User: r.user, Impersonator: r.impersonator}
 }
 
 // userOf returns the user that the log records for an op of the request. The frequent writes that the history does not
@@ -32,7 +19,7 @@ func (r *request) userOf(op fsm.Op) string {
 	case op.Verb == fsm.Void, op.Resource == "leases.coordination.k8s.io", op.Resource == "events":
 		return ""
 	case r.impersonator != "":
-		return historyapi.Impersonation(r.impersonator, r.user.Name)
+		return holtapi.Impersonation(r.impersonator, r.user.Name)
 	case r.info.Subresource == "status" && r.user.In(auth.NodesGroup):
 		return ""
 	}

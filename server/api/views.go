@@ -166,7 +166,7 @@ func (v *view) writer(frames *frameWriter) func(storage.Event) error {
 		case item.err != nil:
 			return item.err
 		case frames.gzip:
-			// A write to this in-memory buffer cannot fail. added flushes it when it is full, and returns that error.
+			// added flushes it when it is full, and returns that error.
 			frames.buffer().Write(item.gzipFrame(kind))
 			return frames.added(item.data)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"github.com/holt-project/holt/server/transport/forward"
 	"github.com/holt-project/holt/server/transport/stall"
 )
 
@@ -33,7 +34,7 @@ type webSocket struct {
 func acceptWebSocket(w http.ResponseWriter, r *http.Request, protocols []string, cancel func()) *webSocket {
 	// Kubernetes checks no origin either, and its clients send arbitrary origins.
 	upgrader := websocket.Upgrader{Subprotocols: protocols, HandshakeTimeout: stall.Timeout, CheckOrigin: func(*http.Request) bool { return true }}
-	conn, err := upgrader.Upgrade(w, r, http.Header{headerAuditID: w.Header().Values(headerAuditID)})
+	conn, err := upgrader.Upgrade(w, r, http.Header{forward.HeaderAuditID: w.Header().Values(forward.HeaderAuditID)})
 	if err != nil {
 		return nil
 	}

@@ -173,7 +173,7 @@ func (f *file) rotatedAt(name string) (time.Time, bool) {
 	return at, isLog && isOurs && err == nil
 }
 
-// close flushes the buffer, and closes the file even if that fails. It returns both errors.
+// close flushes the buffer, and closes the file even if that fails.
 func (f *file) close() error {
 	err := f.buf.Flush()
 	if f.out != nil {

@@ -6,12 +6,8 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/internal/contract/images"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
-	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/server/objects/protected"
+	"github.com/holt-project/holt/server/routes"
 )
 
 // Rules decides the requests that the Authorizer's built-in checks leave open.
@@ -30,39 +26,49 @@ type Authorizer struct {
 // NewAuthorizer returns an authorizer that reads the state through view, and asks rules last.
 func NewAuthorizer(view func() fsm.View, rules Rules) *Authorizer { return &Authorizer{view, rules} }
 
-// Authorize reports whether the request is allowed. The first matching case decides, so the denials for protected objects and
-// Holt's own paths must come before the case for privileged users, whose groups can be impersonated.
+// Authorize reports whether the request is allowed. The denials for protected objects and Holt's own paths must come
+// before authorizeByRole, because that allows privileged users everything, and their groups can be impersonated.
 func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool, reason string) {
-	switch {
-	case a.User.Trusted, !a.ResourceRequest && isPublic(a.Verb, a.Path):
+	if a.User.Trusted {
 		return true, ""
-	case a.ResourceRequest && asksForProtected(a):
+	}
+	if !a.ResourceRequest {
+		return z.authorizePath(ctx, a)
+	}
+	if asksForProtected(a) {
 		return false, protected.Refusal
-	case leaderMustProtect(a) && IsFromConsole(ctx):
-		return false, "the console can change Secrets and ConfigMaps in kube-system only by name; apply or delete each object, or use kubectl"
-	case !a.ResourceRequest && a.Path == "/holt/v1/renew" && a.Verb == "post" && a.User.In(NodesGroup):
+	}
+	return z.authorizeByRole(ctx, a)
+}
+
+// authorizePath decides a request that is not for a resource. The table of routes says who may call Holt's own paths.
+func (z *Authorizer) authorizePath(ctx context.Context, a Attributes) (allowed bool, reason string) {
+	isNode := a.User.In(NodesGroup)
+	isLoggedIn := a.User.Name != Anonymous && !a.User.In(UnauthenticatedGroup)
+	callers := callersOf(a.Verb, a.Path)
+	switch {
+	case callers == routes.Anyone, callers == routes.Nodes && isNode:
 		return true, ""
-	case !a.ResourceRequest && a.Path == "/holt/v1/nodekeys" && a.Verb == "get" && a.User.In(NodesGroup):
-		return true, "" // the handler checks the connection's certificate
-	case !a.ResourceRequest && a.Path == feed.Path && a.Verb == "get" && a.User.In(NodesGroup):
-		return true, "" // the feed is empty for a node that serves no sites
-	case !a.ResourceRequest && a.Path == appsleep.WakePath && a.Verb == "post" && a.User.In(NodesGroup):
-		return true, "" // any node can have a client of any Service
-	case !a.ResourceRequest && strings.HasPrefix(a.Path, volumebackup.SessionPrefix) && a.User.In(NodesGroup):
-		return true, "" // the handler admits only the node that is running the job
-	case !a.ResourceRequest && a.User.In(NodesGroup) && derivesRights(a.Verb, a.Path):
+	case callers == routes.Users && isNode:
 		return false, "nodes cannot use the history, the console, the list of backups, holt why or holt plan; use the kubeconfig of a user"
-	case !a.ResourceRequest && authorizesItself(a.Verb, a.Path):
-		return a.User.Name != Anonymous && !a.User.In(UnauthenticatedGroup), ""
-	case !a.ResourceRequest && a.Path == "/holt/v1/overview" && a.Verb == "get": // the report quotes objects of many kinds
+	case callers == routes.Users, callers == routes.UsersAndNodes:
+		return isLoggedIn, ""
+	case callers == routes.ClusterReaders:
 		allowed, _ = z.Authorize(ctx, Attributes{User: a.User, ResourceRequest: true, Verb: "list", Group: "*", Resource: "*"})
 		if !allowed {
 			reason = "holt status requires permission to list all resources, which the cluster-admin role grants; " +
 				"for a single namespace, run holt status -n NAMESPACE"
 		}
 		return allowed, reason
-	case !a.ResourceRequest && strings.HasPrefix(a.Path, holtPathPrefix):
-		return false, "only administrators and servers have access; use a server's admin.kubeconfig (impersonating an administrator is not enough)"
+	case callers == routes.ByRole:
+		return z.authorizeByRole(ctx, a)
+	}
+	return false, "only administrators and servers have access; use a server's admin.kubeconfig (impersonating an administrator is not enough)"
+}
+
+// authorizeByRole checks the user's groups, the permissions of nodes, and the rules.
+func (z *Authorizer) authorizeByRole(ctx context.Context, a Attributes) (allowed bool, reason string) {
+	switch {
 	case a.User.Privileged():
 		return true, ""
 	case a.User.Name == Anonymous, a.User.In(UnauthenticatedGroup): // rules never apply to unauthenticated users
@@ -101,39 +107,27 @@ func asksForProtected(a Attributes) bool {
 // snapshots and members. A rule for all URLs, which monitoring tools often have, does not grant access to them.
 const holtPathPrefix = "/holt/"
 
-// authorizesItself reports whether the path's handler authorizes each object itself, or shows no objects. Every
-// authenticated user may call such a path, unless derivesRights closes it to nodes.
-func authorizesItself(verb, path string) bool {
-	asksForLeader := path == "/holt/v1/leader" && verb == "get"
-	return asksForLeader || strings.HasPrefix(path, images.Path) || derivesRights(verb, path)
-}
-
-// derivesRights reports whether the path's handler takes the right to read an object for the right to read more, such as
-// the object's past. That is wrong for a node, which may get any pod or volume that does not exist, so that it receives a
-// 404, and which gains the right to an object by creating a mirror pod with that name.
-func derivesRights(verb, path string) bool {
+// callersOf returns who may make a request that is not for a resource.
+func callersOf(verb, path string) routes.Callers {
+	if route := routes.All.Find(verb, path); route != nil {
+		return route.Callers
+	}
 	switch {
-	case path == "/holt/v1/plan":
-		return verb == "post"
-	case strings.HasPrefix(path, "/holt/v1/console/"), strings.HasPrefix(path, backupapi.Prefix):
-		return true
-	case path == "/holt/v1/diagnosis", path == "/holt/v1/namespace-overview", path == "/holt/v1/image-settings", strings.HasPrefix(path, "/holt/v1/history/"):
-		return verb == "get"
+	case isPublic(verb, path):
+		return routes.Anyone
+	case strings.HasPrefix(path, holtPathPrefix):
+		return routes.Administrators
 	}
-	return false
+	return routes.ByRole
 }
 
-// isPublic reports whether anyone may make the request, even without credentials. The join handler checks the join token
-// itself.
+// isPublic reports whether the request asks for the server's health or version.
 func isPublic(verb, path string) bool {
-	if path == "/holt/v1/join" {
-		return verb == "post"
-	}
 	if verb != "get" && verb != "head" {
 		return false
 	}
 	switch path {
-	case "/healthz", "/livez", "/readyz", "/version", "/holt/v1/ca":
+	case "/healthz", "/livez", "/readyz", "/version":
 		return true
 	}
 	return strings.HasPrefix(path, "/healthz/") || strings.HasPrefix(path, "/livez/") || strings.HasPrefix(path, "/readyz/")

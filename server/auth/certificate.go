@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
 )
 
 // The identities that the cluster's CA signs.

@@ -1,10 +1,6 @@
 package auth
 
-import (
-	"context"
-
-	"github.com/holt-project/holt/server/objects/protected"
-)
+import "context"
 
 type consoleKey struct{}
 
@@ -21,16 +17,3 @@ func FromConsole(ctx context.Context, user User, err error) context.Context {
 
 // IsFromConsole reports whether the request has come through the console's port of this server.
 func IsFromConsole(ctx context.Context) bool { return ctx.Value(consoleKey{}) != nil }
-
-// leaderMustProtect reports whether only the leader can keep a write away from protected objects, because the request has no
-// name. A leader up to v0.2.0 does not, and would answer a deletecollection with the cluster's keys.
-func leaderMustProtect(a Attributes) bool {
-	if a.Group != "" || a.Namespace != protected.Namespace {
-		return false
-	}
-	if a.Resource != "secrets" && a.Resource != "configmaps" {
-		return false
-	}
-	createsUnnamed := a.Verb == "create" && a.Name == ""
-	return a.Verb == "deletecollection" || createsUnnamed
-}

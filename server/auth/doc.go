@@ -7,6 +7,7 @@
 //     (server/objects/protected) and the paths for backups, encryption keys, members and upgrades. Impersonation does not.
 //   - A node may read the objects that every node needs, and the ConfigMaps and Secrets of its pods. It may write its
 //     own Node, its pods and events, and request tokens for its pods.
+//   - The table in server/routes says who may call each of Holt's own routes.
 //   - Roles decide for other users (server/auth/rbac).
 //   - Anonymous callers get health, version and the routes for joining, whatever the roles say.
 //

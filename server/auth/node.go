@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/podrules"
 )
 

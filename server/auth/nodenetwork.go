@@ -1,8 +1,8 @@
 package auth
 
 import (
-	"github.com/holt-project/holt/internal/contract/dnssettings"
-	"github.com/holt-project/holt/internal/contract/podpeer"
+	"github.com/holt-project/holt/internal/contract/network/dnssettings"
+	"github.com/holt-project/holt/internal/contract/network/podpeer"
 )
 
 // followsNetwork reports whether a request lists or watches what every node needs for NetworkPolicies and DNS.

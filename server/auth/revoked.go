@@ -8,7 +8,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
 	"github.com/holt-project/holt/internal/pki"
 )
 

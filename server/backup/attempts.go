@@ -13,7 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -104,7 +104,7 @@ func (u *restoreUpload) attempt(ctx context.Context) error {
 	u.lastBody = &trackedBody{} // counts as unsent if the request fails before it opens a body
 	answer, err := u.api.Stream(ctx, client.Request{
 		Method:      http.MethodPost,
-		Path:        snapshotapi.PathRestore,
+		Path:        holtapi.PathSnapshotRestore,
 		Query:       u.query,
 		Body:        u.openBody,
 		ContentType: "application/octet-stream",

@@ -11,13 +11,11 @@ import (
 	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
@@ -28,7 +26,7 @@ type Client struct {
 	// Repeating is called with the cause whenever a save or a restore starts over. It may be nil.
 	Repeating func(cause error)
 	// Options apply to each restore.
-	Options snapshotapi.Options
+	Options holtapi.RestoreOptions
 	client  *client.Client
 }
 
@@ -45,7 +43,7 @@ func (c *Client) Save(ctx context.Context, path string, plain, force bool) (Head
 	}
 	var header Header
 	err := c.client.Download(ctx, client.Download{
-		Path:       snapshotapi.PathSave,
+		Path:       holtapi.PathSnapshotSave,
 		Query:      fmt.Sprintf("plain=%t", plain),
 		Restarting: c.Repeating,
 		Receive: func(body io.Reader) (err error) {
@@ -73,11 +71,8 @@ func receive(body io.Reader, path string) (header Header, err error) {
 // Restore uploads a backup to the cluster, and returns the cluster's summary of the restore. If ring has keys, which need
 // not be the cluster's own, the file is decrypted on this machine before it is sent. A long restore may run into an
 // election or a stalled server, so Restore starts over after any interruption that has changed nothing.
-func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring) (snapshotapi.Answer, error) {
-	var done snapshotapi.Answer
-	if err := c.checkSize(ctx, path); err != nil {
-		return done, err
-	}
+func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring) (holtapi.RestoreAnswer, error) {
+	var done holtapi.RestoreAnswer
 	if err := check(path, ring, c.Progress); err != nil {
 		return done, err
 	}
@@ -92,25 +87,19 @@ func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring)
 	return done, nil
 }
 
-// ErrNoPreview means that the server or its leader does not know previews.
-var ErrNoPreview = errors.New("the cluster has a server that runs v0.3.0 or older")
-
 // Preview checks the file, and returns what Restore would do to volumes. It changes nothing.
-func (c *Client) Preview(ctx context.Context, path string, ring encryption.Ring) (snapshotapi.Plan, error) {
-	var plan snapshotapi.Plan
+func (c *Client) Preview(ctx context.Context, path string, ring encryption.Ring) (holtapi.RestorePlan, error) {
+	var plan holtapi.RestorePlan
 	if err := check(path, ring, c.Progress); err != nil {
 		return plan, err
 	}
 	answer, err := c.client.Stream(ctx, client.Request{
 		Method:      http.MethodPost,
-		Path:        snapshotapi.PathPreview,
+		Path:        holtapi.PathSnapshotPreview,
 		Body:        func() (io.ReadCloser, error) { return openForUpload(path, ring, c.Progress, "comparing") },
 		ContentType: "application/octet-stream",
 		Idempotent:  true,
 	})
-	if apierrors.IsNotFound(err) || apierrors.IsMethodNotSupported(err) {
-		return plan, ErrNoPreview
-	}
 	if err != nil {
 		return plan, err
 	}
@@ -136,24 +125,10 @@ func (c *Client) PinState(ctx context.Context) error {
 	return nil
 }
 
-// checkSize fails if the file is too large for the cluster as it is now, or if it cannot find that out.
-func (c *Client) checkSize(ctx context.Context, path string) error {
-	const framing = fsm.MaxStaged / 2048 // an upper bound on the overhead of frames, encryption and the header
-	if info, err := os.Stat(path); err != nil || info.Size() <= fsm.MaxStaged+framing {
-		return err
-	}
-	// Only a cluster that supports large backups accepts this GET. Older servers reject the method.
-	err := c.client.Do(ctx, client.Request{Method: http.MethodGet, Path: snapshotapi.PathRestore}, nil)
-	if apierrors.IsMethodNotSupported(err) {
-		return fmt.Errorf("%w: upgrade the servers first, with holt upgrade --to FILE", ErrTooLarge)
-	}
-	return err
-}
-
 // List returns the backups on the disk of the server that answers.
 func (c *Client) List(ctx context.Context) ([]Entry, error) {
 	var entries []Entry
-	err := c.client.Do(ctx, client.Request{Method: http.MethodGet, Path: snapshotapi.PathList}, &entries)
+	err := c.client.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathSnapshots}, &entries)
 	return entries, err
 }
 
@@ -192,7 +167,7 @@ func openForUpload(path string, ring encryption.Ring, progress Progress, step st
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		// An error from Reopen reaches the reader through the pipe. CloseWithError itself never fails.
+		// An error from Reopen reaches the reader through the pipe.
 		_ = w.CloseWithError(file.Reopen(w, ring))
 	}()
 	return &decryptingReader{r, f, ended}, nil

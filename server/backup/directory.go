@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
@@ -40,7 +40,7 @@ func isBeforeRestore(name string) bool {
 }
 
 // saveBeforeRestore writes a new file. It leaves as much disk space free as a scheduled backup does.
-func (d Directory) saveBeforeRestore(ctx context.Context, saved *Saved) (*snapshotapi.StoredFile, error) {
+func (d Directory) saveBeforeRestore(ctx context.Context, saved *Saved) (*holtapi.StoredSnapshot, error) {
 	dir, err := filepath.Abs(d.Path)
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (d Directory) saveBeforeRestore(ctx context.Context, saved *Saved) (*snapsh
 	if err != nil {
 		return nil, err
 	}
-	return &snapshotapi.StoredFile{Server: saved.Server, Name: name, Path: path}, nil
+	return &holtapi.StoredSnapshot{Server: saved.Server, Name: name, Path: path}, nil
 }
 
 // unusedName returns the first name from the given time on that no file has, even if the clock was set back.

@@ -1,5 +1,5 @@
 // Package backup writes the cluster's state to files and brings it back: on demand (holt snapshot), on a schedule, and
-// into a running cluster or an empty store.
+// into a running cluster or an empty store. Package recovery turns such a store into the data directory of a server.
 //
 //	magic, version | header length 4 | header (JSON) | frames of the body | 0 | SHA-256 of all before
 //	body: the state machine's own snapshot, encrypted with the cluster's key ring or unencrypted
@@ -10,7 +10,7 @@
 //	save:     Linearize -> view -> file, streamed; writes go on meanwhile
 //	restore:  file, checked as it is read -> save the present state -> amend -> pieces in the log (fsm.Stage) -> fsm.Replace
 //
-// A large backup is staged as objects, which the servers decode as they arrive, so no server holds the whole file. Only the
+// A backup is staged as objects, which the servers decode as they arrive, so no server holds the whole file. Only the
 // objects that package amend needs wait for the end of the file.
 //
 // The state from before a restore stays in the leader's Directory until an administrator removes it. It is removed at once

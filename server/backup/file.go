@@ -129,7 +129,7 @@ type File struct {
 func Open(from io.Reader) (*File, error) {
 	r := bufio.NewReaderSize(from, maxFrame)
 	head := make([]byte, len(magic)+1+4)
-	// A file that is too short leaves zeros in head, and fails one of the checks below. Other read errors are returned.
+	// A file that is too short leaves zeros in head, and fails one of the checks below.
 	if _, err := io.ReadFull(r, head); err != nil && !errors.Is(damagedIfTruncated(err), ErrDamaged) {
 		return nil, err
 	}
@@ -160,8 +160,7 @@ func Open(from io.Reader) (*File, error) {
 func (f *File) checksum() error {
 	want := f.sum.Sum(nil)
 	got := make([]byte, len(want)+1) // the extra byte detects trailing data
-	// An early end is expected because of the extra byte, and the comparison catches a truncated checksum. Other read errors
-	// are returned.
+	// An early end is expected because of the extra byte, and the comparison catches a truncated checksum.
 	n, err := io.ReadFull(f.r, got)
 	if err != nil && !errors.Is(damagedIfTruncated(err), ErrDamaged) {
 		return err

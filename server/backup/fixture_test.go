@@ -26,7 +26,6 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type cluster struct {
 	*fsm.Store
 	lost    failure // what Linearize and ProposeCommand fail with
-	older   error   // what TakesLarge fails with
 	unknown error   // what Stores fails with
 	each    func()  // called before each command, unless nil
 }
@@ -81,8 +80,6 @@ func (c *cluster) ProposeCommand(ctx context.Context, e fsm.Encoder) (fsm.Result
 	}
 	return results[0], nil
 }
-
-func (c *cluster) TakesLarge(context.Context) error { return c.older }
 
 func (c *cluster) Stores(context.Context, string) error { return c.unknown }
 

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup/location"
 )
 
@@ -42,9 +42,9 @@ func NewInventory(server, dir string, schedule *Schedule) *Inventory {
 }
 
 // Stores counts the backups in each store by their key. A store that cannot be read completely has an Error.
-func (i *Inventory) Stores(ctx context.Context) []keysapi.BackupStore {
+func (i *Inventory) Stores(ctx context.Context) []holtapi.BackupStore {
 	keys, err := i.keysOnDisk()
-	stores := []keysapi.BackupStore{countKeys(i.server+":"+i.dir, keys, err)}
+	stores := []holtapi.BackupStore{countKeys(i.server+":"+i.dir, keys, err)}
 	if i.uploader == nil {
 		return stores
 	}
@@ -52,8 +52,8 @@ func (i *Inventory) Stores(ctx context.Context) []keysapi.BackupStore {
 	return append(stores, countKeys(i.uploader.cluster.Address(""), keys, err))
 }
 
-func countKeys(address string, keys []string, err error) keysapi.BackupStore {
-	store := keysapi.BackupStore{Location: address, Keys: map[string]int{}}
+func countKeys(address string, keys []string, err error) holtapi.BackupStore {
+	store := holtapi.BackupStore{Location: address, Keys: map[string]int{}}
 	for _, key := range keys {
 		if key != "" {
 			store.Keys[key]++

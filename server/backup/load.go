@@ -75,6 +75,4 @@ func (l localLog) ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result
 	return results[0], nil
 }
 
-func (localLog) TakesLarge(context.Context) error { return nil }
-
 func (localLog) Stores(context.Context, string) error { return nil }

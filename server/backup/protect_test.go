@@ -15,9 +15,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/consensus"
@@ -58,21 +58,14 @@ func releasedVolume(name string, policy corev1.PersistentVolumeReclaimPolicy) *c
 	return pv
 }
 
-func TestEveryFormOfARestoreIsAmended(t *testing.T) {
+func TestARestoreOfAnySizeIsAmended(t *testing.T) {
 	testkit.Slow(t)
-	for name, test := range map[string]struct {
-		megabytes int
-		older     error
-	}{
-		"small":                {0, nil},
-		"large":                {9, nil},
-		"beside an old server": {9, consensus.ErrIncompatible},
-	} {
+	for name, megabytes := range map[string]int{"one piece": 0, "many pieces": 9} {
 		t.Run(name, func(t *testing.T) {
 			from := clusterWith(t, releasedVolume("erased", corev1.PersistentVolumeReclaimDelete),
 				releasedVolume("rescued", corev1.PersistentVolumeReclaimDelete))
 			random := rand.NewChaCha8([32]byte{})
-			for i := range test.megabytes { // Secrets sort after PersistentVolumes
+			for i := range megabytes { // Secrets sort after PersistentVolumes
 				data := make([]byte, 1<<20)
 				_, _ = random.Read(data) // never fails
 				from.add(t, &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint(i)}, Data: map[string][]byte{"a": data}})
@@ -81,21 +74,20 @@ func TestEveryFormOfARestoreIsAmended(t *testing.T) {
 
 			// The operator sets Retain as late as possible: during the upload, while the present state is being saved.
 			c := clusterWith(t)
-			c.older = test.older
 			files := withFreeSpace(t, 0)
 			files.Free = func(string) (uint64, error) {
 				c.add(t, releasedVolume("rescued", corev1.PersistentVolumeReclaimRetain))
 				return 1 << 40, nil
 			}
 			r := backup.NewRestorer(c, backup.NewSaver(c, holding(encryption.Ring{}), here), files, nil)
-			done, err := r.Restore(t.Context(), bytes.NewReader(file), snapshotapi.Options{})
+			done, err := r.Restore(t.Context(), bytes.NewReader(file), holtapi.RestoreOptions{})
 			testkit.Must(t, err)
 
 			rescued := volumeutil.Volume(c.View(), "rescued")
 			if rescued == nil || rescued.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimRetain {
 				t.Errorf("the rescued volume is %+v", rescued)
 			}
-			if c.View().Len() != test.megabytes+1 || done.Objects != c.View().Len() || len(done.Volumes.Effects) != 2 {
+			if c.View().Len() != megabytes+1 || done.Objects != c.View().Len() || len(done.Volumes.Effects) != 2 {
 				t.Errorf("the cluster has %s after %+v with %+v", c.names(), done, done.Volumes)
 			}
 		})
@@ -109,7 +101,7 @@ func TestAPreviewChangesNothing(t *testing.T) {
 	r := backup.NewRestorer(c, backup.NewSaver(c, holding(encryption.Ring{}), here), files, nil)
 	plan, err := r.Preview(t.Context(), bytes.NewReader(file))
 	testkit.Must(t, err)
-	if len(plan.Effects) != 1 || plan.Effects[0].Kind != snapshotapi.LeftOut || c.View().Index() != 0 || len(filesIn(t, files)) > 0 {
+	if len(plan.Effects) != 1 || plan.Effects[0].Kind != holtapi.EffectLeftOut || c.View().Index() != 0 || len(filesIn(t, files)) > 0 {
 		t.Errorf("the plan is %+v, the log ends at %d, and the files are %q", plan, c.View().Index(), filesIn(t, files))
 	}
 	file[len(file)-1] ^= 1
@@ -150,11 +142,11 @@ func TestARestoreCanBeUndone(t *testing.T) {
 		testkit.Must(t, os.WriteFile(filepath.Join(files.Path, scheduled), old, 0o600))
 		r := backup.NewRestorer(c, backup.NewSaver(c, holding(ring), here), files, nil)
 
-		first, err := r.Restore(t.Context(), bytes.NewReader(old), snapshotapi.Options{})
+		first, err := r.Restore(t.Context(), bytes.NewReader(old), holtapi.RestoreOptions{})
 		testkit.Must(t, err)
 		previous, err := os.ReadFile(first.Backup.Path)
 		testkit.Must(t, err)
-		second, err := r.Restore(t.Context(), bytes.NewReader(previous), snapshotapi.Options{})
+		second, err := r.Restore(t.Context(), bytes.NewReader(previous), holtapi.RestoreOptions{})
 		if err != nil || c.names() != "mine " {
 			t.Fatalf("after the undo, the cluster has %s: %v", c.names(), err)
 		}
@@ -179,18 +171,18 @@ func TestTheBackupBeforeARestore(t *testing.T) {
 	for name, test := range map[string]struct {
 		file     []byte
 		free     uint64
-		options  snapshotapi.Options
+		options  holtapi.RestoreOptions
 		replace  error // what the last step fails with
 		want     error
 		numFiles int
 	}{
-		"saved":                 {file: good, free: plenty, options: snapshotapi.Options{Since: 2}, numFiles: 1},
+		"saved":                 {file: good, free: plenty, options: holtapi.RestoreOptions{Since: 2}, numFiles: 1},
 		"a full disk":           {file: good, want: backup.ErrNotSaved},
-		"skipped":               {file: good, options: snapshotapi.Options{NoBackup: true}},
+		"skipped":               {file: good, options: holtapi.RestoreOptions{NoBackup: true}},
 		"a damaged file":        {file: damaged, want: backup.ErrDamaged},
 		"the client will retry": {file: good, free: plenty, replace: consensus.ErrNotLeader, want: consensus.ErrNotLeader},
 		"an unknown outcome":    {file: good, free: plenty, replace: consensus.ErrUnknownOutcome, want: consensus.ErrUnknownOutcome, numFiles: 1},
-		"after another restore": {file: good, free: plenty, options: snapshotapi.Options{Since: 1}, want: backup.ErrRestoredMeanwhile},
+		"after another restore": {file: good, free: plenty, options: holtapi.RestoreOptions{Since: 1}, want: backup.ErrRestoredMeanwhile},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := clusterWith(t, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "default"}},

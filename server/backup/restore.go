@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/backup/amend"
 	"github.com/holt-project/holt/server/consensus"
@@ -37,9 +37,6 @@ var (
 	ErrNewer = errors.New("the snapshot is from a newer Kubernetes API version than this cluster serves: upgrade the cluster first")
 	// ErrUnsuitable means that the state machine rejected the snapshot. The error includes the reason.
 	ErrUnsuitable = errors.New("the snapshot cannot be restored here")
-	// ErrTooLarge means that some server may not support a backup of this size. The error includes the next step.
-	ErrTooLarge = fmt.Errorf("a backup larger than %d MiB can only be restored while all servers are reachable and run a version that supports it",
-		fsm.MaxStaged>>20)
 	// ErrInterrupted means that a piece of the backup was not committed in time.
 	ErrInterrupted = errors.New("the servers did not acknowledge part of the backup in time, so nothing was restored")
 	// ErrRestoredMeanwhile means that the state is not the one that the client meant to replace.
@@ -53,8 +50,6 @@ var (
 // Log is the replicated log, as its leader writes it.
 type Log interface {
 	ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result, error)
-	// TakesLarge fails unless all servers know fsm.Stage.Objects.
-	TakesLarge(ctx context.Context) error
 	// Stores fails unless all servers know the resource.
 	Stores(ctx context.Context, resource string) error
 }
@@ -78,19 +73,19 @@ func NewRestorer(log Log, saver *Saver, files Directory, keep []fsm.Selection) *
 // Restore replaces the cluster's state with the amended state of the file. After an error the state is unchanged, with one
 // exception: if the last step fails with consensus.ErrUnknownOutcome, the cluster has either all of the old state or all of
 // the new.
-func (r *Restorer) Restore(ctx context.Context, file io.Reader, options snapshotapi.Options) (snapshotapi.Answer, error) {
+func (r *Restorer) Restore(ctx context.Context, file io.Reader, options holtapi.RestoreOptions) (holtapi.RestoreAnswer, error) {
 	id := uuid.NewString()
 	if !r.current.CompareAndSwap(nil, &id) {
-		return snapshotapi.Answer{}, ErrBusy
+		return holtapi.RestoreAnswer{}, ErrBusy
 	}
 	defer r.current.Store(nil)
 	body, err := r.open(file)
 	if err != nil {
-		return snapshotapi.Answer{}, err
+		return holtapi.RestoreAnswer{}, err
 	}
 
-	var answer snapshotapi.Answer
-	size, err := r.stage(ctx, id, body, func(held map[fsm.Key][]byte) (map[fsm.Key][]byte, error) {
+	var answer holtapi.RestoreAnswer
+	size, err := stageObjects(ctx, pacedLog{r.log}, id, body, func(held map[fsm.Key][]byte) (map[fsm.Key][]byte, error) {
 		return r.prepare(ctx, held, options, &answer)
 	})
 	if errors.Is(err, consensus.ErrUnknownOutcome) {
@@ -98,17 +93,17 @@ func (r *Restorer) Restore(ctx context.Context, file io.Reader, options snapshot
 	}
 	if err != nil {
 		r.abandon(ctx, id, answer.Backup)
-		return snapshotapi.Answer{}, err
+		return holtapi.RestoreAnswer{}, err
 	}
 
 	done, err := r.replace(ctx, fsm.Replace{ID: id, Size: size, Keep: r.keep})
 	if err != nil {
 		if answer.Backup != nil && !changedNothing(err) {
 			r.abandon(ctx, id, nil)
-			return snapshotapi.Answer{}, fmt.Errorf("%w (server %s has the state from before in %s)", err, answer.Backup.Server, answer.Backup.Path)
+			return holtapi.RestoreAnswer{}, fmt.Errorf("%w (server %s has the state from before in %s)", err, answer.Backup.Server, answer.Backup.Path)
 		}
 		r.abandon(ctx, id, answer.Backup)
-		return snapshotapi.Answer{}, err
+		return holtapi.RestoreAnswer{}, err
 	}
 	answer.Before = done.Before
 	answer.Snapshot = done.Snapshot
@@ -119,14 +114,14 @@ func (r *Restorer) Restore(ctx context.Context, file io.Reader, options snapshot
 }
 
 // Preview reads and verifies the file, and returns what a restore would do to volumes. It changes nothing.
-func (r *Restorer) Preview(ctx context.Context, file io.Reader) (snapshotapi.Plan, error) {
+func (r *Restorer) Preview(ctx context.Context, file io.Reader) (holtapi.RestorePlan, error) {
 	body, err := r.open(file)
 	if err != nil {
-		return snapshotapi.Plan{}, err
+		return holtapi.RestorePlan{}, err
 	}
 	held, err := readForAmending(body)
 	if err != nil {
-		return snapshotapi.Plan{}, err
+		return holtapi.RestorePlan{}, err
 	}
 	result, err := r.amend(ctx, held)
 	return result.Plan, err
@@ -147,8 +142,8 @@ func (r *Restorer) open(file io.Reader) (io.Reader, error) {
 // prepare runs once the whole file has proved valid. It saves the present state, and then amends the backup. Saving can take
 // minutes, so it comes first, or else the amendments would miss the volumes of those minutes. Even if prepare fails, answer
 // has the file that it has saved.
-func (r *Restorer) prepare(ctx context.Context, held map[fsm.Key][]byte, options snapshotapi.Options,
-	answer *snapshotapi.Answer) (map[fsm.Key][]byte, error) {
+func (r *Restorer) prepare(ctx context.Context, held map[fsm.Key][]byte, options holtapi.RestoreOptions,
+	answer *holtapi.RestoreAnswer) (map[fsm.Key][]byte, error) {
 	saved, err := r.saver.Begin(ctx, false)
 	if err != nil {
 		return nil, err
@@ -207,7 +202,7 @@ func changedNothing(err error) bool {
 
 // abandon cleans up after a failed restore. It removes unneeded, unless that is nil, so that a client's repeated attempts
 // leave only one backup.
-func (r *Restorer) abandon(ctx context.Context, id string, unneeded *snapshotapi.StoredFile) {
+func (r *Restorer) abandon(ctx context.Context, id string, unneeded *holtapi.StoredSnapshot) {
 	_ = r.drop(context.WithoutCancel(ctx), id) // if it fails, DropAbandoned does it
 	if unneeded != nil {
 		_ = os.Remove(unneeded.Path) // if it stays, it is a valid backup

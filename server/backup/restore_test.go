@@ -9,7 +9,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup"
 )
@@ -22,8 +22,9 @@ func TestRestore(t *testing.T) {
 	pieces := 0
 	c.each = func() { pieces++ }
 	keep := []fsm.Selection{{Resource: "configmaps", Namespace: "default", Name: "kept"}}
-	done, err := restorer(t, c, ring, keep).Restore(t.Context(), bytes.NewReader(data), snapshotapi.Options{})
-	want := snapshotapi.Answer{Before: 2, Snapshot: 60000, After: 120000, Objects: 60000, Kept: 1, Volumes: done.Volumes, Backup: done.Backup}
+	done, err := restorer(t, c, ring, keep).Restore(t.Context(), bytes.NewReader(data), holtapi.RestoreOptions{})
+	want := holtapi.RestoreAnswer{Before: 2, Snapshot: 60000, After: fsm.RevisionJump + 120000, Objects: 60000, Kept: 1,
+		Volumes: done.Volumes, Backup: done.Backup}
 	if err != nil || done != want || pieces < 3 {
 		t.Errorf("%+v in %d pieces, %v", done, pieces, err)
 	}
@@ -58,7 +59,7 @@ func TestRefusedRestoresChangeNothing(t *testing.T) {
 		"damaged":            {damaged, ring, nil, backup.ErrDamaged},
 		"cut short":          {good[:len(good)-40], ring, nil, backup.ErrDamaged},
 		"another's seal":     {good, newRing(t), nil, backup.ErrSealed},
-		"no state":           {foreign.Bytes(), ring, nil, backup.ErrUnsuitable},
+		"no state":           {foreign.Bytes(), ring, nil, backup.ErrDamaged},
 		"other pods":         {changed(func(h *backup.Header) { h.ClusterCIDR = "10.0.0.0/8" }), ring, nil, backup.ErrOtherRanges},
 		"other services":     {changed(func(h *backup.Header) { h.ServiceCIDR = "" }), ring, nil, backup.ErrOtherRanges},
 		"a newer Kubernetes": {changed(func(h *backup.Header) { h.Kubernetes = "v1.38.0" }), ring, nil, backup.ErrNewer},
@@ -69,7 +70,7 @@ func TestRefusedRestoresChangeNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, "mine")
 			c.lost.set(test.lost)
-			_, err := restorer(t, c, test.ring, nil).Restore(t.Context(), bytes.NewReader(test.data), snapshotapi.Options{})
+			_, err := restorer(t, c, test.ring, nil).Restore(t.Context(), bytes.NewReader(test.data), holtapi.RestoreOptions{})
 			if !errors.Is(err, test.want) || c.names() != "mine " || c.View().Staged() != "" {
 				t.Errorf("%v, want %v; there is %s, staged %q", err, test.want, c.names(), c.View().Staged())
 			}
@@ -81,7 +82,7 @@ func TestRefusedRestoresChangeNothing(t *testing.T) {
 		h.Cluster = "other"
 	})
 	c := newCluster(t, "mine")
-	if _, err := restorer(t, c, ring, nil).Restore(t.Context(), bytes.NewReader(older), snapshotapi.Options{}); err != nil {
+	if _, err := restorer(t, c, ring, nil).Restore(t.Context(), bytes.NewReader(older), holtapi.RestoreOptions{}); err != nil {
 		t.Errorf("an older one of another cluster: %v", err)
 	}
 }
@@ -101,9 +102,9 @@ func TestOneRestoreAtATime(t *testing.T) {
 	var second error
 	c.each = func() {
 		c.each = nil
-		_, second = r.Restore(t.Context(), bytes.NewReader(data), snapshotapi.Options{})
+		_, second = r.Restore(t.Context(), bytes.NewReader(data), holtapi.RestoreOptions{})
 	}
-	if _, err := r.Restore(t.Context(), bytes.NewReader(data), snapshotapi.Options{}); err != nil || !errors.Is(second, backup.ErrBusy) {
+	if _, err := r.Restore(t.Context(), bytes.NewReader(data), holtapi.RestoreOptions{}); err != nil || !errors.Is(second, backup.ErrBusy) {
 		t.Errorf("%v, and the second: %v", err, second)
 	}
 }
@@ -122,7 +123,7 @@ func TestAnInterruptedRestoreIsDropped(t *testing.T) {
 		}
 	}
 	r := restorer(t, c, encryption.Ring{}, nil)
-	if _, err := r.Restore(ctx, bytes.NewReader(data), snapshotapi.Options{}); !errors.Is(err, context.Canceled) || c.View().Staged() != "" {
+	if _, err := r.Restore(ctx, bytes.NewReader(data), holtapi.RestoreOptions{}); !errors.Is(err, context.Canceled) || c.View().Staged() != "" {
 		t.Errorf("%v, staged %q", err, c.View().Staged())
 	}
 	pieces = 0
@@ -135,7 +136,7 @@ func TestAnInterruptedRestoreIsDropped(t *testing.T) {
 			}
 		}
 	}
-	if _, err := r.Restore(t.Context(), bytes.NewReader(data), snapshotapi.Options{}); !errors.Is(err, fsm.ErrNotStaged) || c.names() != "mine " {
+	if _, err := r.Restore(t.Context(), bytes.NewReader(data), holtapi.RestoreOptions{}); !errors.Is(err, fsm.ErrNotStaged) || c.names() != "mine " {
 		t.Errorf("%v, there is %s", err, c.names())
 	}
 	if index := c.View().Index(); r.DropAbandoned(t.Context(), c.View()) != nil || c.View().Index() != index {

@@ -228,7 +228,7 @@ func (s *Schedule) names() ([]string, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
-	// After any other error, entries may be incomplete. The error is returned with the names that were found.
+	// The error is returned with the names that were found.
 	var names []string
 	for _, e := range entries {
 		if _, ok := timeOf(e.Name()); ok && e.Type().IsRegular() {

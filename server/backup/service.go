@@ -8,9 +8,10 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/transport/forward"
 )
 
 // abandonedCheckInterval is how often a server looks for the staged objects of an abandoned restore.
@@ -24,13 +25,15 @@ type Service struct {
 }
 
 // Routes returns the handlers by path.
-func (s Service) Routes() map[string]http.Handler {
-	return map[string]http.Handler{
-		snapshotapi.PathSave:    http.HandlerFunc(s.Handler.Save),
-		snapshotapi.PathRestore: http.HandlerFunc(s.Handler.Restore),
-		snapshotapi.PathPreview: http.HandlerFunc(s.Handler.Preview),
-		snapshotapi.PathStored:  http.HandlerFunc(s.Handler.Stored),
-		snapshotapi.PathList:    http.HandlerFunc(s.Handler.List),
+func (s Service) Routes() map[string]forward.Handler {
+	stored := forward.Plain(http.HandlerFunc(s.Handler.Stored))
+	stored.Locate = s.Handler.locateStored
+	return map[string]forward.Handler{
+		holtapi.PathSnapshotSave:    forward.Plain(http.HandlerFunc(s.Handler.Save)),
+		holtapi.PathSnapshotRestore: forward.Plain(http.HandlerFunc(s.Handler.Restore)),
+		holtapi.PathSnapshotPreview: forward.Plain(http.HandlerFunc(s.Handler.Preview)),
+		holtapi.PathSnapshots:       forward.Plain(http.HandlerFunc(s.Handler.List)),
+		holtapi.PathStoredSnapshot:  stored,
 	}
 }
 

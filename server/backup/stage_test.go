@@ -7,11 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net/http"
-	"net/http/httptest"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,9 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/consensus"
@@ -43,31 +37,6 @@ func heavy(t *testing.T, n int, content io.Reader) *cluster {
 		}
 	}
 	return c
-}
-
-func TestOnlyLargeBackupsAreStagedAsObjects(t *testing.T) {
-	testkit.Slow(t)
-	testkit.WithoutRace(t)
-	ring := newRing(t)
-	random := save(t, heavy(t, 9, rand.NewChaCha8([32]byte{})), ring)
-	for name, test := range map[string]struct {
-		file    []byte
-		older   error
-		objects int
-		jumps   bool
-	}{
-		"small":                {save(t, newCluster(t, "a"), ring), nil, 1, false},
-		"large":                {random, nil, 9, true},
-		"large once unpacked":  {save(t, heavy(t, 33, strings.NewReader("")), ring), nil, 33, true},
-		"beside an old server": {random, consensus.ErrIncompatible, 9, false},
-	} {
-		c := newCluster(t, "mine")
-		c.older = test.older
-		done, err := restorer(t, c, ring, nil).Restore(t.Context(), bytes.NewReader(test.file), snapshotapi.Options{})
-		if err != nil || c.View().Len() != test.objects || done.After > fsm.RevisionJump != test.jumps {
-			t.Errorf("%s: %+v, %v", name, done, err)
-		}
-	}
 }
 
 func TestAFailedLargeRestoreChangesNothing(t *testing.T) {
@@ -105,7 +74,7 @@ func TestAFailedLargeRestoreChangesNothing(t *testing.T) {
 				}
 				test.fault(c, cancel)
 			}
-			if _, err := r.Restore(ctx, bytes.NewReader(test.file), snapshotapi.Options{}); !errors.Is(err, test.want) {
+			if _, err := r.Restore(ctx, bytes.NewReader(test.file), holtapi.RestoreOptions{}); !errors.Is(err, test.want) {
 				t.Errorf("%v, want %v", err, test.want)
 			}
 			c.lost.set(nil)
@@ -123,33 +92,10 @@ func TestARestoreRestsOnlyOnSlowMachines(t *testing.T) {
 			c := newCluster(t)
 			began := time.Now()
 			c.each = func() { time.Sleep(each) }
-			_, err := restorer(t, c, encryption.Ring{}, nil).Restore(t.Context(), bytes.NewReader(file), snapshotapi.Options{})
+			_, err := restorer(t, c, encryption.Ring{}, nil).Restore(t.Context(), bytes.NewReader(file), holtapi.RestoreOptions{})
 			if took := time.Since(began); err != nil || took != want {
 				t.Errorf("commands of %s: the restore took %s, %v", each, took, err)
 			}
 		})
-	}
-}
-
-func TestOldServersRefuseALargeBackupBeforeTheUpload(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "f")
-	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, 257<<20)); err != nil {
-		t.Fatal(err)
-	}
-	mixed := newCluster(t)
-	mixed.older = errors.New("upgrade s2 first")
-	h := &backup.Handler{Restorer: restorer(t, mixed, encryption.Ring{}, nil), Allow: func(*http.Request) bool { return true }}
-	released := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusMethodNotAllowed) }
-	for want, handler := range map[string]http.HandlerFunc{"upgrade s2 first": h.Restore, "holt upgrade": released} {
-		server := httptest.NewServer(handler)
-		api, err := client.New([]string{server.URL}, nil, "test")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := backup.NewClient(api).Restore(t.Context(), path, encryption.Ring{}); !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("got %v, want %q", err, want)
-		}
-		api.Close()
-		server.Close()
 	}
 }

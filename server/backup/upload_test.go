@@ -21,8 +21,11 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup"
+	"github.com/holt-project/holt/server/routes"
 	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/forward"
 )
 
 func TestTheClientRepeatsOnlyARestoreThatChangedNothing(t *testing.T) {
@@ -102,15 +105,24 @@ func (p pipes) dial(context.Context, string, string) (net.Conn, error) {
 	return near, nil
 }
 
-// post restores the body through a Handler and HTTP/2, and returns the status.
-func post(t *testing.T, c *cluster, f admin.Forwarder, body io.Reader) int {
+// leadership reports that this server leads, or else that s2 does.
+type leadership bool
+
+func (l leadership) Leader() (name, address string, self bool) { return "s2", "s2", bool(l) }
+
+func (leadership) LeaderOverdue(time.Time) error { return nil }
+
+// post restores the body through a Handler and HTTP/2, and returns the status. If leader is nil, this server leads.
+func post(t *testing.T, c *cluster, leader http.RoundTripper, body io.Reader) int {
 	t.Helper()
-	h := &backup.Handler{Restorer: restorer(t, c, encryption.Ring{}, nil), Log: slog.New(slog.DiscardHandler),
-		Allow: func(*http.Request) bool { return true }, Forwarder: f}
+	h := &backup.Handler{Restorer: restorer(t, c, encryption.Ring{}, nil), Log: slog.New(slog.DiscardHandler)}
+	forwarder := &forward.Forwarder{Leadership: leadership(leader == nil), Transport: leader, Log: h.Log}
+	call := forward.Call{Route: routes.All.Find(http.MethodPost, holtapi.PathSnapshotRestore), Handler: forward.Plain(http.HandlerFunc(h.Restore))}
+	restore := func(w http.ResponseWriter, r *http.Request) { forwarder.Serve(w, r, call) }
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)
 	listener := make(pipes)
-	server := &http.Server{Handler: http.HandlerFunc(h.Restore), Protocols: &protocols}
+	server := &http.Server{Handler: http.HandlerFunc(restore), Protocols: &protocols}
 	go func() { _ = server.Serve(listener) }() // until Close
 	defer server.Close()
 	resp, err := (&http.Client{Transport: &http.Transport{DialContext: listener.dial, Protocols: &protocols}}).Post("http://s1", "", body)
@@ -123,18 +135,17 @@ func post(t *testing.T, c *cluster, f admin.Forwarder, body io.Reader) int {
 
 func TestOnlyTheClientsSilenceEndsAnUpload(t *testing.T) {
 	file := save(t, heavy(t, 12, rand.NewChaCha8([32]byte{})), encryption.Ring{})
-	leads := admin.Forwarder{Leader: func() (string, string, bool) { return "s1", "", true }}
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.each = func() { time.Sleep(20 * time.Second) }
-		if code := post(t, c, leads, bytes.NewReader(file)); code != http.StatusOK || c.View().Len() != 12 {
+		if code := post(t, c, nil, bytes.NewReader(file)); code != http.StatusOK || c.View().Len() != 12 {
 			t.Errorf("slow servers answer %d, and have %d objects", code, c.View().Len())
 		}
 		c = newCluster(t, "mine")
 		silent, w := io.Pipe()
 		time.AfterFunc(time.Hour, func() { w.Close() })
 		began := time.Now()
-		code := post(t, c, leads, struct {
+		code := post(t, c, nil, struct {
 			io.Reader
 			io.Closer
 		}{io.MultiReader(bytes.NewReader(file[:10<<20]), silent), silent})
@@ -156,9 +167,7 @@ func (l *lostLeader) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestATransportMayReadAForwardedUploadAfterTheAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := &lostLeader{}
-		follows := admin.Forwarder{Leader: func() (string, string, bool) { return "s2", "s2", false }, Transport: leader,
-			LeaderOverdue: func(time.Time) error { return nil }}
-		code := post(t, newCluster(t), follows, bytes.NewReader(make([]byte, 8<<20)))
+		code := post(t, newCluster(t), leader, bytes.NewReader(make([]byte, 8<<20)))
 		synctest.Wait()
 		if _, err := io.Copy(io.Discard, leader.rest); code != http.StatusServiceUnavailable || err == nil {
 			t.Errorf("the answer is %d, and the rest of the body ends with %v", code, err)

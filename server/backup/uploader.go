@@ -220,7 +220,7 @@ func (u *Uploader) report() *Status {
 
 // fileStore is a location or a bucket.
 type fileStore interface {
-	Put(ctx context.Context, name string, content io.ReaderAt) error
+	Put(ctx context.Context, name string, content *io.SectionReader) error
 }
 
 func upload(ctx context.Context, to fileStore, name, file string, progress Progress) error {
@@ -229,9 +229,13 @@ func upload(ctx context.Context, to fileStore, name, file string, progress Progr
 		return err
 	}
 	defer f.Close()
-	if progress == nil {
-		return to.Put(ctx, name, f)
+	info, err := f.Stat()
+	if err != nil {
+		return err
 	}
-	size := sizeOf(f) // zero if Stat fails, which only affects the progress display
-	return to.Put(ctx, name, progressReaderAt{f, func(done int64) { progress("uploading", done, size) }})
+	var content io.ReaderAt = f
+	if progress != nil {
+		content = progressReaderAt{f, func(done int64) { progress("uploading", done, info.Size()) }}
+	}
+	return to.Put(ctx, name, io.NewSectionReader(content, 0, info.Size()))
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // announcer notifies followers of a commit when no further entry is about to carry the commit index to them. The library
-// would wait for its CommitTimeout. An announcement is an AppendEntries without entries, so every release understands it.
+// would wait for its CommitTimeout. An announcement is an AppendEntries without entries, so it needs no message of its own.
 // After each heartbeat, remind repeats a lost announcement, and announces the commits that no proposal has caused.
 type announcer struct {
 	// committed returns the commit index if this server leads in term, and zero otherwise.

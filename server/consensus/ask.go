@@ -44,9 +44,9 @@ type answer struct {
 	Health *Health `json:"health,omitempty"`
 	// Lost is the ID of the leader if it no longer leads; only for askLost.
 	Lost string `json:"lost,omitempty"`
-	// Timers is only for askTimers, which release v0.2.0 answers with an error.
+	// Timers is only for askTimers.
 	Timers *timersReport `json:"timers,omitempty"`
-	// Disk is the pressure on the server's disk. Release v0.3.0 does not report it, and exits when its disk is full.
+	// Disk is the pressure on the server's disk.
 	Disk disk.Pressure `json:"disk,omitempty"`
 	// Error, unless empty, explains why the question could not be answered.
 	Error string `json:"error,omitempty"`

@@ -8,27 +8,18 @@ import (
 )
 
 // Capabilities lists the formats, kinds and features that a server's build knows.
-// holt member list gets them as a memberapi.Capabilities, so add a new field there too.
+// holt member list gets them as a holtapi.Capabilities, so add a new field there too.
 type Capabilities struct {
 	Log      fsm.Format `json:"log"`
 	Snapshot fsm.Format `json:"snapshot"`
 	// Resources are the names under which the kinds are stored, sorted.
-	Resources []string `json:"resources"`
-	// Features is empty for the releases v0.1.0 and v0.2.0.
-	Features []Feature `json:"features,omitempty"`
+	Resources []string  `json:"resources"`
+	Features  []Feature `json:"features,omitempty"`
 }
 
 // CapabilitiesOf returns the capabilities of this build with the kinds of the store.
 func CapabilitiesOf(store *fsm.Store) *Capabilities {
 	return &Capabilities{Log: fsm.LogFormat(), Snapshot: fsm.SnapshotFormat(), Resources: store.Resources(), Features: features}
-}
-
-// capabilities returns the server's reported capabilities. If it has reported none, they are those of release v0.1.0.
-func (h *Health) capabilities() *Capabilities {
-	if h == nil || h.Capabilities == nil {
-		return &released
-	}
-	return h.Capabilities
 }
 
 func (c *Capabilities) knows(resource string) bool {
@@ -55,7 +46,11 @@ func (c *Capabilities) canRead(leader *Capabilities) error {
 // readBy fails with ErrIncompatible unless all members read the formats that c writes.
 func (c *Capabilities) readBy(members []Observed) error {
 	for _, m := range members {
-		if m.Health.capabilities().canRead(c) != nil {
+		reader := &released // all that is certain about a member that does not answer
+		if m.Health != nil {
+			reader = &m.Health.Capabilities
+		}
+		if reader.canRead(c) != nil {
 			return fmt.Errorf("%w: it writes log format %d and snapshot format %d, which server %s may be unable to read",
 				ErrIncompatible, c.Log.Newest, c.Snapshot.Newest, m.Name)
 		}

@@ -37,7 +37,7 @@ func folderSize(dir string) (size int64) {
 	return size
 }
 
-// The first process keeps the whole log, as release v0.2.0 does.
+// The first process keeps the whole log, as in a data directory that v0.2.0 has left.
 func TestLargeLogIsGivenBackWhileTheServerRuns(t *testing.T) {
 	bounds := consensus.Bytes{Snapshot: 1 << 40, Trailing: 1 << 40}
 	c := newCluster(t, 1, func(cfg *consensus.Config) { cfg.Bytes = bounds })

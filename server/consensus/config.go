@@ -68,9 +68,7 @@ type Config struct {
 	// Bootstrap creates a new cluster with this server as its only member, if the data directory is empty. Without it, an
 	// empty server waits for the leader to add it.
 	Bootstrap bool
-	// Needs returns the features without which a server cannot work with this state. It may be nil.
-	Needs  func(fsm.View) []Feature
-	Timing Timing
+	Timing    Timing
 	// SnapshotThreshold is how many new entries trigger a snapshot, SnapshotInterval is how often that is checked, and
 	// SnapshotTrailing is how many entries stay in the log for slow followers. Defaults 8192, 30 s and 10240.
 	SnapshotThreshold uint64

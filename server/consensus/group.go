@@ -45,6 +45,11 @@ func (g *Group) Removable(ctx context.Context, name string) error {
 	return g.members.removable(ctx, name)
 }
 
+// AllStore fails with ErrUnsupportedResource unless every member knows the resource. It works only on the leader.
+func (g *Group) AllStore(ctx context.Context, resource string) error {
+	return g.gate.checkResource(ctx, resource)
+}
+
 // CheckReplacement fails with ErrIncompatible unless a build with these capabilities can take this server's place, and
 // every member can read the formats that it writes. The second check is needed because an upgrade may skip some members,
 // and this server may have to roll back.

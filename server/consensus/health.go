@@ -23,8 +23,8 @@ type Health struct {
 	// Revision and Digest describe its store.
 	Revision uint64 `json:"revision"`
 	Digest   string `json:"digest"`
-	// Capabilities is nil for a server of release v0.1.0. It must not be changed.
-	Capabilities *Capabilities `json:"capabilities,omitempty"`
+	// Capabilities shares its slices with other reports, so they must not be changed.
+	Capabilities Capabilities `json:"capabilities"`
 	// FloatingIP is the server's report to package floatingip on the leader. It is empty if the server has nothing to report.
 	FloatingIP string `json:"floatingIP,omitempty"`
 }
@@ -46,7 +46,7 @@ func (m *membership) ownHealth(store *fsm.Store) Health {
 		Applied:      m.raft.AppliedIndex(),
 		Revision:     v.Revision(),
 		Digest:       v.Digest(),
-		Capabilities: m.capabilities,
+		Capabilities: *m.capabilities,
 		FloatingIP:   floatingIP,
 	}
 }

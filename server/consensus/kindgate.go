@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/compat"
 )
 
 // kindGate keeps one invariant on the leader: every member knows every resource in the state and in the log. A server
@@ -20,7 +21,6 @@ type kindGate struct {
 	members *membership
 	store   *fsm.Store
 	logs    raft.LogStore
-	needs   func(fsm.View) []Feature // may be nil
 
 	// agreed holds the term in which all members were last found to know a resource. It also covers ops that have
 	// passed the gate and are not in the log yet. It is guarded by members.changing.
@@ -78,18 +78,8 @@ func (g *kindGate) checkResource(ctx context.Context, stored string) error {
 	return g.agree(ctx, resource, g.members.raft.CurrentTerm())
 }
 
-// Every build that stores CRDs also stores custom objects.
-const (
-	crdResource   = "customresourcedefinitions.apiextensions.k8s.io"
-	customObjects = "custom:"
-)
-
-// inUse reports whether the state proves that all members know the resource.
+// inUse reports whether the resource has objects, which proves that all members know it.
 func (g *kindGate) inUse(resource string) bool {
-	return g.hasObjects(resource) || (resource == customObjects && g.hasObjects(crdResource))
-}
-
-func (g *kindGate) hasObjects(resource string) bool {
 	for range g.store.View().List(resource, "") {
 		return true
 	}
@@ -109,7 +99,7 @@ func (g *kindGate) agree(ctx context.Context, resource string, term uint64) erro
 			case m.Health == nil:
 				return fmt.Errorf("%w: server %s does not answer and may not support %s: start it, or remove it with holt member remove",
 					ErrUnsupportedResource, m.Name, resource)
-			case !m.Health.capabilities().knows(resource):
+			case !m.Health.Capabilities.knows(resource):
 				return fmt.Errorf("%w: server %s does not support %s: upgrade it first", ErrUnsupportedResource, m.Name, resource)
 			}
 			knowing = append(knowing, raft.ServerID(m.ID))
@@ -128,21 +118,14 @@ func (g *kindGate) record(resource string, term uint64, knowing []raft.ServerID)
 	return g.agreed[resource] >= term
 }
 
-// admit fails with ErrIncompatible if a joining server could not reach the cluster's state. The caller holds
-// members.changing.
+// admit fails with compat.ErrTooOld, or with ErrIncompatible if a joining server could not reach the cluster's state. The
+// caller holds members.changing.
 func (g *kindGate) admit(joiner *Capabilities) error {
+	if err := compat.CheckFeatures("this server's binary", joiner.Features); err != nil {
+		return err
+	}
 	if err := joiner.canRead(g.members.capabilities); err != nil {
 		return err
-	}
-	if err := g.admitAfterRestore(joiner); err != nil {
-		return err
-	}
-	if g.needs != nil {
-		for _, feature := range g.needs(g.store.View()) {
-			if !slices.Contains(joiner.Features, feature) {
-				return fmt.Errorf("%w: it does not support %s, which the cluster has used", ErrIncompatible, feature)
-			}
-		}
 	}
 	lacking := joiner.lacks(g.members.capabilities)
 	if len(lacking) == 0 {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/compat"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -72,6 +73,7 @@ func TestNewKindWaitsForAllMembers(t *testing.T) {
 	other.upgrade(other.servers[0])
 	other.write(createWidget(t, "w"))
 	wantError(t, c.restoreFrom(other), consensus.ErrUnsupportedResource, widgets)
+	wantError(t, c.leader().Group().AllStore(c.ctx(), widgets), consensus.ErrUnsupportedResource, widgets)
 	if err := c.restoreFrom(c); err != nil {
 		t.Errorf("a backup without the new kind: %v", err)
 	}
@@ -118,36 +120,6 @@ func TestServerWithoutAKindInUseCannotJoin(t *testing.T) {
 	c.sameDigest()
 }
 
-func TestCustomObjectsWaitForAllMembers(t *testing.T) {
-	c := newCluster(t, 1, steady)
-	definition := create(t, "d", "x")
-	object := create(t, "w", "x")
-	definition.Resource = kinds.Definitions
-	object.Resource = kinds.CustomObjects + widgets
-	upgrade := func(s *server) {
-		c.stop(s)
-		s.extraKinds = []string{kinds.Definitions, kinds.CustomObjects}
-		c.start(s)
-	}
-	upgrade(c.servers[0])
-	old, err := c.startOld("old")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, result := range c.write(definition, object) {
-		wantError(t, result.Err, consensus.ErrUnsupportedResource, "server old does not support")
-	}
-	upgrade(old)
-	if err := c.write(definition)[0].Err; err != nil {
-		t.Fatal(err)
-	}
-	wantError(t, c.write(createWidget(t, "built-in"))[0].Err, consensus.ErrUnsupportedResource, widgets)
-	c.stop(old)
-	if err := c.write(object)[0].Err; err != nil {
-		t.Errorf("the first custom object, while a member is down: %v", err)
-	}
-}
-
 func TestReplacementMustReadTheState(t *testing.T) {
 	c := newCluster(t, 1, steady)
 	old := consensus.CapabilitiesOf(c.leader().store)
@@ -165,25 +137,40 @@ func TestReplacementMustReadTheState(t *testing.T) {
 	wantError(t, check(next), consensus.ErrIncompatible, "it cannot read log format")
 }
 
-func TestAWriteLosesOnlyItsUserWhileAMemberMayNotKnowUsers(t *testing.T) {
-	for name, stopsAMember := range map[string]bool{"all members answer": false, "a member is down": true} {
-		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 1, steady)
-			other, err := c.startOld("other")
-			if err != nil {
-				t.Fatal(err)
-			}
-			if stopsAMember {
-				c.stop(other)
-			}
-			op := create(t, "a", "x")
-			op.User = "ann"
-			if err := c.write(op)[0].Err; err != nil {
-				t.Fatal(err)
-			}
-			if recorded := c.leader().store.HasAppliedUsers(); recorded == stopsAMember {
-				t.Errorf("the user is in the log: %t", recorded)
-			}
-		})
+func TestAKindOfTheLastReleaseNeedsNoAgreement(t *testing.T) {
+	c := newCluster(t, 1, steady)
+	c.stop(c.servers[0])
+	c.servers[0].extraKinds = []string{kinds.Definitions}
+	c.start(c.servers[0])
+	other, err := c.startOld("other")
+	if err != nil {
+		t.Fatal(err)
 	}
+	c.stop(other)
+	definition := create(t, "d", "x")
+	definition.Resource = kinds.Definitions
+	if err := c.write(definition)[0].Err; err != nil {
+		t.Errorf("the first CRD, while a member is down: %v", err)
+	}
+}
+
+func TestAServerThatIsTooOldIsRejected(t *testing.T) {
+	c := newCluster(t, 1, steady)
+	other, err := c.startOld("other")
+	if err != nil {
+		t.Fatal(err)
+	}
+	leader := c.leader()
+	if err := leader.Group().CheckReleases(c.ctx()); err != nil {
+		t.Errorf("beside this build: %v", err)
+	}
+	c.stop(other)
+	if err := leader.Group().CheckReleases(c.ctx()); err != nil {
+		t.Errorf("beside a member that is down: %v", err)
+	}
+
+	c.start(other)
+	other.ReportFeatures("fencing-witnesses", "object-staging", "key-rotation", "disk-images", "pod-ranges") // as v0.3.0 does
+	wantError(t, leader.Join(c.ctx(), other.name, other.address), compat.ErrTooOld, compat.Advice)
+	wantError(t, leader.Group().CheckReleases(c.ctx()), compat.ErrTooOld, "server other")
 }

@@ -32,8 +32,8 @@ func (s *Server) Members() []Member { return s.members.list() }
 // other member.
 //
 // Join fails with ErrNameTaken if a member with the same name still answers at another address, with ErrUnreachable if the
-// server does not answer, with ErrLeftBehind if its data belongs to another Raft lineage, and with ErrIncompatible if it
-// lacks a format or a kind that is in use.
+// server does not answer, with ErrLeftBehind if its data belongs to another Raft lineage, with compat.ErrTooOld, and with
+// ErrIncompatible if it lacks a format or a kind that is in use.
 func (s *Server) Join(ctx context.Context, name, address string) error {
 	return s.members.join(ctx, name, address, s.proposer.gate.admit)
 }
@@ -125,7 +125,7 @@ func (m *membership) join(ctx context.Context, name, address string, admit func(
 	}
 	unlock := m.changing.lock()
 	defer unlock()
-	if err := admit(a.Health.capabilities()); err != nil {
+	if err := admit(&a.Health.Capabilities); err != nil {
 		return err
 	}
 	id := raft.ServerID(a.ID)
@@ -172,6 +172,8 @@ func (m *membership) checkJoiner(ctx context.Context, name, address string) (ans
 		return a, fmt.Errorf("%w: %s at %s: %w", ErrUnreachable, name, address, err)
 	case nameOf(id) != name || a.Cluster != m.cluster:
 		return a, fmt.Errorf("%w: %s is in use by server %q of cluster %q", ErrUnreachable, address, nameOf(id), a.Cluster)
+	case a.Health == nil:
+		return a, fmt.Errorf("%w: %s at %s has not reported its health", ErrUnreachable, name, address)
 	case a.Lineage != "" && a.Lineage != m.leadership.self.currentLineage():
 		return a, fmt.Errorf("%w: its Raft lineage is %s, and the cluster's is %s", ErrLeftBehind, a.Lineage, m.leadership.self.currentLineage())
 	}

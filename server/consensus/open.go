@@ -157,10 +157,9 @@ func (s *Server) assemble(logs raft.LogStore) *answerer {
 	}
 	s.reads = newReads(s.members, s.store, logs)
 
-	gate := &kindGate{members: s.members, store: s.store, logs: logs, needs: s.cfg.Needs, agreed: map[string]uint64{}}
+	gate := &kindGate{members: s.members, store: s.store, logs: logs, agreed: map[string]uint64{}}
 	s.space = &diskSpace{cfg: s.cfg, reserve: s.engine.reserve, store: s.store, members: s.members}
-	users := &userGate{store: s.store, allKnow: s.AllKnow, log: s.cfg.Log}
-	s.proposer = newProposer(s.leadership, gate, users, s.space, s.engine.trans.commits)
+	s.proposer = newProposer(s.leadership, gate, s.space, s.engine.trans.commits)
 	s.handover = &handover{
 		life:       s.life,
 		leadership: s.leadership,

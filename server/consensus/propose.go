@@ -38,7 +38,6 @@ type proposer struct {
 	raft       *raft.Raft
 	queue      *queue
 	gate       *kindGate
-	users      *userGate
 	space      *diskSpace
 	commits    *announcer
 
@@ -48,14 +47,13 @@ type proposer struct {
 // hold waits for the batch in flight, and holds the next one back until release is called.
 func (p *proposer) hold() (release func()) { return p.sending.lock() }
 
-func newProposer(l *leadership, gate *kindGate, users *userGate, space *diskSpace, commits *announcer) *proposer {
+func newProposer(l *leadership, gate *kindGate, space *diskSpace, commits *announcer) *proposer {
 	return &proposer{
 		life:       l.life,
 		leadership: l,
 		raft:       l.raft,
 		queue:      newQueue(),
 		gate:       gate,
-		users:      users,
 		space:      space,
 		commits:    commits,
 		sending:    newChanMutex(),
@@ -67,7 +65,6 @@ func (p *proposer) propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, err
 		return nil, p.leadership.notLeader()
 	}
 	ops = slices.Clone(ops) // the entry may be encoded after the caller has given up
-	p.users.filter(ctx, ops)
 	rejected := map[int]error{}
 	maps.Copy(rejected, fsm.Refuses(p.gate.store, ops))
 	maps.Copy(rejected, p.space.check(ops))

@@ -2,11 +2,13 @@ package consensus
 
 import "github.com/holt-project/holt/fsm"
 
-// released describes release v0.1.0, whose servers report no capabilities. It is frozen: never add a new kind here.
+// released describes compat.OldestRelease, so every member has at least these capabilities. Never add a kind or a feature
+// that this release lacks.
 var released = Capabilities{
 	Log:      fsm.Format{Oldest: 1, Newest: 2},
 	Snapshot: fsm.Format{Oldest: 1, Newest: 2},
 	Resources: []string{
+		"apiservices.apiregistration.k8s.io",
 		"certificatesigningrequests.certificates.k8s.io",
 		"clusterrolebindings.rbac.authorization.k8s.io",
 		"clusterroles.rbac.authorization.k8s.io",
@@ -17,6 +19,8 @@ var released = Capabilities{
 		"csidrivers.storage.k8s.io",
 		"csinodes.storage.k8s.io",
 		"csistoragecapacities.storage.k8s.io",
+		"custom:",
+		"customresourcedefinitions.apiextensions.k8s.io",
 		"daemonsets.apps",
 		"deployments.apps",
 		"deviceclasses.resource.k8s.io",
@@ -26,17 +30,23 @@ var released = Capabilities{
 		"events",
 		"flowschemas.flowcontrol.apiserver.k8s.io",
 		"horizontalpodautoscalers.autoscaling",
+		"imagemanifests.images.holt.dev",
+		"imagetags.images.holt.dev",
 		"ingressclasses.networking.k8s.io",
 		"ingresses.networking.k8s.io",
 		"ipaddresses.networking.k8s.io",
 		"jobs.batch",
 		"leases.coordination.k8s.io",
 		"limitranges",
+		"mutatingadmissionpolicies.admissionregistration.k8s.io",
+		"mutatingadmissionpolicybindings.admissionregistration.k8s.io",
+		"mutatingwebhookconfigurations.admissionregistration.k8s.io",
 		"namespaces",
 		"networkpolicies.networking.k8s.io",
 		"nodes",
 		"persistentvolumeclaims",
 		"persistentvolumes",
+		"podcertificaterequests.certificates.k8s.io",
 		"poddisruptionbudgets.policy",
 		"pods",
 		"podtemplates",
@@ -57,7 +67,13 @@ var released = Capabilities{
 		"services",
 		"statefulsets.apps",
 		"storageclasses.storage.k8s.io",
+		"storageversionmigrations.storagemigration.k8s.io",
+		"validatingadmissionpolicies.admissionregistration.k8s.io",
+		"validatingadmissionpolicybindings.admissionregistration.k8s.io",
+		"validatingwebhookconfigurations.admissionregistration.k8s.io",
 		"volumeattachments.storage.k8s.io",
 		"volumeattributesclasses.storage.k8s.io",
+		"volumecopies.volumes.holt.dev",
 	},
+	Features: []Feature{"fencing-witnesses", "object-staging", "key-rotation", "disk-images", "pod-ranges", "alerts", "users", "sleep"},
 }

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -20,7 +20,7 @@ func (v visit) may(resource, namespace, name string) bool {
 	what := label(resource, name)
 	if name == "" {
 		verb = "list"
-		what = whyapi.GroupResource(resource).Resource
+		what = holtapi.GroupResource(resource).Resource
 	}
 	if v.May == nil || v.May(verb, fsm.Key{Resource: resource, Namespace: namespace, Name: name}) {
 		return true

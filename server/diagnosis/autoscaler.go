@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // autoscalerAdvice matches the reasons and messages of Kubernetes' autoscaler.
@@ -24,7 +24,7 @@ func (v visit) autoscaler(h *autoscalingv2.HorizontalPodAutoscaler) {
 	v.state("scales %s/%s", strings.ToLower(h.Spec.ScaleTargetRef.Kind), h.Spec.ScaleTargetRef.Name)
 	v.rivalAutoscaler(h)
 	for _, c := range h.Status.Conditions {
-		cause := whyapi.Joined("cannot scale", c.Reason, c.Message)
+		cause := holtapi.Joined("cannot scale", c.Reason, c.Message)
 		switch {
 		case c.Type == autoscalingv2.ScalingLimited:
 			if c.Status == corev1.ConditionTrue && c.Reason == "TooManyReplicas" {
@@ -45,7 +45,7 @@ func (v visit) autoscaler(h *autoscalingv2.HorizontalPodAutoscaler) {
 
 // rivalAutoscaler warns about an earlier autoscaler with the same target, so that a pair is reported once.
 func (v visit) rivalAutoscaler(h *autoscalingv2.HorizontalPodAutoscaler) {
-	for o := range v.View.List(whyapi.Autoscalers, h.Namespace) {
+	for o := range v.View.List(holtapi.Autoscalers, h.Namespace) {
 		if o.Name == h.Name {
 			return
 		}
@@ -59,10 +59,10 @@ func (v visit) rivalAutoscaler(h *autoscalingv2.HorizontalPodAutoscaler) {
 
 // autoscalers follows a workload to the autoscalers that target it.
 func (v visit) autoscalers(app *fsm.Object) {
-	for o := range v.View.List(whyapi.Autoscalers, app.Namespace) {
+	for o := range v.View.List(holtapi.Autoscalers, app.Namespace) {
 		h := o.Value.(*autoscalingv2.HorizontalPodAutoscaler)
 		if Scales(h, app) && v.mayQuietly("get", o.Key) {
-			v.amend(func() { v.at(o.Resource, o.Namespace, o.Name).autoscaler(h) }, func(f *whyapi.Finding) bool {
+			v.amend(func() { v.at(o.Resource, o.Namespace, o.Name).autoscaler(h) }, func(f *holtapi.Finding) bool {
 				f.Related = true
 				return !f.Transient()
 			})

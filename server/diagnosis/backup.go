@@ -6,9 +6,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/protection"
 )
 
@@ -45,8 +44,8 @@ func (v visit) claimBackups(c *corev1.PersistentVolumeClaim) {
 	}
 	v.checked("the volume's backups")
 	for _, concern := range protection.Concerns(p) {
-		v.warn(whyapi.Joined(concern.Summary, concern.Reason), "fix the cause, and then check the PVC's backups",
-			whyapi.InNamespace("holt volume backups", c.Namespace))
+		v.warn(holtapi.Joined(concern.Summary, concern.Reason), "fix the cause, and then check the PVC's backups",
+			holtapi.InNamespace("holt volume backups", c.Namespace))
 	}
 	switch {
 	case p.LastGood.IsZero():
@@ -75,15 +74,15 @@ func (v visit) ago(t time.Time) string { return duration.HumanDuration(max(0, v.
 func (v visit) restore(c *corev1.PersistentVolumeClaim) {
 	p := v.protectionOf(c)
 	cause := "is being restored from a backup"
-	if progress := statusapi.Progress(p.RestoredBytes, p.TotalBytes); progress != "" {
+	if progress := holtapi.RestoreProgress(p.RestoredBytes, p.TotalBytes); progress != "" {
 		cause += " (" + progress + ")"
 	}
-	f := whyapi.Finding{Severity: whyapi.Warning, OfRestore: true}
+	f := holtapi.Finding{Severity: holtapi.SeverityWarning, OfRestore: true}
 	if p.RestoreFailing() {
 		f.Cause = cause + ", but the restore is failing: " + p.Reason
 		f.Next = "fix the cause, and the restore continues by itself"
 	} else {
-		f.Cause = whyapi.Joined(cause, p.Reason)
+		f.Cause = holtapi.Joined(cause, p.Reason)
 		f.Next = "wait: pods can use the PVC as soon as its data is complete"
 		f.ResolvesItself = true
 	}
@@ -101,7 +100,7 @@ func (v visit) restoreOfUnscheduled(c *corev1.PersistentVolumeClaim) {
 }
 
 // onlyRestores reports whether there are findings, and all of them are about restores.
-func onlyRestores(findings []whyapi.Finding) bool {
+func onlyRestores(findings []holtapi.Finding) bool {
 	for _, f := range findings {
 		if !f.OfRestore {
 			return false

@@ -8,8 +8,8 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/observed"
 )
 
@@ -99,9 +99,9 @@ func (v visit) callsOf(pod *corev1.Pod) {
 	}
 }
 
-func (v visit) findingOfCall(pod *corev1.Pod, w observed.Warning, call failingCall) whyapi.Finding {
-	f := whyapi.Finding{
-		Severity: whyapi.Warning,
+func (v visit) findingOfCall(pod *corev1.Pod, w observed.Warning, call failingCall) holtapi.Finding {
+	f := holtapi.Finding{
+		Severity: holtapi.SeverityWarning,
 		Cause:    fmt.Sprintf("%s in the last %s: %s", call.symptom, duration.HumanDuration(v.Now.Sub(w.First)), w.Message),
 		Next:     call.next,
 		Command:  v.kubectl("describe"),
@@ -112,7 +112,7 @@ func (v visit) findingOfCall(pod *corev1.Pod, w observed.Warning, call failingCa
 		Since:    w.First,
 	}
 	if call.command != "" {
-		f.Command = whyapi.InNamespace(call.command, pod.Namespace)
+		f.Command = holtapi.InNamespace(call.command, pod.Namespace)
 	}
 	if call.policyType != "" {
 		f.EditsOf = []string{policies}
@@ -127,7 +127,7 @@ func (v visit) findingOfCall(pod *corev1.Pod, w observed.Warning, call failingCa
 	return f
 }
 
-func (v visit) namePolicies(f *whyapi.Finding, names []string) {
+func (v visit) namePolicies(f *holtapi.Finding, names []string) {
 	if len(names) > 0 {
 		f.Cause += "; see networkpolicy/" + strings.Join(names, ", networkpolicy/")
 		f.Command = v.policy(names[0]).kubectl("describe")

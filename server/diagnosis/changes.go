@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -34,7 +34,7 @@ const (
 )
 
 // changesBefore returns the edits that may have caused a finding, newest first.
-func (v visit) changesBefore(o *fsm.Object, f whyapi.Finding) (all []whyapi.RecentChange) {
+func (v visit) changesBefore(o *fsm.Object, f holtapi.Finding) (all []holtapi.RecentChange) {
 	if v.Observed == nil {
 		return nil
 	}
@@ -47,16 +47,16 @@ func (v visit) changesBefore(o *fsm.Object, f whyapi.Finding) (all []whyapi.Rece
 		edit, found := lastEdit(v.Observed.Edits(key), key)
 		cameLater := !f.Since.IsZero() && edit.Time.Sub(f.Since) > onsetSlack
 		if found && !cameLater && onset.Sub(edit.Time) < window && v.mayQuietly("get", key) {
-			all = append(all, whyapi.RecentChange{Object: Label(key), Time: edit.Time.UTC().Truncate(time.Second), Rollout: edit.Rollout,
-				Summary: plaintext.ShortLine(edit.Summary, whyapi.MaxText), User: plaintext.ShortLine(edit.User, whyapi.MaxText)})
+			all = append(all, holtapi.RecentChange{Object: Label(key), Time: edit.Time.UTC().Truncate(time.Second), Rollout: edit.Rollout,
+				Summary: plaintext.ShortLine(edit.Summary, holtapi.MaxDiagnosisText), User: plaintext.ShortLine(edit.User, holtapi.MaxDiagnosisText)})
 		}
 	}
-	slices.SortFunc(all, func(a, b whyapi.RecentChange) int {
+	slices.SortFunc(all, func(a, b holtapi.RecentChange) int {
 		return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.Object, b.Object))
 	})
 	all = slices.Compact(all)
 	for i := range all {
-		if i == whyapi.MaxChanges || all[0].Time.Sub(all[i].Time) > changeCluster {
+		if i == holtapi.MaxRecentChanges || all[0].Time.Sub(all[i].Time) > changeCluster {
 			return all[:i]
 		}
 		// Undoing an earlier rollout would not revert the latest change.
@@ -78,7 +78,7 @@ func lastEdit(edits []observed.Edit, key fsm.Key) (edit observed.Edit, found boo
 }
 
 // onset estimates the earliest time at which a finding may have begun.
-func (v visit) onset(o *fsm.Object, f whyapi.Finding) time.Time {
+func (v visit) onset(o *fsm.Object, f holtapi.Finding) time.Time {
 	if !f.Since.IsZero() {
 		return f.Since
 	}
@@ -108,12 +108,12 @@ func restartCount(pod *corev1.Pod) (count int32) {
 }
 
 // influences returns the objects whose edits can break the examined one.
-func (v visit) influences(o *fsm.Object, f whyapi.Finding) []fsm.Key {
+func (v visit) influences(o *fsm.Object, f holtapi.Finding) []fsm.Key {
 	keys := []fsm.Key{o.Key}
 	keys = append(keys, *v.failing...)
 	for _, link := range f.Chain {
 		word, name, _ := strings.Cut(link, "/")
-		if kind, ok := whyapi.KindNamed(word); ok {
+		if kind, ok := holtapi.DiagnosedKindNamed(word); ok {
 			keys = append(keys, v.keyOf(kind.Resource, name))
 		} else if word == "networkpolicy" {
 			keys = append(keys, v.keyOf(policies, name))

@@ -8,10 +8,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/contract/volumedata"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -30,12 +30,12 @@ func (v visit) claim(c *corev1.PersistentVolumeClaim) {
 	v.binding(c)
 	switch {
 	case len(v.chain) == 0: // a missing backup does not keep a pod from being scheduled
-		v.unfinishedImport(c, whyapi.Warning, stopPodsAndImport)
+		v.unfinishedImport(c, holtapi.SeverityWarning, stopPodsAndImport)
 		v.claimBackups(c)
 	case volumebackup.IsRestoring(c):
 		v.restoreOfUnscheduled(c)
 	case c.Status.Phase == corev1.ClaimBound:
-		v.unfinishedImport(c, whyapi.Error, importAgain)
+		v.unfinishedImport(c, holtapi.SeverityError, importAgain)
 	}
 }
 
@@ -45,7 +45,7 @@ const (
 )
 
 // unfinishedImport reports a claim that no agent will mount. The claim does not show whether the import is still running.
-func (v visit) unfinishedImport(c *corev1.PersistentVolumeClaim, severity whyapi.Severity, fix string) {
+func (v visit) unfinishedImport(c *corev1.PersistentVolumeClaim, severity holtapi.Severity, fix string) {
 	if !volumebackup.AwaitsImport(c) {
 		return
 	}
@@ -57,7 +57,7 @@ func (v visit) unfinishedImport(c *corev1.PersistentVolumeClaim, severity whyapi
 // importsOf examines the imports and restores into the claims of a pod that is scheduled but has not started.
 func (v visit) importsOf(pod *corev1.Pod) {
 	for next, c := range v.boundClaims(pod) {
-		next.unfinishedImport(c, whyapi.Error, stopPodsAndImport)
+		next.unfinishedImport(c, holtapi.SeverityError, stopPodsAndImport)
 		if volumebackup.IsRestoring(c) {
 			next.restore(c)
 		}
@@ -118,10 +118,10 @@ func (v visit) provisioning(c *corev1.PersistentVolumeClaim, waiting string) {
 	case failed != nil && failed.Source.Component != persistentvolume.New().Name:
 		v.fail(failed.Message, readLog, v.kubectl("describe"))
 	case began != nil:
-		v.addFinding(whyapi.Finding{Severity: slow, Cause: began.Message, Next: "wait, or " + readLog,
+		v.addFinding(holtapi.Finding{Severity: slow, Cause: began.Message, Next: "wait, or " + readLog,
 			Command: v.kubectl("describe"), ResolvesItself: true})
 	default:
-		v.add(slow, whyapi.Joined("no provisioner has responded", waiting),
+		v.add(slow, holtapi.Joined("no provisioner has responded", waiting),
 			"start that provisioner, or recreate the PVC with the \"local\" StorageClass", v.kubectl("describe"))
 	}
 }

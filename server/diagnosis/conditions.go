@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -66,7 +66,7 @@ func (v visit) customObject(o *kinds.CustomObject) {
 	conditions, _ := status["conditions"].([]any)
 	before := len(v.d.Findings)
 	isReady := false
-	for _, c := range conditions[:min(len(conditions), whyapi.MaxEntries)] {
+	for _, c := range conditions[:min(len(conditions), holtapi.MaxDiagnosisEntries)] {
 		if fields, ok := c.(map[string]any); ok {
 			v.customCondition(o, fields)
 			isReady = isReady || text(fields, "type") == "Ready" && text(fields, "status") == string(metav1.ConditionTrue)
@@ -75,7 +75,7 @@ func (v visit) customObject(o *kinds.CustomObject) {
 	phase := cmp.Or(text(status, "phase"), text(status, "state"), text(status, "health", "status"))
 	if len(v.d.Findings) == before && !isReady && mentionsFailure(phase) {
 		detail := cmp.Or(text(status, "message"), text(status, "reason"), text(status, "phaseReason"), text(status, "health", "message"))
-		v.fail(whyapi.Joined("its status is "+phase, detail), nextOperator, v.kubectl("describe"))
+		v.fail(holtapi.Joined("its status is "+phase, detail), nextOperator, v.kubectl("describe"))
 	}
 	if len(v.d.Findings) > before {
 		v.state("is not ready")
@@ -101,9 +101,9 @@ func (v visit) customCondition(o *kinds.CustomObject, c map[string]any) {
 	if !failed && mentions(reason, intendedWords) {
 		return
 	}
-	f := whyapi.Finding{
-		Severity: whyapi.Error,
-		Cause:    whyapi.Joined(fmt.Sprintf("its condition %s is %s", kind, status), reason, text(c, "message")),
+	f := holtapi.Finding{
+		Severity: holtapi.SeverityError,
+		Cause:    holtapi.Joined(fmt.Sprintf("its condition %s is %s", kind, status), reason, text(c, "message")),
 		Next:     nextOperator,
 		Command:  v.kubectl("describe"),
 	}
@@ -116,7 +116,7 @@ func (v visit) customCondition(o *kinds.CustomObject, c map[string]any) {
 		grace = slowOperator
 	}
 	if !failed && v.Now.Sub(since) < grace {
-		f.Severity = whyapi.Warning
+		f.Severity = holtapi.SeverityWarning
 		f.ResolvesItself = true
 		f.Next = "wait for its operator; if this persists, " + nextOperator
 	}

@@ -9,8 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
@@ -96,7 +96,7 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 	last := s.LastTerminationState.Terminated
 	switch {
 	case waiting != nil && last != nil && (waiting.Reason == "CrashLoopBackOff" || waiting.Reason == "RunContainerError"):
-		v.exited(whyapi.Error, pod, c, loopVerb(last), last, true)
+		v.exited(holtapi.SeverityError, pod, c, loopVerb(last), last, true)
 	case apps.CannotStart(s):
 		message, reason := problem.CutTag(waiting.Message)
 		hasImageVolume := slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Image != nil })
@@ -104,11 +104,11 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 		if reason == problem.ImageNotPushed && !hasImageVolume {
 			message = "image " + c.Image + " not found in the cluster's registry"
 		}
-		cause := whyapi.Joined(waiting.Reason, message)
-		next := adviceForProblem(reason, cause, legacyWaitingAdvice, waitingAdvice)
-		v.fail(whyapi.Joined("container "+c.Name, cause), next, v.kubectl("describe"))
+		cause := holtapi.Joined(waiting.Reason, message)
+		next := adviceForProblem(reason, cause, waitingAdvice)
+		v.fail(holtapi.Joined("container "+c.Name, cause), next, v.kubectl("describe"))
 	case end != nil && (end.ExitCode != 0 || mustKeepRunning(pod, c)):
-		v.exited(whyapi.Error, pod, c, "exited", end, false)
+		v.exited(holtapi.SeverityError, pod, c, "exited", end, false)
 	case end != nil, last == nil:
 	case waiting != nil, v.Now.Before(apps.RecoversAt(s)):
 		verb := "exited"
@@ -118,7 +118,7 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 		v.exited(errorIf(!s.Ready), pod, c, verb, last, true)
 	default:
 		exit := describeExit(c, "last exited at "+last.FinishedAt.UTC().Format(time.RFC3339), last)
-		v.note("%s; its restart count is %d", exit, s.RestartCount)
+		v.note("%s; its restart count is %d", holtapi.Joined(exit, last.Message), s.RestartCount)
 	}
 }
 
@@ -133,11 +133,12 @@ func mustKeepRunning(pod *corev1.Pod, c *corev1.Container) bool {
 }
 
 // exited adds a finding about a container's exit, with the log of that run.
-func (v visit) exited(s whyapi.Severity, pod *corev1.Pod, c *corev1.Container, verb string, end *corev1.ContainerStateTerminated, previous bool) {
-	f := whyapi.Finding{Severity: s, Cause: describeExit(c, verb, end), Next: exitAdvice(pod, c, end)}
+func (v visit) exited(s holtapi.Severity, pod *corev1.Pod, c *corev1.Container, verb string, end *corev1.ContainerStateTerminated, previous bool) {
+	message, output := splitTermination(c, end)
+	f := holtapi.Finding{Severity: s, Cause: holtapi.Joined(describeExit(c, verb, end), message), Output: output, Next: exitAdvice(pod, c, end)}
 	if end.Reason == "StartError" { // the program has not run
-		f.Cause = whyapi.Joined("container "+c.Name+" cannot start", end.Reason, end.Message)
-		f.Command = whyapi.InNamespace("kubectl describe pod/"+pod.Name, pod.Namespace)
+		f.Cause = holtapi.Joined("container "+c.Name+" cannot start", end.Reason, message)
+		f.Command = holtapi.InNamespace("kubectl describe pod/"+pod.Name, pod.Namespace)
 		v.addFinding(f)
 		return
 	}
@@ -146,7 +147,9 @@ func (v visit) exited(s whyapi.Severity, pod *corev1.Pod, c *corev1.Container, v
 	}
 	if failedProbe(end) {
 		if e := v.lastMatchingEvent(pod, isFatalProbe); e != nil {
-			f.Cause += "; " + probeResult(e)
+			result, probeOutput := splitEvent(e.Reason, e.Message)
+			f.Cause += "; " + result
+			f.Output = joinOutputs(probeOutput, output)
 			f.Next = adviceFor(probeAdvice, e.Message)
 		}
 	}
@@ -154,9 +157,9 @@ func (v visit) exited(s whyapi.Severity, pod *corev1.Pod, c *corev1.Container, v
 	if previous {
 		command += " --previous"
 	}
-	f.Command = whyapi.InNamespace(command, pod.Namespace)
+	f.Command = holtapi.InNamespace(command, pod.Namespace)
 	if pod.Namespace == v.d.Namespace {
-		f.Log = &whyapi.Log{Pod: pod.Name, Container: c.Name, Previous: previous}
+		f.Log = &holtapi.LogExcerpt{Pod: pod.Name, Container: c.Name, Previous: previous}
 	}
 	v.addFinding(f)
 }
@@ -176,7 +179,7 @@ func describeExit(c *corev1.Container, verb string, end *corev1.ContainerStateTe
 	if reason == "Error" { // says no more than the exit code
 		reason = ""
 	}
-	return whyapi.Joined(summary, reason, end.Message)
+	return holtapi.Joined(summary, reason)
 }
 
 func exitAdvice(pod *corev1.Pod, c *corev1.Container, end *corev1.ContainerStateTerminated) string {

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/cronjob"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -49,12 +49,12 @@ func (v visit) cronJob(c *batchv1.CronJob) {
 	var running *batchv1.Job
 	if i := slices.IndexFunc(all, func(j *batchv1.Job) bool { return jobutil.End(&j.Status) == nil }); i >= 0 {
 		running = all[i]
-		v.amend(func() { v.at(jobs, c.Namespace, running.Name).examine(running) }, func(f *whyapi.Finding) bool {
+		v.amend(func() { v.at(jobs, c.Namespace, running.Name).examine(running) }, func(f *holtapi.Finding) bool {
 			if running.CreationTimestamp.Before(c.Status.LastSuccessfulTime) { // a later Job has done the work
-				f.Severity = whyapi.Warning
+				f.Severity = holtapi.SeverityWarning
 				f.Harm = ""
 			}
-			if f.Severity == whyapi.Error && c.Spec.ConcurrencyPolicy == batchv1.ForbidConcurrent {
+			if f.Severity == holtapi.SeverityError && c.Spec.ConcurrencyPolicy == batchv1.ForbidConcurrent {
 				f.Next += "; a change of the CronJob does not reach this Job, and later runs wait for it, so then delete " + label(jobs, running.Name)
 			}
 			return true
@@ -82,7 +82,7 @@ func (v visit) deletedRun(c *batchv1.CronJob, all []*batchv1.Job) {
 	if hasSucceeded || hasJob {
 		return
 	}
-	v.addFinding(whyapi.Finding{Severity: whyapi.Error, Log: logOfDeleted(v.key), Command: whyapi.InNamespace("holt tail "+Label(v.key), c.Namespace),
+	v.addFinding(holtapi.Finding{Severity: holtapi.SeverityError, Log: logOfDeleted(v.key), Command: holtapi.InNamespace("holt tail "+Label(v.key), c.Namespace),
 		Cause: "the run that was due at " + scheduled.UTC().Format(time.RFC3339) + " has not succeeded, and its Job has been deleted",
 		Next:  fmt.Sprintf("check the logs of its last pod; then wait for the next run, or start one with kubectl create job NAME --from cronjob/%s -n %s", c.Name, c.Namespace)})
 }
@@ -101,7 +101,7 @@ func (v visit) cronState(c *batchv1.CronJob) {
 // failedRun reports a failed Job until a later one succeeds.
 func (v visit) failedRun(c *batchv1.CronJob, failed *batchv1.Job) {
 	runNow := fmt.Sprintf("kubectl create job NAME --from cronjob/%s -n %s", c.Name, c.Namespace)
-	v.amend(func() { v.at(jobs, c.Namespace, failed.Name).examine(failed) }, func(f *whyapi.Finding) bool {
+	v.amend(func() { v.at(jobs, c.Namespace, failed.Name).examine(failed) }, func(f *holtapi.Finding) bool {
 		f.AfterFix = "; then wait for the next run, or start one with " + runNow
 		f.Next = strings.TrimSuffix(f.Next, recreateJob) + f.AfterFix
 		return true
@@ -132,14 +132,14 @@ func (v visit) overdue(c *batchv1.CronJob, running *batchv1.Job, usual time.Dura
 	second := cronjob.NextRun(c, first)
 	allowed := max(minOverdue, overdueFactor*usual)
 	isOverdue := !first.IsZero() && v.Now.After(second) && v.Now.Sub(first) > allowed
-	cause := slices.IndexFunc(v.d.Findings, whyapi.Finding.NeedsAttention)
+	cause := slices.IndexFunc(v.d.Findings, holtapi.Finding.NeedsAttention)
 	switch {
 	case isOverdue && cause >= 0:
-		v.d.Findings[cause].Severity = whyapi.Error
+		v.d.Findings[cause].Severity = holtapi.SeverityError
 	case running != nil && (isOverdue || usual > 0 && v.Now.Sub(running.CreationTimestamp.Time) > slowFactor*usual+slowJob):
 		v.longRun(c, running, allowed, isOverdue)
 	case isOverdue:
-		v.addFinding(whyapi.Finding{Severity: whyapi.Error, Log: logOfDeleted(v.key), Command: whyapi.InNamespace("holt tail "+Label(v.key), c.Namespace),
+		v.addFinding(holtapi.Finding{Severity: holtapi.SeverityError, Log: logOfDeleted(v.key), Command: holtapi.InNamespace("holt tail "+Label(v.key), c.Namespace),
 			Cause: "no run has succeeded since the one that was due at " + first.UTC().Format(time.RFC3339) + ", and no Job shows why",
 			Next:  "check the logs of its earlier pods, and its Events; to keep failed Jobs, raise failedJobsHistoryLimit or ttlSecondsAfterFinished"})
 	case first.IsZero():
@@ -157,11 +157,11 @@ func (v visit) longRun(c *batchv1.CronJob, running *batchv1.Job, allowed time.Du
 		return
 	}
 	at := v.at(jobs, c.Namespace, running.Name)
-	f := whyapi.Finding{
+	f := holtapi.Finding{
 		Severity: errorIf(isOverdue),
 		Cause:    "is still running after " + duration.HumanDuration(age),
 		Next:     "check its log to see what it is waiting for; to have a Job that hangs stopped, set activeDeadlineSeconds in the jobTemplate",
-		Command:  whyapi.InNamespace("holt tail "+Label(v.key), c.Namespace),
+		Command:  holtapi.InNamespace("holt tail "+Label(v.key), c.Namespace),
 	}
 	switch {
 	case !isOverdue:
@@ -175,7 +175,7 @@ func (v visit) longRun(c *batchv1.CronJob, running *batchv1.Job, allowed time.Du
 		f.Cause += ", and no earlier Job has succeeded in time either"
 	}
 	if all := controlled[*corev1.Pod](v, pods, running); len(all) > 0 {
-		f.Log = &whyapi.Log{Pod: all[0].Name, Container: mainContainer(all[0])}
+		f.Log = &holtapi.LogExcerpt{Pod: all[0].Name, Container: mainContainer(all[0])}
 	}
 	at.addFinding(f)
 }

@@ -6,7 +6,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/scheduler/dra"
 )
 
@@ -53,7 +53,7 @@ func (v visit) claimTemplate(pod *corev1.Pod, name string) {
 func (v visit) resourceClaim(c *resourcev1.ResourceClaim) {
 	if c.Status.Allocation != nil {
 		if waits, failure := dra.BindingState(c, v.Now); waits {
-			v.warn(whyapi.Joined("is waiting for the binding conditions of its devices", failure),
+			v.warn(holtapi.Joined("is waiting for the binding conditions of its devices", failure),
 				"check the logs of the driver's controller; after 10 minutes the scheduler allocates the claim again", v.kubectl("describe"))
 		}
 		return
@@ -82,7 +82,7 @@ func (v visit) unhealthyDevices(c *corev1.Container, s *corev1.ContainerStatus) 
 	for _, resource := range s.AllocatedResourcesStatus {
 		for _, device := range resource.Resources {
 			if device.Health == corev1.ResourceHealthStatusUnhealthy {
-				v.warn(whyapi.Joined("container "+c.Name+" uses the unhealthy device "+string(device.ResourceID), ptr.Deref(device.Message, "")),
+				v.warn(holtapi.Joined("container "+c.Name+" uses the unhealthy device "+string(device.ResourceID), ptr.Deref(device.Message, "")),
 					"repair the device, or delete the pod so that its replacement gets a different device", v.kubectl("describe"))
 			}
 		}

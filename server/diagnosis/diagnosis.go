@@ -4,13 +4,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
 func addOnce(list *[]string, text string) {
-	text = plaintext.ShortLine(text, whyapi.MaxText)
-	if len(*list) < whyapi.MaxEntries && !slices.Contains(*list, text) {
+	text = plaintext.ShortLine(text, holtapi.MaxDiagnosisText)
+	if len(*list) < holtapi.MaxDiagnosisEntries && !slices.Contains(*list, text) {
 		*list = append(*list, text)
 	}
 }

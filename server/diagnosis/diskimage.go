@@ -7,10 +7,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -21,7 +21,7 @@ func (v visit) persistentVolume(pv *corev1.PersistentVolume) {
 	v.state("is %s", pv.Status.Phase)
 	v.checked("the volume's phase")
 	if pv.Status.Phase == corev1.VolumeFailed {
-		v.fail(whyapi.Joined("cannot be reclaimed", pv.Status.Message),
+		v.fail(holtapi.Joined("cannot be reclaimed", pv.Status.Message),
 			"fix the cause; if you no longer need the data, you can also remove it yourself and delete the volume", v.kubectl("describe"))
 	}
 	v.localVolume(pv)
@@ -33,7 +33,7 @@ func (v visit) persistentVolume(pv *corev1.PersistentVolume) {
 func (v visit) copying(c *corev1.PersistentVolumeClaim, message string) {
 	if record := volumeutil.Record(v.View, volumeutil.VolumeName(c)); record != nil {
 		if verdict := record.Spec.Health(volumeutil.NodesReady(v.View)); verdict.Health == copies.Unavailable {
-			v.addVerdict(whyapi.Warning, whyapi.Joined(message, verdict.Reason), verdict, v.kubectl("describe"))
+			v.addVerdict(holtapi.SeverityWarning, holtapi.Joined(message, verdict.Reason), verdict, v.kubectl("describe"))
 			return
 		}
 	}
@@ -41,8 +41,8 @@ func (v visit) copying(c *corev1.PersistentVolumeClaim, message string) {
 }
 
 // addVerdict adds a finding with the next step of a volume's verdict.
-func (v visit) addVerdict(s whyapi.Severity, cause string, verdict copies.Verdict, command string) {
-	v.addFinding(whyapi.Finding{Severity: s, Cause: cause, Next: verdict.Next, Command: command, ResolvesItself: verdict.ResolvesItself})
+func (v visit) addVerdict(s holtapi.Severity, cause string, verdict copies.Verdict, command string) {
+	v.addFinding(holtapi.Finding{Severity: s, Cause: cause, Next: verdict.Next, Command: command, ResolvesItself: verdict.ResolvesItself})
 }
 
 // builtinVolumesOf examines the local, sized and replicated volumes of a pod that has a node. A survey examines the claims
@@ -91,13 +91,13 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 	if verdict.Health != copies.Unavailable && verdict.Reason != "" && len(v.chain) == 0 {
 		v.blockedRepair(pv)
 	}
-	image := whyapi.DiskImage{Health: verdict.Health, Bytes: record.Spec.Capacity, UsedBytes: v.fullness(pv, &record.Spec)}
+	image := holtapi.DiskImage{Health: verdict.Health, Bytes: record.Spec.Capacity, UsedBytes: v.fullness(pv, &record.Spec)}
 	if ref := volume.Claim(); ref != nil {
 		image.Health = volumebackup.HealthOfClaim(volumeutil.Claim(v.View, ref.Namespace, ref.Name), image.Health)
 	}
-	text := fmt.Sprintf("%s, %s", image.Health, whyapi.Size(image.Bytes))
+	text := fmt.Sprintf("%s, %s", image.Health, holtapi.FormatSize(image.Bytes))
 	if image.UsedBytes != nil {
-		text += " (" + whyapi.Size(*image.UsedBytes) + " used)"
+		text += " (" + holtapi.FormatSize(*image.UsedBytes) + " used)"
 	}
 	if len(v.chain) == 0 {
 		v.d.DiskImage = &image
@@ -124,7 +124,7 @@ func promote(pv *corev1.PersistentVolume, node string) string {
 	if node == "" || pv.Status.Phase != corev1.VolumeBound || pv.Spec.ClaimRef == nil {
 		return ""
 	}
-	return whyapi.InNamespace("holt volume promote "+pv.Spec.ClaimRef.Name+" --node "+node, pv.Spec.ClaimRef.Namespace)
+	return holtapi.InNamespace("holt volume promote "+pv.Spec.ClaimRef.Name+" --node "+node, pv.Spec.ClaimRef.Namespace)
 }
 
 // blockedRepair quotes the latest Event about the volume's copies if it is a warning, which explains why the leader cannot
@@ -153,8 +153,8 @@ func (v visit) fullness(pv *corev1.PersistentVolume, spec *copies.Spec) *uint64 
 		}
 		fs := v.mountedOn(c.Node)[nodestats.ClaimRef{Namespace: ref.Namespace, Name: ref.Name}]
 		if cause := Fullness(fs); cause != "" {
-			v.addFinding(whyapi.Finding{Severity: whyapi.Warning, Cause: cause, Next: nextFullVolume, Suspect: true,
-				Command: whyapi.InNamespace("kubectl edit pvc/"+ref.Name, ref.Namespace)})
+			v.addFinding(holtapi.Finding{Severity: holtapi.SeverityWarning, Cause: cause, Next: nextFullVolume, Suspect: true,
+				Command: holtapi.InNamespace("kubectl edit pvc/"+ref.Name, ref.Namespace)})
 		}
 		return fs.UsedBytes
 	}

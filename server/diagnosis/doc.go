@@ -1,5 +1,5 @@
 // Package diagnosis finds out why an object does not work. holt why prints its result, and holt status lists it.
-// The types of the result are in package whyapi.
+// The types of the result are in package holtapi.
 //
 // An examination follows the chain from an object to the cause, such as Deployment, pod, claim. Each verdict comes from the
 // component that makes the real decision, so this package does not duplicate its rules. It only adds the next step.
@@ -22,18 +22,18 @@
 //
 // A list of causes is never complete, so an app is also judged by what happens to it (symptoms.go). A symptom that nothing
 // explains becomes a finding that says so, with its evidence. Then level.go makes the findings agree with the state of the
-// pods, and sums them up as a whyapi.Level. All callers share these steps, so they agree about every object.
+// pods, and sums them up as a holtapi.Level. All callers share these steps, so they agree about every object.
 //
 // # Choosing the next step
 //
 // The code that finds a problem attaches a problem.Reason to its error, so its message can be reworded freely. The reason
 // arrives in an Event's annotation, in a tag at the end of a container's waiting message, or directly from a controller's
-// plan. reasonAdvice maps it to the next step. To cover a new problem, add a reason to internal/contract/problem and an entry
+// plan. reasonAdvice maps it to the next step. To cover a new problem, add a reason to internal/contract/cluster/problem and an entry
 // to that map, and run make console, because the console's types list the reasons.
 //
-// Without a known reason, the message is matched against phrases. The tables in legacy.go cover agents and leaders of v0.3.0
-// and older. All other tables match only text that Holt does not choose: Kubernetes' reasons and messages, and errors from
-// the kernel, registries and drivers. That includes the kernel's errors in a program's log (loghints.go).
+// Without a known reason, the message is matched against phrases. Those tables match only text that Holt does not choose:
+// Kubernetes' reasons and messages, and errors from the kernel, registries and drivers. That includes the kernel's errors in a
+// program's log (loghints.go).
 //
 // # Invariants
 //
@@ -45,10 +45,11 @@
 //   - When an object loses a conflict to one in another namespace, the winner is shown only if Examiner.May allows it. So a
 //     cause that may mention a problem.Rival must pass through hideRival or conditionMessage.
 //   - Log lines need the right to pods/log, and an edit needs the right to get its object.
+//   - In a survey, a program's output is only in a Finding's Output and Log (output.go), so that an alert can leave it out.
 //   - A problem is listed for one object only. The same finding in the diagnosis of another object is marked as Related.
 //   - Every Finding has a next step. Its texts are single lines of printable characters.
-//   - Code reads a Finding's Problem and ResolvesItself, but holt deploy of v0.3.0 matches on its texts. So a next step begins
-//     with "wait" exactly when ResolvesItself is set, and the phrases in cli/deploy/legacy.go must not change.
+//   - Code reads a Finding's Problem and ResolvesItself, never its texts. A next step begins with "wait" exactly when
+//     ResolvesItself is set.
 //   - A command contains only names that the API has validated.
 //
 // An Examiner is not safe for concurrent use.

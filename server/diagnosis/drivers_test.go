@@ -11,7 +11,9 @@ import (
 
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/volumes/attachment"
+	"github.com/holt-project/holt/internal/holtapi"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -35,6 +37,12 @@ func pod(spec string) string {
 
 func event(kind, reason, message string) string {
 	return namespaced("v1", "Event", "e", "involvedObject: {uid: "+kind+"}, type: Warning, reason: "+reason+", message: '"+message+"'")
+}
+
+// problemEvent returns a pod's Event that carries the reason of a problem.
+func problemEvent(eventReason string, reason problem.Reason, message string) string {
+	return namespaced("v1", "Event", "e, annotations: {"+problem.Annotation+": "+string(reason)+"}",
+		"involvedObject: {uid: Pod}, type: Warning, reason: "+eventReason+", message: '"+message+"'")
 }
 
 func storage(kind, name, rest string) string { return object("storage.k8s.io/v1", kind, name, rest) }
@@ -62,8 +70,8 @@ func gpus(node, devices string) string {
 
 type objects = []string
 
-// wantFinding examines the pod p among the objects. The first finding, with its next step and command, must match the pattern.
-func wantFinding(t *testing.T, may func(string, fsm.Key) bool, all objects, pattern string) {
+// examinePod examines the pod p among the objects, and expects a finding.
+func examinePod(t *testing.T, x diagnosis.Examiner, all objects) holtapi.Diagnosis {
 	t.Helper()
 	c := ct.New(t)
 	for _, text := range append(objects{node("a", "True", "allocatable: {pods: 10}")}, all...) {
@@ -73,13 +81,21 @@ func wantFinding(t *testing.T, may func(string, fsm.Key) bool, all objects, patt
 		}
 		c.Put(obj.(fsm.Value))
 	}
-	x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now(), May: may}
+	x.View = c.Store.View()
+	x.Now = time.Now()
 	p, _ := x.View.Get(fsm.Key{Resource: "pods", Namespace: "default", Name: "p"})
 	d := x.Examine(t.Context(), p)
 	if len(d.Findings) == 0 {
 		t.Fatalf("no finding:\n%s", display.Diagnosis(&d))
 	}
-	// holt deploy of v0.3.0 reads the text instead of the flag, so the two must agree.
+	return d
+}
+
+// wantFinding examines the pod p among the objects. The first finding, with its next step and command, must match the pattern.
+func wantFinding(t *testing.T, may func(string, fsm.Key) bool, all objects, pattern string) {
+	t.Helper()
+	d := examinePod(t, diagnosis.Examiner{May: may}, all)
+	// Users read the text, and code reads the flag, so the two must agree.
 	for _, f := range d.Findings {
 		if f.ResolvesItself != strings.HasPrefix(f.Next, "wait") {
 			t.Errorf("ResolvesItself is %t for the next step %q", f.ResolvesItself, f.Next)
@@ -130,8 +146,6 @@ func TestAPodThatWaitsForAVolume(t *testing.T) {
 			attachedTo("b", "attached: true"), node("b", "Unknown", "")),
 
 		"FailedMount: .* => check the logs of the CSI driver": mounting("FailedMount", "rpc error: code = NotFound desc = volume not found"),
-		"=> install the nfs-common":                           mounting("FailedMount", "the node has no program mount.nfs"),
-		"=> start the NFS server":                             mounting("FailedMount", "cannot mount nas:/data: the server has not answered"),
 
 		"deletion is blocked: FailedUnmount: .* => start the driver": {event("Pod", "FailedUnmount", "the driver is gone"),
 			namespaced("v1", "Pod", "p, deletionTimestamp: '2030-01-01T00:00:00Z'", "spec: {nodeName: a}")},
@@ -152,7 +166,8 @@ func TestAPodThatWaitsForAVolume(t *testing.T) {
 func TestAUserOfOneNamespaceLearnsOfAttachmentsFromEvents(t *testing.T) {
 	wantFinding(t, func(_ string, k fsm.Key) bool { return k.Namespace != "" },
 		objects{pod("nodeName: a, " + usesData), boundClaim("1Gi", ""), csiVolume, registered, attachedTo("secret-node", "attached: true"),
-			event("Pod", "FailedAttachVolume", "Waiting for detach")}, "^FailedAttachVolume: Waiting for detach => .*out-of-service taint")
+			problemEvent("FailedAttachVolume", problem.VolumeAttachedElsewhere, "Waiting for detach")},
+		"^FailedAttachVolume: Waiting for detach => .*out-of-service taint")
 }
 
 func TestAPodThatWaitsForADevice(t *testing.T) {

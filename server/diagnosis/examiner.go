@@ -16,10 +16,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/netpolicy"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/controllers/ingress"
@@ -97,7 +97,7 @@ type Examiner struct {
 type visit struct {
 	*Examiner
 	ctx   context.Context
-	d     *whyapi.Diagnosis
+	d     *holtapi.Diagnosis
 	chain []string
 	key   fsm.Key
 	seen  map[fsm.Key]bool // see first
@@ -114,7 +114,7 @@ type visit struct {
 
 // Examine diagnoses an object. Of a kind that it does not know, it checks only the Events. ctx bounds the connections to pods
 // and nodes.
-func (x *Examiner) Examine(ctx context.Context, o *fsm.Object) whyapi.Diagnosis {
+func (x *Examiner) Examine(ctx context.Context, o *fsm.Object) holtapi.Diagnosis {
 	root := x.examineObject(ctx, o)
 	if apps.ID(o.Key) != "" {
 		root.weigh(o)
@@ -126,6 +126,7 @@ func (x *Examiner) Examine(ctx context.Context, o *fsm.Object) whyapi.Diagnosis 
 	}
 	root.conclude(o)
 	if !x.Survey {
+		root.quoteOutputs()
 		root.quoteLogs()
 	}
 	return *root.d
@@ -140,7 +141,7 @@ func (x *Examiner) examineObject(ctx context.Context, o *fsm.Object) visit {
 
 // newVisit returns the first visit of a new diagnosis.
 func (x *Examiner) newVisit(ctx context.Context, o *fsm.Object) visit {
-	d := whyapi.Diagnosis{Object: label(o.Resource, o.Name), Namespace: o.Namespace}
+	d := holtapi.Diagnosis{Object: label(o.Resource, o.Name), Namespace: o.Namespace}
 	return visit{Examiner: x, ctx: ctx, d: &d, key: o.Key, root: o.Key, failing: new([]fsm.Key), seen: map[fsm.Key]bool{}}
 }
 
@@ -192,10 +193,10 @@ func (v visit) examineKind(obj fsm.Value) {
 		v.autoscaler(obj)
 	case *corev1.PersistentVolumeClaim:
 		v.claim(obj)
-		v.rateErrors(whyapi.Down)
+		v.rateErrors(holtapi.LevelDown)
 	case *corev1.PersistentVolume:
 		v.persistentVolume(obj)
-		v.rateErrors(whyapi.Down)
+		v.rateErrors(holtapi.LevelDown)
 	case *networkingv1.Ingress:
 		v.ingress(obj)
 		v.unroutedRequests()
@@ -237,7 +238,7 @@ func (v visit) deletion(obj fsm.Value) {
 func (v visit) at(resource, namespace, name string) visit {
 	link := label(resource, name)
 	if namespace != "" && namespace != v.d.Namespace {
-		link += " in " + plaintext.ShortLine(namespace, whyapi.MaxText)
+		link += " in " + plaintext.ShortLine(namespace, holtapi.MaxDiagnosisText)
 	}
 	v.chain = append(slices.Clip(v.chain), link)
 	v.key = fsm.Key{Resource: resource, Namespace: namespace, Name: name}
@@ -251,46 +252,48 @@ func (v visit) first() bool {
 	return !before
 }
 
-func (v visit) add(s whyapi.Severity, cause, next, command string) {
-	v.addFinding(whyapi.Finding{Severity: s, Cause: cause, Next: next, Command: command})
+func (v visit) add(s holtapi.Severity, cause, next, command string) {
+	v.addFinding(holtapi.Finding{Severity: s, Cause: cause, Next: next, Command: command})
 }
 
-func (v visit) fail(cause, next, command string) { v.add(whyapi.Error, cause, next, command) }
-func (v visit) warn(cause, next, command string) { v.add(whyapi.Warning, cause, next, command) }
+func (v visit) fail(cause, next, command string) { v.add(holtapi.SeverityError, cause, next, command) }
+func (v visit) warn(cause, next, command string) {
+	v.add(holtapi.SeverityWarning, cause, next, command)
+}
 
 // advise adds a warning about a situation that the user may well intend.
 func (v visit) advise(cause, next, command string) {
-	v.addFinding(whyapi.Finding{Severity: whyapi.Warning, Cause: cause, Next: next, Command: command, Advisory: true})
+	v.addFinding(holtapi.Finding{Severity: holtapi.SeverityWarning, Cause: cause, Next: next, Command: command, Advisory: true})
 }
 
 // wait adds a warning that resolves by itself. Its next step must begin with "wait".
 func (v visit) wait(cause, next, command string) {
-	v.addFinding(whyapi.Finding{Severity: whyapi.Warning, Cause: cause, Next: next, Command: command, ResolvesItself: true})
+	v.addFinding(holtapi.Finding{Severity: holtapi.SeverityWarning, Cause: cause, Next: next, Command: command, ResolvesItself: true})
 }
 
 // addFinding adds a finding about the visit's object.
-func (v visit) addFinding(f whyapi.Finding) {
+func (v visit) addFinding(f holtapi.Finding) {
 	f.Chain = v.chain
 	v.d.Add(f)
 }
 
-func errorIf(stuck bool) whyapi.Severity {
+func errorIf(stuck bool) holtapi.Severity {
 	if stuck {
-		return whyapi.Error
+		return holtapi.SeverityError
 	}
-	return whyapi.Warning
+	return holtapi.SeverityWarning
 }
 
 // state describes the examined object. It has no effect further down the chain.
 func (v visit) state(format string, args ...any) {
 	if len(v.chain) == 0 {
-		v.d.State = plaintext.ShortLine(fmt.Sprintf(format, args...), whyapi.MaxText)
+		v.d.State = plaintext.ShortLine(fmt.Sprintf(format, args...), holtapi.MaxDiagnosisText)
 	}
 }
 
 func (v visit) note(format string, args ...any) {
 	if !v.Survey {
-		addOnce(&v.d.Notes, whyapi.Joined(append(slices.Clone(v.chain), fmt.Sprintf(format, args...))...))
+		addOnce(&v.d.Notes, holtapi.Joined(append(slices.Clone(v.chain), fmt.Sprintf(format, args...))...))
 	}
 }
 
@@ -310,7 +313,7 @@ func (v visit) unchecked(format string, args ...any) {
 
 // kubectl returns a command about the visit's object, which must exist.
 func (v visit) kubectl(verb string) string {
-	return whyapi.InNamespace("kubectl "+verb+" "+label(v.key.Resource, v.key.Name), v.key.Namespace)
+	return holtapi.InNamespace("kubectl "+verb+" "+label(v.key.Resource, v.key.Name), v.key.Namespace)
 }
 
 // change is like kubectl, for a command that modifies the object immediately. It returns "" in a survey, which shows commands

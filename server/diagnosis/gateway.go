@@ -12,8 +12,8 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/kinds"
@@ -65,7 +65,7 @@ func (v visit) gatewayObject(o *kinds.CustomObject) {
 		v.route(o, f)
 	}
 	v.state("is accepted")
-	if slices.ContainsFunc(v.d.Findings, func(f whyapi.Finding) bool { return len(f.Chain) == 0 }) {
+	if slices.ContainsFunc(v.d.Findings, func(f holtapi.Finding) bool { return len(f.Chain) == 0 }) {
 		v.state("is not served as specified")
 	}
 }
@@ -91,8 +91,8 @@ func (v visit) conditions(o *kinds.CustomObject, part string, all []metav1.Condi
 }
 
 func (v visit) failedCondition(part string, c *metav1.Condition) {
-	cause := whyapi.Joined(part, c.Reason, v.conditionMessage(c))
-	f := whyapi.Finding{Severity: whyapi.Error, Cause: cause, Next: adviceFor(conditionAdvice, c.Reason)}
+	cause := holtapi.Joined(part, c.Reason, v.conditionMessage(c))
+	f := holtapi.Finding{Severity: holtapi.SeverityError, Cause: cause, Next: adviceFor(conditionAdvice, c.Reason)}
 	if strings.Contains(c.Reason, string(v1.ListenerReasonInvalidCertificateRef)) { // the same match as in conditionAdvice
 		f.Problem = problem.ListenerCertificateMissing
 	}
@@ -103,7 +103,7 @@ func (v visit) gateway(o *kinds.CustomObject, f gatewayFields) {
 	if c := meta.FindStatusCondition(f.Status.Conditions, "Accepted"); c == nil || c.Status == metav1.ConditionUnknown {
 		v.fail("no controller has accepted it; its class is "+f.Spec.GatewayClassName,
 			"set gatewayClassName to holt, or start the controller of that class", "kubectl get gatewayclasses")
-		v.rateErrors(whyapi.Down)
+		v.rateErrors(holtapi.LevelDown)
 		return
 	}
 	failed := false
@@ -123,7 +123,7 @@ func (v visit) gateway(o *kinds.CustomObject, f gatewayFields) {
 		namespace := ""
 		if v.May != nil && !v.May("list", fsm.Key{Resource: resource}) {
 			v.unchecked("%s in other namespaces, because you are not allowed to list them across the cluster",
-				whyapi.GroupResource(resource).Resource)
+				holtapi.GroupResource(resource).Resource)
 			namespace = o.GetNamespace()
 			if !v.may(resource, namespace, "") {
 				continue
@@ -151,7 +151,7 @@ func (v visit) route(o *kinds.CustomObject, f gatewayFields) {
 	if len(f.Status.Parents) == 0 {
 		v.fail("no controller has accepted it"+v.missingGateway(o, f),
 			"set parentRefs to the name and namespace of a Gateway that exists and is accepted", "")
-		v.rateErrors(whyapi.Down)
+		v.rateErrors(holtapi.LevelDown)
 		return
 	}
 	failed := false
@@ -169,7 +169,7 @@ func (v visit) route(o *kinds.CustomObject, f gatewayFields) {
 		v.warn("some of its parentRefs have not been accepted by any controller", "list only Gateways that exist and are accepted", v.kubectl("describe"))
 	}
 	if !slices.ContainsFunc(f.Status.Parents, isAccepted) {
-		v.rateErrors(whyapi.Down)
+		v.rateErrors(holtapi.LevelDown)
 	}
 	if failed {
 		return
@@ -210,7 +210,7 @@ func (v visit) parent() {
 			for _, l := range f.Status.Listeners {
 				if !meta.IsStatusConditionTrue(l.Conditions, "Programmed") {
 					v.warn("listener "+string(l.Name)+" is not serving", "check the Gateway",
-						whyapi.InNamespace("holt why gateway/"+o.GetName(), o.GetNamespace()))
+						holtapi.InNamespace("holt why gateway/"+o.GetName(), o.GetNamespace()))
 				}
 			}
 		}

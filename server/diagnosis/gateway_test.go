@@ -8,7 +8,7 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -16,7 +16,7 @@ import (
 // limitedVisit returns a visit by a user who may read only the namespace "team".
 func limitedVisit(t *testing.T) visit {
 	may := func(_ string, key fsm.Key) bool { return key.Namespace == "team" }
-	return visit{Examiner: &Examiner{View: ct.New(t).Store.View(), May: may}, d: &whyapi.Diagnosis{Namespace: "team"}}
+	return visit{Examiner: &Examiner{View: ct.New(t).Store.View(), May: may}, d: &holtapi.Diagnosis{Namespace: "team"}}
 }
 
 func TestAServiceThatTheRouteItselfRefersToIsNotHidden(t *testing.T) {
@@ -50,7 +50,7 @@ func TestARouteWithoutItsGatewayIsDown(t *testing.T) {
 		f.Spec.ParentRefs = []v1.ParentReference{{Name: "edge"}}
 		v := limitedVisit(t)
 		v.route(o, f)
-		if got := v.d.Findings[0]; got.Cause != want || got.Harm != whyapi.Down {
+		if got := v.d.Findings[0]; got.Cause != want || got.Harm != holtapi.LevelDown {
 			t.Errorf("in %s: got %s: %s", namespace, got.Harm, got.Cause)
 		}
 	}

@@ -6,9 +6,9 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 
-	"github.com/holt-project/holt/internal/contract/guard"
-	"github.com/holt-project/holt/internal/contract/revisions"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/contract/workloads/revisions"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // guardedRollout reports a rollout that its guard holds back, and returns the state of the trial. It returns "" for any other.
@@ -25,9 +25,9 @@ func (v visit) guardedRollout(d *appsv1.Deployment, sets []*appsv1.ReplicaSet) g
 		v.wait(fmt.Sprintf("its guard is trying revision %s on one pod", d.Annotations[revisions.Annotation]), "wait for the verdict", "")
 		return state
 	}
-	f := whyapi.Finding{
-		Severity:  whyapi.Error,
-		Harm:      whyapi.Failed,
+	f := holtapi.Finding{
+		Severity:  holtapi.SeverityError,
+		Harm:      holtapi.LevelFailed,
 		OfRelease: true,
 		Since:     condition.LastTransitionTime.Time,
 		Cause:     fmt.Sprintf("its guard rejected revision %s and kept the old version: %s", d.Annotations[revisions.Annotation], set.Annotations[guard.EvidenceAnnotation]),
@@ -35,8 +35,8 @@ func (v visit) guardedRollout(d *appsv1.Deployment, sets []*appsv1.ReplicaSet) g
 			guard.StateAnnotation, set.Name, guard.Trying),
 	}
 	if pod := set.Annotations[guard.PodAnnotation]; pod != "" {
-		f.Command = whyapi.InNamespace("holt tail "+pod, d.Namespace)
-		f.Log = &whyapi.Log{Pod: pod, Container: set.Spec.Template.Spec.Containers[0].Name}
+		f.Command = holtapi.InNamespace("holt tail "+pod, d.Namespace)
+		f.Log = &holtapi.LogExcerpt{Pod: pod, Container: set.Spec.Template.Spec.Containers[0].Name}
 	}
 	v.addFinding(f)
 	return state

@@ -10,8 +10,8 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/htpasswd"
 	sites "github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -34,7 +34,7 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 		return
 	}
 	if v.NoSites {
-		v.d.Add(whyapi.Finding{Severity: whyapi.Error, Topic: "class", Cause: "the servers run with --sites=false",
+		v.d.Add(holtapi.Finding{Severity: holtapi.SeverityError, Topic: "class", Cause: "the servers run with --sites=false",
 			Next: "remove the flag, or check the ingress controller that the cluster uses instead"})
 		return
 	}
@@ -54,13 +54,13 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 		if v.surveysCluster() && (f.Partial || f.OfSecret) { // it examines nodes and certificates separately
 			continue
 		}
-		finding := whyapi.Finding{Severity: errorIf(!f.Partial), Topic: f.Topic, Cause: v.hideRival(f.Cause, f.Rival), Next: f.Next,
+		finding := holtapi.Finding{Severity: errorIf(!f.Partial), Topic: f.Topic, Cause: v.hideRival(f.Cause, f.Rival), Next: f.Next,
 			Problem: f.Problem, ResolvesItself: f.ResolvesItself}
-		if f.OfSecret || f.Topic == whyapi.TopicRoutes { // visitors may still get through
+		if f.OfSecret || f.Topic == holtapi.TopicRoutes { // visitors may still get through
 			finding.Harm = finding.Level()
 		}
 		if f.ResolvesItself && v.Now.Sub(apps.SpecChanged(in)) < normalStart {
-			finding.Harm = whyapi.Progressing
+			finding.Harm = holtapi.LevelProgressing
 		}
 		v.d.Add(finding)
 	}
@@ -74,13 +74,13 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 		v.backend(key, true)
 	}
 	if len(e.Backends) <= 1 {
-		v.rateUnratedErrors(whyapi.Down)
+		v.rateUnratedErrors(holtapi.LevelDown)
 	}
 }
 
 // lostToRival reports whether the finding is about a host or a path that an older object serves instead.
 func lostToRival(f ingress.Finding) bool {
-	return f.Topic == whyapi.TopicRoutes && f.Rival != problem.Rival{}
+	return f.Topic == holtapi.TopicRoutes && f.Rival != problem.Rival{}
 }
 
 // users reads a password file as the proxy does.

@@ -10,7 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/job"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -45,22 +45,23 @@ func (v visit) job(j *batchv1.Job) {
 	}
 	v.pods(lastFailed(all), anyFinding)
 	// Jobs start pods all the time, so a survey leaves out their normal starts.
-	v.pods(slices.DeleteFunc(all, podrules.HasEnded), func(f whyapi.Finding) bool { return !f.Transient() || !v.Survey })
+	v.pods(slices.DeleteFunc(all, podrules.HasEnded), func(f holtapi.Finding) bool { return !f.Transient() || !v.Survey })
 }
 
 // failedJob reports a failed Job along with the cause in its last pod. failed has that pod, unless it is gone.
 func (v visit) failedJob(j *batchv1.Job, c batchv1.JobCondition, failed []*corev1.Pod) {
 	stored, _ := v.View.Get(v.key)
 	app := apps.Of(v.View, stored)
-	f := whyapi.Finding{
-		Severity: whyapi.Error,
-		Cause:    whyapi.Joined("has failed", c.Message),
+	f := holtapi.Finding{
+		Severity: holtapi.SeverityError,
+		Cause:    holtapi.Joined("has failed", c.Message),
 		Next:     failedJobAdvice(j) + recreateJob,
-		Command:  whyapi.InNamespace("holt tail "+Label(app), j.Namespace),
+		Command:  holtapi.InNamespace("holt tail "+Label(app), j.Namespace),
 		Log:      logOfDeleted(app),
 	}
-	v.amend(func() { v.pods(failed, anyFinding) }, func(ofPod *whyapi.Finding) bool {
-		f.Cause += "; " + whyapi.Joined(append(slices.Clone(ofPod.Chain[len(v.chain):]), ofPod.Cause)...)
+	v.amend(func() { v.pods(failed, anyFinding) }, func(ofPod *holtapi.Finding) bool {
+		f.Cause += "; " + holtapi.Joined(append(slices.Clone(ofPod.Chain[len(v.chain):]), ofPod.Cause)...)
+		f.Output = ofPod.Output
 		f.Next = ofPod.Next + recreateJob
 		f.Command = ofPod.Command
 		if ofPod.Unexplained != "" {
@@ -81,8 +82,8 @@ func failedJobAdvice(j *batchv1.Job) string {
 }
 
 // logOfDeleted refers to the log of an app's newest deleted pod.
-func logOfDeleted(app fsm.Key) *whyapi.Log {
-	return &whyapi.Log{AppResource: app.Resource, AppName: app.Name}
+func logOfDeleted(app fsm.Key) *holtapi.LogExcerpt {
+	return &holtapi.LogExcerpt{AppResource: app.Resource, AppName: app.Name}
 }
 
 func startsNoPod(j *batchv1.Job, now time.Time) bool {
@@ -104,7 +105,7 @@ func (v visit) heldJob(j *batchv1.Job) {
 
 // suspended points out a suspended Job or CronJob.
 func (v visit) suspended(cause string) {
-	f := whyapi.Finding{Severity: whyapi.Warning, Advisory: true, Harm: whyapi.Idle, Cause: cause,
+	f := holtapi.Finding{Severity: holtapi.SeverityWarning, Advisory: true, Harm: holtapi.LevelIdle, Cause: cause,
 		Next: "unless that is intended, resume it by setting spec.suspend to false"}
 	if !v.Survey { // see change
 		f.Command = v.kubectl("patch") + ` -p '{"spec":{"suspend":false}}'`

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -31,21 +31,21 @@ func Label(key fsm.Key) string { return label(key.Resource, key.Name) }
 
 // label returns kind/name.
 func label(resource, name string) string {
-	kind := strings.TrimSuffix(whyapi.GroupResource(resource).Resource, "s")
+	kind := strings.TrimSuffix(holtapi.GroupResource(resource).Resource, "s")
 	if stem, ok := strings.CutSuffix(kind, "ie"); ok {
 		kind = stem + "y"
 	} else if strings.HasSuffix(kind, "sse") {
 		kind = strings.TrimSuffix(kind, "e")
 	}
-	if i := slices.IndexFunc(whyapi.Kinds, func(k whyapi.Kind) bool { return k.Resource == resource }); i >= 0 {
-		kind = whyapi.Kinds[i].Name
+	if i := slices.IndexFunc(holtapi.DiagnosedKinds, func(k holtapi.DiagnosedKind) bool { return k.Resource == resource }); i >= 0 {
+		kind = holtapi.DiagnosedKinds[i].Name
 	} else if strings.HasPrefix(resource, kinds.CustomObjects) { // several operators may have a kind with the same name
 		kind = kinds.PublicName(resource)
 	}
-	return kind + "/" + plaintext.ShortLine(name, whyapi.MaxText)
+	return kind + "/" + plaintext.ShortLine(name, holtapi.MaxDiagnosisText)
 }
 
-// IsKnownKind reports whether the resource is one of whyapi.Kinds.
+// IsKnownKind reports whether the resource is one of holtapi.DiagnosedKinds.
 func IsKnownKind(resource string) bool {
-	return slices.ContainsFunc(whyapi.Kinds, func(k whyapi.Kind) bool { return k.Resource == resource })
+	return slices.ContainsFunc(holtapi.DiagnosedKinds, func(k holtapi.DiagnosedKind) bool { return k.Resource == resource })
 }

@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
 
@@ -27,12 +27,12 @@ func (v visit) weigh(o *fsm.Object) {
 	sortByHarm(findings)
 	health := apps.StatusOf(v.View, o, v.Now).Health
 	if health.Faulty() && !findings[0].Advisory && !v.awaitsVolume(o, findings[0]) {
-		findings[0].Severity = whyapi.Error
+		findings[0].Severity = holtapi.SeverityError
 	} else if health == apps.Progressing && v.hasPodYoungerThan(o, settling) {
 		for i := range findings {
 			if f := &findings[i]; f.OfSetup {
-				f.Severity = whyapi.Warning
-				f.Harm = whyapi.Progressing
+				f.Severity = holtapi.SeverityWarning
+				f.Harm = holtapi.LevelProgressing
 			}
 		}
 		sortByHarm(findings)
@@ -41,11 +41,11 @@ func (v visit) weigh(o *fsm.Object) {
 
 // conclude sums up the findings about the examined object, and looks for the changes that came before them.
 func (v visit) conclude(o *fsm.Object) {
-	v.d.Level = whyapi.Healthy
+	v.d.Level = holtapi.LevelHealthy
 	if apps.ID(o.Key) != "" && (len(v.d.Findings) > 0 || !v.Survey) {
 		status := apps.StatusOf(v.View, o, v.Now)
 		if status.Health == apps.Idle || status.Health == apps.Asleep {
-			v.d.Level = whyapi.Level(status.Health)
+			v.d.Level = holtapi.Level(status.Health)
 		}
 		v.rateErrors(harmOfErrors(o.Value, status))
 		sortByHarm(v.d.Findings)
@@ -69,71 +69,71 @@ func (v visit) hasPodYoungerThan(workload *fsm.Object, age time.Duration) bool {
 }
 
 // awaitsVolume reports whether a finding is about a PVC that may still get its volume in the normal way.
-func (v visit) awaitsVolume(workload *fsm.Object, f whyapi.Finding) bool {
+func (v visit) awaitsVolume(workload *fsm.Object, f holtapi.Finding) bool {
 	ofClaim := slices.ContainsFunc(f.Chain, func(link string) bool { return strings.HasPrefix(link, label(claims, "")) })
 	return ofClaim && (f.ResolvesItself || v.hasPodYoungerThan(workload, slowStart))
 }
 
 // harmOfErrors returns the level of a workload that has an error.
-func harmOfErrors(workload fsm.Value, status apps.Status) whyapi.Level {
+func harmOfErrors(workload fsm.Value, status apps.Status) holtapi.Level {
 	switch w := workload.(type) {
 	case *batchv1.Job, *batchv1.CronJob:
-		return whyapi.Failed
+		return holtapi.LevelFailed
 	case *corev1.Pod:
 		if w.Spec.RestartPolicy == corev1.RestartPolicyNever || w.Spec.RestartPolicy == corev1.RestartPolicyOnFailure {
-			return whyapi.Failed
+			return holtapi.LevelFailed
 		}
 	}
 	if status.Ready == 0 && status.Desired > 0 && status.Health != apps.Asleep {
-		return whyapi.Down
+		return holtapi.LevelDown
 	}
-	return whyapi.Degraded
+	return holtapi.LevelDegraded
 }
 
 // rateErrors sets the level of the examined object's errors, unless they have a worse one. It has no effect further down the chain.
-func (v visit) rateErrors(harm whyapi.Level) {
+func (v visit) rateErrors(harm holtapi.Level) {
 	for i := range v.d.Findings {
-		if f := &v.d.Findings[i]; f.Severity == whyapi.Error && len(v.chain) == 0 {
+		if f := &v.d.Findings[i]; f.Severity == holtapi.SeverityError && len(v.chain) == 0 {
 			f.Harm = harm.Worse(f.Harm)
 		}
 	}
 }
 
 // rateUnratedErrors is like rateErrors, but leaves the errors alone that have a level.
-func (v visit) rateUnratedErrors(harm whyapi.Level) {
+func (v visit) rateUnratedErrors(harm holtapi.Level) {
 	for i := range v.d.Findings {
-		if f := &v.d.Findings[i]; f.Severity == whyapi.Error && len(v.chain) == 0 {
+		if f := &v.d.Findings[i]; f.Severity == holtapi.SeverityError && len(v.chain) == 0 {
 			f.Harm = cmp.Or(f.Harm, harm)
 		}
 	}
 }
 
-func sortByHarm(findings []whyapi.Finding) {
+func sortByHarm(findings []holtapi.Finding) {
 	// An advisory finding comes after the steps of a rollout, so that a rollout shows as such.
-	rank := func(f whyapi.Finding) int {
+	rank := func(f holtapi.Finding) int {
 		if f.Advisory {
-			return whyapi.Healthy.Rank()
+			return holtapi.LevelHealthy.Rank()
 		}
 		return f.Level().Rank()
 	}
-	slices.SortStableFunc(findings, func(a, b whyapi.Finding) int {
+	slices.SortStableFunc(findings, func(a, b holtapi.Finding) int {
 		return cmp.Or(cmp.Compare(a.Severity, b.Severity), cmp.Compare(rank(a), rank(b)))
 	})
 }
 
 // hasError reports whether the examination has found an error so far.
 func (v visit) hasError() bool {
-	return slices.ContainsFunc(v.d.Findings, func(f whyapi.Finding) bool { return f.Severity == whyapi.Error && !f.OfRelease })
+	return slices.ContainsFunc(v.d.Findings, func(f holtapi.Finding) bool { return f.Severity == holtapi.SeverityError && !f.OfRelease })
 }
 
 // hasProblem reports whether the examination has found anything that needs attention so far.
 func (v visit) hasProblem() bool {
-	return slices.ContainsFunc(v.d.Findings, func(f whyapi.Finding) bool { return f.NeedsAttention() && !f.OfRelease })
+	return slices.ContainsFunc(v.d.Findings, func(f holtapi.Finding) bool { return f.NeedsAttention() && !f.OfRelease })
 }
 
 // amend runs a step, and lets edit change each finding of that step. It drops those for which edit returns false.
 // It returns the number of findings that it has kept.
-func (v visit) amend(step func(), edit func(*whyapi.Finding) bool) (kept int) {
+func (v visit) amend(step func(), edit func(*holtapi.Finding) bool) (kept int) {
 	others := v.d.Findings
 	v.d.Findings = nil
 	step()

@@ -12,7 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 )
@@ -47,7 +47,7 @@ type failingLine struct {
 }
 
 // ExplainLog gives an unexplained finding a possible cause, if a setting of the pod fits an error in the log that has been read.
-func ExplainLog(view fsm.View, namespace string, f *whyapi.Finding) {
+func ExplainLog(view fsm.View, namespace string, f *holtapi.Finding) {
 	if f.Unexplained == "" || f.Log == nil || f.ResolvesItself {
 		return
 	}
@@ -63,9 +63,9 @@ func ExplainLog(view fsm.View, namespace string, f *whyapi.Finding) {
 	}
 	for _, text := range slices.Backward(f.Log.Lines) {
 		if h := hintFor(failingLine{text, pod, &all[i], view}); h.cause != "" {
-			f.Log.Suspect = plaintext.ShortLine(h.cause, whyapi.MaxText)
-			f.Cause = whyapi.WithPossibleCause(f.Cause, h.cause)
-			f.Next = plaintext.ShortLine(h.next+f.AfterFix, whyapi.MaxText)
+			f.Log.Suspect = plaintext.ShortLine(h.cause, holtapi.MaxDiagnosisText)
+			f.Cause = holtapi.WithPossibleCause(f.Cause, h.cause)
+			f.Next = plaintext.ShortLine(h.next+f.AfterFix, holtapi.MaxDiagnosisText)
 			return
 		}
 	}

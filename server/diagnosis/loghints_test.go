@@ -7,7 +7,7 @@ import (
 	"k8s.io/client-go/kubernetes/scheme"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -57,7 +57,7 @@ func TestASettingThatFitsAnErrorInTheLog(t *testing.T) {
 			testkit.Must(t, err)
 			c.Put(obj.(fsm.Value))
 		}
-		f := whyapi.Finding{Cause: "crashes", Unexplained: "crashes", Log: &whyapi.Log{Pod: "p", Container: "c", Lines: []string{test.line, "exiting"}}}
+		f := holtapi.Finding{Cause: "crashes", Unexplained: "crashes", Log: &holtapi.LogExcerpt{Pod: "p", Container: "c", Lines: []string{test.line, "exiting"}}}
 		diagnosis.ExplainLog(c.Store.View(), "default", &f)
 		if !strings.Contains(f.Cause, test.want) || test.want == "" && f.Cause != "crashes" {
 			t.Errorf("%s: got %q, want %q", test.line, f.Cause, test.want)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/terminal"
 )
@@ -45,7 +45,7 @@ func (v visit) quoteLogs() {
 }
 
 // ReadLog fills in the lines of a Log. The caller must have checked that the reader may see them.
-func (c Config) ReadLog(ctx context.Context, namespace string, log *whyapi.Log) (err error) {
+func (c Config) ReadLog(ctx context.Context, namespace string, log *holtapi.LogExcerpt) (err error) {
 	if c.Logs == nil {
 		return nil
 	}
@@ -54,13 +54,13 @@ func (c Config) ReadLog(ctx context.Context, namespace string, log *whyapi.Log) 
 	var lines []string
 	if log.Pod == "" {
 		app := fsm.Key{Resource: log.AppResource, Namespace: namespace, Name: log.AppName}
-		log.Pod, log.Container, lines, err = c.Logs.LastOfApp(ctx, app, whyapi.MaxLogLines)
+		log.Pod, log.Container, lines, err = c.Logs.LastOfApp(ctx, app, holtapi.MaxLogLines)
 	} else {
-		lines, err = c.Logs.Last(ctx, namespace, log.Pod, log.Container, log.Previous, whyapi.MaxLogLines)
+		lines, err = c.Logs.Last(ctx, namespace, log.Pod, log.Container, log.Previous, holtapi.MaxLogLines)
 	}
 	for _, line := range lines {
 		if strings.Trim(line, " \t\r^~") != "" { // Python underlines the code in a traceback
-			log.Lines = append(log.Lines, plaintext.ShortLine(terminal.Plain(line), whyapi.MaxLogLine))
+			log.Lines = append(log.Lines, plaintext.ShortLine(terminal.Plain(line), holtapi.MaxLogLine))
 		}
 	}
 	return err

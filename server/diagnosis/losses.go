@@ -9,7 +9,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/overflow"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/diagnosis/observed"
 )
@@ -37,16 +38,16 @@ func (v visit) lostPods(app *fsm.Object) {
 		return
 	}
 	last := losses[len(losses)-1]
-	f := whyapi.Finding{Severity: whyapi.Error, Since: losses[0].Time}
+	f := holtapi.Finding{Severity: holtapi.SeverityError, Since: losses[0].Time}
 	verb := "replaced"
 	switch {
 	case last.Failed:
-		f.Cause = whyapi.Joined("pod/"+last.Pod+" has failed", last.Reason, last.Message)
+		f.Cause = holtapi.Joined("pod/"+last.Pod+" has failed", last.Reason, last.Message)
 		f.Next = "fix the cause that the message gives; the workload's controller replaces the pods by itself"
-		f.Command = whyapi.InNamespace("kubectl get events --field-selector type=Warning", app.Namespace)
+		f.Command = holtapi.InNamespace("kubectl get events --field-selector type=Warning", app.Namespace)
 		if last.Reason == "Evicted" {
 			verb = "evicted"
-			f.Cause = whyapi.Joined("pod/"+last.Pod+" was evicted", last.Message)
+			f.Cause = holtapi.Joined("pod/"+last.Pod+" was evicted", last.Message)
 			f.Next = evictionAdvice(last.Message)
 		}
 	case last.Reason == "PreemptionByScheduler":
@@ -57,7 +58,7 @@ func (v visit) lostPods(app *fsm.Object) {
 		f.Cause = fmt.Sprintf("pod/%s was deleted or evicted by %s", last.Pod, last.User)
 		f.Next = "find out why that user or program keeps removing the pods"
 	default:
-		f.Cause = whyapi.Joined("pod/"+last.Pod+" was evicted", last.Reason, last.Message)
+		f.Cause = holtapi.Joined("pod/"+last.Pod+" was evicted", last.Reason, last.Message)
 		f.Next = "check the taints of the nodes, and the programs that evict pods"
 	}
 	v.symptom(fmt.Sprintf("its pods keep being %s (%d in the last %s)", verb, len(losses), duration.HumanDuration(v.Now.Sub(f.Since))))
@@ -85,9 +86,12 @@ func isRecurring(times []time.Time, minTimes int, now time.Time) bool {
 	return now.Sub(last) < 2*interval+lossSlack
 }
 
-// evictionAdvice returns the next step for the message of an eviction, which has the kubelet's wording.
+// evictionAdvice returns the next step for the message of an eviction, which has the kubelet's wording unless
+// a local volume has caused it.
 func evictionAdvice(message string) string {
 	switch lower := strings.ToLower(message); {
+	case strings.Contains(message, overflow.ResumeAnnotation):
+		return "run holt why on that PVC to see whether its pods are still stopped"
 	case strings.Contains(lower, "emptydir"):
 		return "raise the sizeLimit of that emptyDir, or make the program write less to it"
 	case strings.Contains(lower, "exceed") && strings.Contains(lower, "limit"):

@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -25,7 +25,7 @@ func (v visit) lostNode(pod *corev1.Pod) bool {
 	case n == nil:
 		next.fail("does not exist", "fix or remove the pod's nodeName", "")
 	default:
-		v.amend(func() { next.unreadyNode(n) }, func(f *whyapi.Finding) bool {
+		v.amend(func() { next.unreadyNode(n) }, func(f *holtapi.Finding) bool {
 			if tie := v.tieToNode(pod); tie != "" {
 				f.Cause = strings.TrimSuffix(f.Cause, ".") + tie
 			}

@@ -12,9 +12,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 	"github.com/holt-project/holt/server/admission/podsecurity"
@@ -152,7 +152,7 @@ func (v visit) otherReferences(spec *corev1.PodSpec) {
 			continue
 		}
 		at := v.at(key.Resource, key.Namespace, key.Name)
-		whyClaim := whyapi.InNamespace("holt why pvc/"+key.Name, key.Namespace)
+		whyClaim := holtapi.InNamespace("holt why pvc/"+key.Name, key.Namespace)
 		switch {
 		case key.Resource != claims:
 			at.risk("does not exist", "create it again, or change the pod template", "")

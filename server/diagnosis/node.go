@@ -9,11 +9,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/noderules"
-	"github.com/holt-project/holt/internal/contract/podranges"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/noderules"
+	"github.com/holt-project/holt/internal/contract/network/podranges"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/linux/slowness"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/feed"
@@ -83,7 +83,7 @@ func (v visit) node(n *corev1.Node) {
 	if !podrules.NodeReady(n) {
 		v.state("is not ready")
 		v.unreadyNode(n)
-		v.rateErrors(whyapi.Down)
+		v.rateErrors(holtapi.LevelDown)
 		v.diskReport(n)
 		return
 	}
@@ -145,5 +145,5 @@ func (v visit) unreadyNode(n *corev1.Node) {
 			next = c.Message
 		}
 	}
-	v.fail(whyapi.Joined("not ready", message), next, "journalctl -u 'holt@*'   # on "+n.Name)
+	v.fail(holtapi.Joined("not ready", message), next, "journalctl -u 'holt@*'   # on "+n.Name)
 }

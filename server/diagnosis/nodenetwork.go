@@ -12,11 +12,11 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/ports"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/ports"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -60,8 +60,8 @@ func (v visit) brokenPaths(s *corev1.Service) {
 	}
 	for node := range v.nodesOfReadyEndpoints(s) {
 		if hasBrokenPath(node) {
-			v.addFinding(whyapi.Finding{
-				Severity: whyapi.Warning, Problem: problem.PodNetworkBroken,
+			v.addFinding(holtapi.Finding{
+				Severity: holtapi.SeverityWarning, Problem: problem.PodNetworkBroken,
 				Cause:   fmt.Sprintf("has a pod on node %s, whose pod network is broken, so requests through other nodes can fail", node.Name),
 				Next:    "repair the network between the nodes",
 				Command: "holt why node/" + node.Name,
@@ -119,8 +119,8 @@ func (v visit) unpublishedBackends(s *corev1.Service) {
 		unlisted = node.Name
 	}
 	if unlisted != "" {
-		v.addFinding(whyapi.Finding{
-			Severity: whyapi.Error, Problem: problem.NoPublishedBackend,
+		v.addFinding(holtapi.Finding{
+			Severity: holtapi.SeverityError, Problem: problem.NoPublishedBackend,
 			Cause: fmt.Sprintf("does not answer at its addresses, because its externalTrafficPolicy is Local, and it has pods only on nodes "+
 				"such as %s, which are behind NAT or excluded from load balancers", unlisted),
 			Next:    "let other nodes forward to its pods, or run a pod on a node with a published address",
@@ -147,6 +147,6 @@ func (v visit) unannouncedAddresses(s *corev1.Service) {
 	if hasNodes {
 		v.warn(fmt.Sprintf("its address %s is in no node's network, so clients reach it only if a router sends it to a node", announced[0]),
 			"use a range in the nodes' network, or serve it on the nodes' own addresses",
-			whyapi.InNamespace(fmt.Sprintf("kubectl annotate service/%s --overwrite %s=%s", s.Name, loadbalancer.RangeAnnotation, loadbalancer.NodesRange), s.Namespace))
+			holtapi.InNamespace(fmt.Sprintf("kubectl annotate service/%s --overwrite %s=%s", s.Name, loadbalancer.RangeAnnotation, loadbalancer.NodesRange), s.Namespace))
 	}
 }

@@ -10,9 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/holtapi"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/diagnosis"
 )
@@ -29,7 +29,7 @@ func TestAReadyNodeWithABrokenNetworkIsAnError(t *testing.T) {
 		node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}, condition}
 		c := ct.New(t)
 		c.Put(node)
-		if f := findingWith(t, c, nil, "nodes", text); f.Severity != whyapi.Error {
+		if f := findingWith(t, c, nil, "nodes", text); f.Severity != holtapi.SeverityError {
 			t.Errorf("%s: %+v", text, f)
 		}
 	}
@@ -45,7 +45,7 @@ func TestANodeWithoutTheAPIHasNoCurrentPathReport(t *testing.T) {
 	x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now()}
 	o, _ := x.View.Get(fsm.Key{Resource: "nodes", Name: "mine"})
 	findings := x.Examine(t.Context(), o).Findings
-	if len(findings) == 0 || slices.ContainsFunc(findings, func(f whyapi.Finding) bool { return f.Cause == "outdated" }) {
+	if len(findings) == 0 || slices.ContainsFunc(findings, func(f holtapi.Finding) bool { return f.Cause == "outdated" }) {
 		t.Errorf("the findings are %+v", findings)
 	}
 }
@@ -83,7 +83,7 @@ func TestALocalLoadBalancerWithPodsOnlyBehindNATIsAnError(t *testing.T) {
 		})
 		x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now()}
 		o, _ := x.View.Get(fsm.Key{Resource: "services", Namespace: "default", Name: "mine"})
-		failures := slices.DeleteFunc(x.Examine(t.Context(), o).Findings, func(f whyapi.Finding) bool { return f.Severity != whyapi.Error })
+		failures := slices.DeleteFunc(x.Examine(t.Context(), o).Findings, func(f holtapi.Finding) bool { return f.Severity != holtapi.SeverityError })
 		if len(failures) != wantErrors {
 			t.Errorf("at %s: %+v", published, failures)
 		}

@@ -8,8 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/observed"
 )
 
@@ -65,15 +65,15 @@ var outcomeTexts = map[nodestats.Outcome]outcomeText{
 var outcomesOfReach = []nodestats.Outcome{nodestats.NoEndpoint, nodestats.Unreachable, nodestats.Timeout, nodestats.AuthFailed}
 
 // explainOutcome gives a finding about requests its cause, if their outcome shows one.
-func explainOutcome(f *whyapi.Finding, t *failingTraffic, symptom string) {
+func explainOutcome(f *holtapi.Finding, t *failingTraffic, symptom string) {
 	if t.Outcome == nodestats.NotFound {
-		f.Cause = whyapi.Joined(symptom, fmt.Sprintf("the program has found nothing for any of the %d requests since the last change", t.Total))
+		f.Cause = holtapi.Joined(symptom, fmt.Sprintf("the program has found nothing for any of the %d requests since the last change", t.Total))
 		f.Next = "check that the program serves these paths; a route passes its path prefix on, unless it has a rewrite"
 		f.Unexplained = ""
 		return
 	}
 	if i := slices.IndexFunc(t.service.Spec.Ports, suggestsTLS); i >= 0 && t.Outcome == "400" {
-		f.Cause = f.Unexplained + whyapi.PossibleCause + fmt.Sprintf("the program may expect HTTPS on the Service's port %d", t.service.Spec.Ports[i].Port)
+		f.Cause = f.Unexplained + holtapi.PossibleCause + fmt.Sprintf("the program may expect HTTPS on the Service's port %d", t.service.Spec.Ports[i].Port)
 		f.Next = "if the route does not use TLS yet, " + nextProtocol
 		return
 	}
@@ -87,7 +87,7 @@ func explainOutcome(f *whyapi.Finding, t *failingTraffic, symptom string) {
 	} else if text.status != 0 {
 		result = fmt.Sprintf("got the status %d,", text.status)
 	}
-	f.Cause = whyapi.Joined(symptom, fmt.Sprintf("%d of the last %d requests %s because %s", t.Failed, t.Total, result, text.cause))
+	f.Cause = holtapi.Joined(symptom, fmt.Sprintf("%d of the last %d requests %s because %s", t.Failed, t.Total, result, text.cause))
 	f.Next = text.next
 	f.Unexplained = ""
 }
@@ -140,7 +140,7 @@ func (v visit) unroutedRequests() {
 		if !rejected || !verdict.FollowsChange || v.Now.Sub(verdict.Last) > time.Minute {
 			continue
 		}
-		v.addFinding(whyapi.Finding{Severity: whyapi.Warning, Advisory: true, Since: verdict.Since, Command: v.kubectl("describe"),
+		v.addFinding(holtapi.Finding{Severity: holtapi.SeverityWarning, Advisory: true, Since: verdict.Since, Command: v.kubectl("describe"),
 			Cause: fmt.Sprintf("%d recent requests to %s got the status 404, because none of its hosts and paths matches them", verdict.Total, f.Target.Host),
 			Next:  "if they should be served, fix the host, the path or its type; Exact matches a single path, and Prefix matches whole path segments"})
 	}

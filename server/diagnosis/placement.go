@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 	"github.com/holt-project/holt/server/scheduler"
@@ -44,12 +44,12 @@ func (v visit) lastVerdict(pod *corev1.Pod, condition corev1.PodCondition) {
 	}
 	// A pod with a PVC is unschedulable for a moment while its volume is being provisioned.
 	isStuck := condition.Reason == corev1.PodReasonUnschedulable && pod.Status.NominatedNodeName == ""
-	v.addFinding(whyapi.Finding{Severity: errorIf(isStuck), Cause: whyapi.Joined("not scheduled", message), OfSetup: true,
+	v.addFinding(holtapi.Finding{Severity: errorIf(isStuck), Cause: holtapi.Joined("not scheduled", message), OfSetup: true,
 		Next:    cmp.Or(next, "run holt why on the pod to see why each node was ruled out"),
-		Command: whyapi.InNamespace("holt why pod/"+pod.Name, pod.Namespace)})
+		Command: holtapi.InNamespace("holt why pod/"+pod.Name, pod.Namespace)})
 }
 
-func (v visit) placement(pod *corev1.Pod, e whyapi.Explanation) {
+func (v visit) placement(pod *corev1.Pod, e holtapi.Explanation) {
 	v.d.Placement = &e
 	switch {
 	case len(pod.Spec.SchedulingGates) > 0:

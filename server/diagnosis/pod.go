@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
@@ -49,7 +49,7 @@ func (v visit) pod(pod *corev1.Pod) {
 }
 
 // pods examines the pods of a workload or a Service. If several pods need the same next step, only the first is reported.
-func (v visit) pods(all []*corev1.Pod, keep func(whyapi.Finding) bool) {
+func (v visit) pods(all []*corev1.Pod, keep func(holtapi.Finding) bool) {
 	for _, pod := range all {
 		if v.Survey && v.clearlyHealthy(pod) {
 			continue
@@ -59,8 +59,8 @@ func (v visit) pods(all []*corev1.Pod, keep func(whyapi.Finding) bool) {
 			continue
 		}
 		others := slices.Clone(v.d.Findings)
-		v.amend(func() { at.examine(pod) }, func(f *whyapi.Finding) bool {
-			covers := func(o whyapi.Finding) bool { return o.Next == f.Next && o.Severity <= f.Severity }
+		v.amend(func() { at.examine(pod) }, func(f *holtapi.Finding) bool {
+			covers := func(o holtapi.Finding) bool { return o.Next == f.Next && o.Severity <= f.Severity }
 			return keep(*f) && !slices.ContainsFunc(others, covers)
 		})
 	}
@@ -83,12 +83,12 @@ func (v visit) clearlyHealthy(pod *corev1.Pod) bool {
 	return pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp == nil && podutil.Ready(pod)
 }
 
-func anyFinding(whyapi.Finding) bool { return true }
+func anyFinding(holtapi.Finding) bool { return true }
 
 func (v visit) failedPod(pod *corev1.Pod) {
 	for c, s := range containers(pod) {
 		if end := s.State.Terminated; pod.Status.Reason == "" && end != nil && end.ExitCode != 0 {
-			v.exited(whyapi.Warning, pod, c, "exited", end, false)
+			v.exited(holtapi.SeverityWarning, pod, c, "exited", end, false)
 			return
 		}
 	}
@@ -96,7 +96,7 @@ func (v visit) failedPod(pod *corev1.Pod) {
 	if pod.Status.Reason == "Evicted" {
 		next = evictionAdvice(pod.Status.Message) + "; then delete the pod"
 	}
-	v.warn(whyapi.Joined("has failed", pod.Status.Reason, pod.Status.Message), next, v.kubectl("describe"))
+	v.warn(holtapi.Joined("has failed", pod.Status.Reason, pod.Status.Message), next, v.kubectl("describe"))
 }
 
 func (v visit) placed(pod *corev1.Pod) {
@@ -132,7 +132,7 @@ func (v visit) placed(pod *corev1.Pod) {
 	v.stuckResize(pod)
 	v.resizesOf(pod)
 	v.shortages(pod)
-	programFails := slices.ContainsFunc(v.d.Findings, func(f whyapi.Finding) bool { return f.Unexplained != "" && f.NeedsAttention() })
+	programFails := slices.ContainsFunc(v.d.Findings, func(f holtapi.Finding) bool { return f.Unexplained != "" && f.NeedsAttention() })
 	if programFails {
 		v.suspects(pod)
 	}
@@ -145,7 +145,7 @@ func (v visit) blockedRestart(pod *corev1.Pod) {
 		return
 	}
 	if last := v.lastEvent(pod); last != nil && last.Type == corev1.EventTypeWarning && setupAdvice[last.Reason] != nil {
-		v.fail(whyapi.Joined(last.Reason, last.Message), v.adviceForPodSetup(pod, last), v.kubectl("describe"))
+		v.fail(holtapi.Joined(last.Reason, last.Message), v.adviceForPodSetup(pod, last), v.kubectl("describe"))
 	}
 }
 

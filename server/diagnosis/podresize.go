@@ -3,7 +3,7 @@ package diagnosis
 import (
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // resizeErrorAdvice is for the message of the condition PodResizeInProgress, which has the kubelet's words.
@@ -23,12 +23,12 @@ func (v visit) stuckResize(pod *corev1.Pod) {
 		switch {
 		case c.Status != corev1.ConditionTrue:
 		case c.Type == corev1.PodResizeInProgress && c.Reason == corev1.PodReasonError:
-			v.warn(whyapi.Joined("the resize is failing", c.Message), adviceFor(resizeErrorAdvice, c.Message), edit)
+			v.warn(holtapi.Joined("the resize is failing", c.Message), adviceFor(resizeErrorAdvice, c.Message), edit)
 		case c.Type == corev1.PodResizePending && c.Reason == corev1.PodReasonInfeasible:
-			v.warn(whyapi.Joined("the resize is infeasible on node "+pod.Spec.NodeName, c.Message),
+			v.warn(holtapi.Joined("the resize is infeasible on node "+pod.Spec.NodeName, c.Message),
 				"lower the requests, or recreate the pod with the new resources so that it can go to another node", edit)
 		case c.Type == corev1.PodResizePending:
-			v.warn(whyapi.Joined("the resize is deferred until node "+pod.Spec.NodeName+" has room", c.Message),
+			v.warn(holtapi.Joined("the resize is deferred until node "+pod.Spec.NodeName+" has room", c.Message),
 				"lower the requests, or remove or shrink other pods on the node", edit)
 		}
 	}

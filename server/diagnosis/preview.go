@@ -13,11 +13,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/guard"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/controllers/ingress"
 )
@@ -31,22 +30,22 @@ type Preview struct {
 }
 
 // Reviewer returns a function that adds its findings to a planned object. after is the state that the plan has led to.
-func (p Preview) Reviewer(after fsm.View, may rights.May) func(*planapi.Object) {
+func (p Preview) Reviewer(after fsm.View, may rights.May) func(*holtapi.PlannedObject) {
 	sites := sync.OnceValue(func() *ingress.Examiner { return ingress.NewExaminer(after, p.HostClaims...) })
 	backends := sync.OnceValue(func() map[fsm.Key]bool { return p.SiteBackends(after) })
-	return func(planned *planapi.Object) {
-		kind, _ := whyapi.KindNamed(planned.Kind)
+	return func(planned *holtapi.PlannedObject) {
+		kind, _ := holtapi.DiagnosedKindNamed(planned.Kind)
 		stored, exists := after.Get(fsm.Key{Resource: kind.Resource, Namespace: planned.Namespace, Name: planned.Name})
 		if !exists {
 			return
 		}
-		v := visit{Examiner: &Examiner{View: after, May: may}, d: &whyapi.Diagnosis{Namespace: planned.Namespace}}
+		v := visit{Examiner: &Examiner{View: after, May: may}, d: &holtapi.Diagnosis{Namespace: planned.Namespace}}
 		switch o := stored.Value.(type) {
 		case *corev1.Service:
 			c := meta.FindStatusCondition(o.Status.Conditions, loadbalancer.Condition)
 			if c != nil && c.Status == metav1.ConditionFalse && c.Reason == loadbalancer.PortInUse {
 				v.addConflict(planned, c.Message, problem.RivalIn(c.Message))
-			} else if planned.Action == planapi.Create {
+			} else if planned.Action == holtapi.ActionCreate {
 				planned.Reason = describeAddress(o)
 			}
 		case *networkingv1.Ingress:
@@ -75,8 +74,8 @@ func describeAddress(s *corev1.Service) string {
 	return text
 }
 
-func (v visit) addConflict(planned *planapi.Object, message string, rival problem.Rival) {
-	conflict := planapi.Conflict{Message: v.hideRival(message, rival)}
+func (v visit) addConflict(planned *holtapi.PlannedObject, message string, rival problem.Rival) {
+	conflict := holtapi.PlanConflict{Message: v.hideRival(message, rival)}
 	if rival != (problem.Rival{}) && conflict.Message == message {
 		conflict.Holder = rival.String()
 	}

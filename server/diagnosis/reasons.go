@@ -1,11 +1,9 @@
 package diagnosis
 
 import (
-	"slices"
-
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 )
 
 // reasonAdvice has the next step for each kind of problem that Holt's own code reports.
@@ -13,7 +11,6 @@ var reasonAdvice = map[problem.Reason]string{
 	problem.ImageNotImported:      "fix the image name, upload the image with holt push, or import it on the node with holt image import",
 	problem.ImageInOtherNamespace: "upload the image to the pod's namespace with holt push, and use the image name that the command prints",
 	problem.ImageNotPushed:        "upload the image with holt push, or fix the image name and tag",
-	problem.RegistryUnsupported:   "upgrade all servers, and then upload the image with holt push",
 	problem.RegistryDeniedNode:    "for a static pod, use holt image import; otherwise wait for the agent's next attempt",
 	problem.RegistryUnavailable:   "make sure that the node can reach the servers; if holt status reports the image as missing, upload it again with holt push",
 
@@ -38,15 +35,15 @@ var reasonAdvice = map[problem.Reason]string{
 }
 
 // adviceForProblem returns the next step for a reason. If the reason is empty, or comes from a newer release, it looks the
-// message up in the tables, in order. The last table must end with an empty phrase.
-func adviceForProblem(reason problem.Reason, message string, tables ...[]advice) string {
+// message up in the table, which must end with an empty phrase.
+func adviceForProblem(reason problem.Reason, message string, table []advice) string {
 	if next, ok := reasonAdvice[reason]; ok {
 		return next
 	}
-	return adviceFor(slices.Concat(tables...), message)
+	return adviceFor(table, message)
 }
 
 // adviceForSetup returns the next step for an Event whose Kubernetes reason is in setupAdvice.
 func adviceForSetup(e *corev1.Event) string {
-	return adviceForProblem(problem.OfEvent(e), e.Message, legacySetupAdvice[e.Reason], setupAdvice[e.Reason])
+	return adviceForProblem(problem.OfEvent(e), e.Message, setupAdvice[e.Reason])
 }

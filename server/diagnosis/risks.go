@@ -10,8 +10,8 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -70,7 +70,7 @@ func (v visit) shortages(pod *corev1.Pod) {
 		if isCurrent && MemoryIsShort(used, uint64(limit.Value())) {
 			v.warn(fmt.Sprintf("container %s is using %d%% of its memory limit of %s", c.Name, 100*used/uint64(limit.Value()), limit),
 				"raise the memory limit before the kernel kills the program, or make the program use less memory",
-				whyapi.InNamespace("kubectl top pod "+pod.Name+" --containers", pod.Namespace))
+				holtapi.InNamespace("kubectl top pod "+pod.Name+" --containers", pod.Namespace))
 		}
 	}
 	for _, name := range podrules.VolumeClaims(pod) {
@@ -84,7 +84,7 @@ func (v visit) shortages(pod *corev1.Pod) {
 		pv := volumeutil.Volume(v.View, claim.Spec.VolumeName)
 		isImage := pv != nil && volumeutil.IsDiskImage(pv)
 		if !isImage || v.Survey {
-			at.addFinding(whyapi.Finding{Severity: whyapi.Warning, Cause: cause, Next: nextFullVolume, Command: at.kubectl("edit"),
+			at.addFinding(holtapi.Finding{Severity: holtapi.SeverityWarning, Cause: cause, Next: nextFullVolume, Command: at.kubectl("edit"),
 				Related: isImage, Suspect: true})
 		}
 	}
@@ -109,12 +109,12 @@ func (v visit) sharedNode(app *fsm.Object, all []*corev1.Pod) {
 	}
 	unplaced := *running[0]
 	unplaced.Spec.NodeName = ""
-	fits := func(n whyapi.Verdict) bool { return n.Node != node && len(n.Refusals) == 0 }
+	fits := func(n holtapi.Verdict) bool { return n.Node != node && len(n.Refusals) == 0 }
 	if !slices.ContainsFunc(scheduler.Explain(v.View, &unplaced).Nodes, fits) {
 		return
 	}
-	f := whyapi.Finding{
-		Severity: whyapi.Warning,
+	f := holtapi.Finding{
+		Severity: holtapi.SeverityWarning,
 		Cause:    fmt.Sprintf("all %d replicas run on node %s, although other nodes would fit", len(running), node),
 		Next:     "add topologySpreadConstraints to the pod template, so that the app survives the loss of that node",
 		Advisory: true,

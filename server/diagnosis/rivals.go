@@ -6,14 +6,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // describeRival returns the rival's kind and name. It leaves out the name if the rival is in another namespace, and the
 // caller may not get it.
 func (v visit) describeRival(r problem.Rival) string {
-	kind, _ := whyapi.KindNamed(r.Kind)
+	kind, _ := holtapi.DiagnosedKindNamed(r.Kind)
 	key := fsm.Key{Resource: kind.Resource, Namespace: r.Namespace, Name: r.Name}
 	if v.May == nil || r.Namespace == v.d.Namespace || v.May("get", key) {
 		return r.String()

@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/feed"
 	siteingress "github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
@@ -22,7 +22,7 @@ import (
 func onlyDefaultNamespace(_ string, key fsm.Key) bool { return key.Namespace == "default" }
 
 // findingWith examines the object "mine", and returns the finding whose cause or next step contains the text.
-func findingWith(t *testing.T, c *ct.Cluster, may func(string, fsm.Key) bool, resource, text string) whyapi.Finding {
+func findingWith(t *testing.T, c *ct.Cluster, may func(string, fsm.Key) bool, resource, text string) holtapi.Finding {
 	t.Helper()
 	x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now(), May: may}
 	key := fsm.Key{Resource: resource, Namespace: "default", Name: "mine"}
@@ -37,7 +37,7 @@ func findingWith(t *testing.T, c *ct.Cluster, may func(string, fsm.Key) bool, re
 		}
 	}
 	t.Fatalf("no finding contains %q: %+v", text, d.Findings)
-	return whyapi.Finding{}
+	return holtapi.Finding{}
 }
 
 func TestAnIngressWhoseServiceHasNoPorts(t *testing.T) {

@@ -17,10 +17,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
-	"github.com/holt-project/holt/internal/contract/podpeer"
-	"github.com/holt-project/holt/internal/contract/serviceproxy"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/podpeer"
+	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/sites/ingress"
@@ -66,14 +66,14 @@ func (v visit) service(s *corev1.Service) {
 		return
 	}
 	v.withTraffic(s, traffic, func(v visit) { v.servicePorts(s) })
-	v.rateUnratedErrors(whyapi.Down)
+	v.rateUnratedErrors(holtapi.LevelDown)
 }
 
 func (v visit) servicePorts(s *corev1.Service) {
 	v.brokenPaths(s)
 	for i, port := range s.Spec.Ports {
-		if i == whyapi.MaxEntries {
-			v.unchecked("a Service's remaining ports (only the first %d are checked)", whyapi.MaxEntries)
+		if i == holtapi.MaxDiagnosisEntries {
+			v.unchecked("a Service's remaining ports (only the first %d are checked)", holtapi.MaxDiagnosisEntries)
 			break
 		}
 		v.endpoints(s, &port, false)
@@ -97,14 +97,14 @@ func (v visit) unusedService(s *corev1.Service) {
 		_, exists := v.View.Get(v.keyOf(resource, s.Name))
 		return exists
 	})
-	v.amend(func() { v.servicePorts(s) }, func(f *whyapi.Finding) bool {
+	v.amend(func() { v.servicePorts(s) }, func(f *holtapi.Finding) bool {
 		f.Advisory = app == nil && !hasNamesake
 		if f.Advisory || app != nil && len(s.Spec.Ports) > 1 {
-			f.Severity = whyapi.Warning
+			f.Severity = holtapi.SeverityWarning
 		}
 		return !f.OfPods
 	})
-	v.rateUnratedErrors(whyapi.Down)
+	v.rateUnratedErrors(holtapi.LevelDown)
 }
 
 // proxied warns about labels that hide the Service or its endpoints from the proxy.
@@ -137,7 +137,7 @@ func (v visit) loadBalancer(s *corev1.Service) {
 		next = "choose another port or address, free up the one that is in use, or add an address range (docs/network/load-balancers.md)"
 	}
 	if c := meta.FindStatusCondition(s.Status.Conditions, loadbalancer.Condition); c != nil && c.Status == metav1.ConditionFalse {
-		cause = whyapi.Joined(cause, v.conditionMessage(c))
+		cause = holtapi.Joined(cause, v.conditionMessage(c))
 	}
 	if cause != "" {
 		v.fail(cause, next, v.kubectl("describe"))
@@ -194,9 +194,9 @@ func (v visit) endpoints(s *corev1.Service, port *corev1.ServicePort, forSite bo
 	v.secondInstance(s)
 	if unready && !v.Survey {
 		selected, _ := v.selected(s)
-		v.amend(func() { v.pods(slices.DeleteFunc(selected, podutil.Ready), anyFinding) }, func(f *whyapi.Finding) bool {
-			if f.Severity == whyapi.Error {
-				f.Harm = whyapi.Degraded // the ready pods still serve
+		v.amend(func() { v.pods(slices.DeleteFunc(selected, podutil.Ready), anyFinding) }, func(f *holtapi.Finding) bool {
+			if f.Severity == holtapi.SeverityError {
+				f.Harm = holtapi.LevelDegraded // the ready pods still serve
 			}
 			return true
 		})
@@ -250,12 +250,12 @@ func (v visit) withoutEndpoints(s *corev1.Service, port *corev1.ServicePort) {
 			"set targetPort to the name or the number of a container's port", "")
 	case slices.ContainsFunc(selected, podutil.Ready):
 		if !v.refusal(v.lastEvent(s, failedCreate, "FailedToUpdateEndpointSlices")) {
-			v.addFinding(whyapi.Finding{Severity: whyapi.Error, OfPods: true, Harm: whyapi.Progressing, Cause: noEndpoint + ", although a pod is ready",
+			v.addFinding(holtapi.Finding{Severity: holtapi.SeverityError, OfPods: true, Harm: holtapi.LevelProgressing, Cause: noEndpoint + ", although a pod is ready",
 				Next:    "wait; if this persists, check that the cluster has a leader and that no webhook is failing",
 				Command: "holt status", ResolvesItself: true})
 		}
 	default:
-		v.lacksPods(s, whyapi.Finding{Cause: noEndpoint, Next: "get at least one of its pods ready"})
+		v.lacksPods(s, holtapi.Finding{Cause: noEndpoint, Next: "get at least one of its pods ready"})
 		if !v.Survey {
 			v.pods(selected, anyFinding)
 		}
@@ -269,11 +269,11 @@ func anyHasNamedPort(all []*corev1.Pod, name string, protocol corev1.Protocol) b
 
 // lacksPods reports a Service that is configured correctly, but has no ready endpoint. That is an error unless its app is
 // starting normally.
-func (v visit) lacksPods(s *corev1.Service, f whyapi.Finding) {
-	f.Severity = whyapi.Error
+func (v visit) lacksPods(s *corev1.Service, f holtapi.Finding) {
+	f.Severity = holtapi.SeverityError
 	f.OfPods = true
 	if v.isStarting(s) {
-		f.Severity = whyapi.Warning
+		f.Severity = holtapi.SeverityWarning
 		f.ResolvesItself = true
 		f.Next = "wait for its pods to start; if this persists, " + f.Next
 	}
@@ -301,7 +301,7 @@ func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
 			at.fail("is scaled to 0 replicas, so the Service "+noEndpoint, "scale it up", at.change("scale --replicas=1"))
 			return
 		}
-		v.lacksPods(s, whyapi.Finding{Cause: cause, Next: "find out why " + label(resource, obj.GetName()) + " is not starting its pods"})
+		v.lacksPods(s, holtapi.Finding{Cause: cause, Next: "find out why " + label(resource, obj.GetName()) + " is not starting its pods"})
 		if !v.Survey && at.first() {
 			at.examine(obj)
 		}

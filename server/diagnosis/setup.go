@@ -6,8 +6,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -82,11 +82,11 @@ func (v visit) teardown(pod *corev1.Pod) {
 		return
 	}
 	if e := v.lastEvent(pod, "FailedUnmount", "FailedUnprepareDynamicResources"); e != nil && pod.Spec.NodeName != "" {
-		v.fail(whyapi.Joined("deletion is blocked", e.Reason, e.Message),
+		v.fail(holtapi.Joined("deletion is blocked", e.Reason, e.Message),
 			"start the driver on the pod's node, or start the NFS server; the agent retries automatically", podsOn(pod.Spec.NodeName))
 		return
 	}
 	if e := v.lastEvent(pod, "FailedKillPod"); e != nil && pod.Spec.NodeName != "" {
-		v.fail(whyapi.Joined("deletion is blocked", e.Reason, e.Message), nextRetry, v.kubectl("describe"))
+		v.fail(holtapi.Joined("deletion is blocked", e.Reason, e.Message), nextRetry, v.kubectl("describe"))
 	}
 }

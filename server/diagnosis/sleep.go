@@ -12,9 +12,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/internal/contract/serviceproxy"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/objects/sleeping"
@@ -57,7 +57,7 @@ func (v visit) podsThatDidNotStop(status appsleep.Status) {
 	app, exists := v.View.Get(v.key)
 	if exists && v.Now.Sub(status.Since) > deletionTime && slices.ContainsFunc(apps.Pods(v.View, app), podutil.Active) {
 		v.warn("its pods have not been deleted for the sleep", "look for an admission policy or a webhook that forbids deleting pods",
-			whyapi.InNamespace("kubectl get events --field-selector type=Warning", v.key.Namespace))
+			holtapi.InNamespace("kubectl get events --field-selector type=Warning", v.key.Namespace))
 	}
 }
 
@@ -65,7 +65,7 @@ func (v visit) slowWake(status appsleep.Status) {
 	if status.WakeWasTooSlow && v.Now.Sub(status.WokenAt) < slowWakeWarningTime {
 		v.warn("its last wake took longer than the "+duration.HumanDuration(appsleep.MaxWait)+" after which waiting clients are rejected",
 			"check the Events for a pod that crashed or had to wait; if the app always starts so slowly, remove the annotation "+appsleep.Annotation,
-			whyapi.InNamespace("kubectl get events", v.key.Namespace))
+			holtapi.InNamespace("kubectl get events", v.key.Namespace))
 	}
 }
 
@@ -83,7 +83,7 @@ func (v visit) wayToWake(workload fsm.Value) {
 }
 
 func (v visit) failToWake() {
-	v.addFinding(whyapi.Finding{Severity: whyapi.Error, Harm: whyapi.Down, Cause: "a sleeping app cannot wake while the cluster has no leader",
+	v.addFinding(holtapi.Finding{Severity: holtapi.SeverityError, Harm: holtapi.LevelDown, Cause: "a sleeping app cannot wake while the cluster has no leader",
 		Next: "start or reconnect the servers that are down", Command: "holt status"})
 }
 

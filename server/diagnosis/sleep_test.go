@@ -16,9 +16,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/internal/contract/images"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
@@ -51,7 +51,7 @@ func TestNothingWakesWithoutALeader(t *testing.T) {
 		x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now(), HasNoLeader: true}
 		o, _ := x.View.Get(fsm.Key{Resource: resource, Namespace: "default", Name: "mine"})
 		d := x.Examine(t.Context(), o)
-		if d.Level != whyapi.Down || len(d.Findings) != 1 || !strings.Contains(d.Findings[0].Cause, "cannot wake") {
+		if d.Level != holtapi.LevelDown || len(d.Findings) != 1 || !strings.Contains(d.Findings[0].Cause, "cannot wake") {
 			t.Errorf("%s: %+v", resource, d)
 		}
 	}
@@ -63,13 +63,13 @@ func TestAsleepIsHealthy(t *testing.T) {
 		LastWake: "woken by a request, and was ready after 80ms", WokenAt: now.Add(-40 * time.Minute)})
 	for _, want := range []struct {
 		resource, name string
-		level          whyapi.Level
+		level          holtapi.Level
 		text           string
 	}{
-		{sleeping.Deployments, "mine", whyapi.Asleep, "asleep for 20m"},
-		{sleeping.Deployments, "mine", whyapi.Asleep, "40m ago, it was woken by a request, and was ready after 80ms"},
-		{"replicasets.apps", ct.List[*appsv1.ReplicaSet](c)[0].Name, whyapi.Healthy, "asleep with its Deployment"},
-		{"services", "mine", whyapi.Healthy, "deployment/mine: it is asleep, and wakes for the next client"},
+		{sleeping.Deployments, "mine", holtapi.LevelAsleep, "asleep for 20m"},
+		{sleeping.Deployments, "mine", holtapi.LevelAsleep, "40m ago, it was woken by a request, and was ready after 80ms"},
+		{"replicasets.apps", ct.List[*appsv1.ReplicaSet](c)[0].Name, holtapi.LevelHealthy, "asleep with its Deployment"},
+		{"services", "mine", holtapi.LevelHealthy, "deployment/mine: it is asleep, and wakes for the next client"},
 	} {
 		x := diagnosis.Examiner{View: c.Store.View(), Now: now}
 		o, _ := x.View.Get(fsm.Key{Resource: want.resource, Namespace: "default", Name: want.name})
@@ -309,7 +309,7 @@ func TestAnAutoscalerSaysThatSleepHasPausedIt(t *testing.T) {
 		{Type: autoscalingv2.ScalingActive, Status: corev1.ConditionUnknown, Reason: "TargetAsleep", Message: message}}
 	c.Put(autoscaler)
 	x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now()}
-	o, _ := x.View.Get(fsm.Key{Resource: whyapi.Autoscalers, Namespace: "default", Name: "mine"})
+	o, _ := x.View.Get(fsm.Key{Resource: holtapi.Autoscalers, Namespace: "default", Name: "mine"})
 	if d := x.Examine(t.Context(), o); len(d.Findings) > 0 || !slices.Contains(d.Notes, message) {
 		t.Errorf("got %+v", d)
 	}

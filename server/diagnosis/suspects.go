@@ -9,7 +9,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 )
@@ -26,7 +26,7 @@ func (v visit) suspects(pod *corev1.Pod) {
 	}, markSuspect)
 }
 
-func markSuspect(f *whyapi.Finding) bool {
+func markSuspect(f *holtapi.Finding) bool {
 	f.Suspect = true
 	return true
 }
@@ -34,12 +34,12 @@ func markSuspect(f *whyapi.Finding) bool {
 // nameSuspect adds the first suspect, or else the latest change, to a main finding that has no cause of its own, because a list shows only that finding.
 func (v visit) nameSuspect() {
 	main := &v.d.Findings[0]
-	i := slices.IndexFunc(v.d.Findings, func(f whyapi.Finding) bool { return f.Suspect && !f.ResolvesItself })
+	i := slices.IndexFunc(v.d.Findings, func(f holtapi.Finding) bool { return f.Suspect && !f.ResolvesItself })
 	if main.Unexplained == "" {
 		return
 	}
 	if i < 1 {
-		admitsIgnorance := main.Cause == main.Unexplained+whyapi.UnknownCause
+		admitsIgnorance := main.Cause == main.Unexplained+holtapi.UnknownCause
 		if admitsIgnorance && len(v.d.Changes) > 0 {
 			main.Cause += "; " + v.d.Changes[0].Object + " changed shortly before"
 			main.Next = "check that change first; then check the program's log, and the services that the program depends on"
@@ -48,7 +48,7 @@ func (v visit) nameSuspect() {
 	}
 	suspect := v.d.Findings[i]
 	suspect.Chain = slices.DeleteFunc(slices.Clone(suspect.Chain), func(link string) bool { return slices.Contains(main.Chain, link) })
-	main.Cause = main.Unexplained + whyapi.PossibleCause + suspect.Reason()
+	main.Cause = main.Unexplained + holtapi.PossibleCause + suspect.Reason()
 	main.Next = suspect.Next
 	isGuess := suspect.Since.IsZero() // Holt has seen only a setting, and no failure that comes from it
 	if isGuess {
@@ -88,11 +88,11 @@ func (v visit) hostDNS(pod *corev1.Pod) {
 func (v visit) sharedVolume(d *appsv1.Deployment, all []*corev1.Pod) {
 	isRolling := d.Status.UpdatedReplicas < d.Status.Replicas && d.Spec.Strategy.Type != appsv1.RecreateDeploymentStrategyType
 	i := slices.IndexFunc(all, podutil.Ready)
-	if !isRolling || i < 0 || !slices.ContainsFunc(v.d.Findings, func(f whyapi.Finding) bool { return f.Unexplained != "" }) {
+	if !isRolling || i < 0 || !slices.ContainsFunc(v.d.Findings, func(f holtapi.Finding) bool { return f.Unexplained != "" }) {
 		return
 	}
 	if names := podrules.VolumeClaims(&corev1.Pod{Spec: d.Spec.Template.Spec}); len(names) > 0 && slices.Contains(podrules.VolumeClaims(all[i]), names[0]) {
-		v.addFinding(whyapi.Finding{Severity: whyapi.Warning, Suspect: true,
+		v.addFinding(holtapi.Finding{Severity: holtapi.SeverityWarning, Suspect: true,
 			Cause: "the old pod " + all[i].Name + " is still using " + label(claims, names[0]),
 			Next: "check the log; if the program needs its data for itself, set the strategy to Recreate, so that the old pod stops first; " +
 				"after it has stopped, delete the crashing pod to skip its backoff"})

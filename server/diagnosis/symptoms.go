@@ -2,7 +2,7 @@ package diagnosis
 
 import (
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
 
@@ -46,7 +46,7 @@ func (v visit) symptom(text string) {
 
 // related runs a step that follows to an object whose problems a survey lists separately.
 func (v visit) related(step func()) int {
-	return v.amend(step, func(f *whyapi.Finding) bool {
+	return v.amend(step, func(f *holtapi.Finding) bool {
 		f.Related = true
 		return true
 	})
@@ -61,7 +61,7 @@ func (v visit) mayQuietly(verb string, key fsm.Key) bool { return v.May == nil |
 
 // Symptom returns the state of a diagnosis if it adds something to the findings. That is so for a workload, as in "1/2 ready",
 // but for a pod or a Job only if the state mentions its traffic.
-func Symptom(d *whyapi.Diagnosis, o *fsm.Object) string {
+func Symptom(d *holtapi.Diagnosis, o *fsm.Object) string {
 	isWorkload := apps.ID(o.Key) != "" && o.Resource != pods && o.Resource != jobs
 	if isWorkload || d.HasSymptom {
 		return d.State

@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 )
@@ -77,10 +77,10 @@ func (v visit) otherAppListens(s *corev1.Service, stray *corev1.Pod, port *corev
 
 // refusedPort reports a target port that nothing listens on. A pod without a readiness probe is ready before it listens.
 func (v visit) refusedPort(pod *corev1.Pod, target uint16, next string) {
-	f := whyapi.Finding{Severity: whyapi.Error, Next: next,
+	f := holtapi.Finding{Severity: holtapi.SeverityError, Next: next,
 		Cause: fmt.Sprintf("its targetPort is %d, but pod %s refuses connections on that port", target, pod.Name)}
 	if v.Survey && !podutil.Available(pod, int32(settling.Seconds()), v.Now) {
-		f.Severity = whyapi.Warning
+		f.Severity = holtapi.SeverityWarning
 		f.ResolvesItself = true
 		f.Next = "wait for the program to start; if this persists, " + next
 	}

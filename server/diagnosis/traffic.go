@@ -15,9 +15,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -69,11 +70,11 @@ func (t failingTraffic) isWorseThan(other *failingTraffic) bool {
 	return t.Percent() > other.Percent()
 }
 
-func (t failingTraffic) harm() whyapi.Level {
+func (t failingTraffic) harm() holtapi.Level {
 	if t.Outage {
-		return whyapi.Down
+		return holtapi.LevelDown
 	}
-	return whyapi.Degraded
+	return holtapi.LevelDegraded
 }
 
 func (v visit) failuresIn(namespace string) []observed.Failures {
@@ -93,7 +94,7 @@ func (v visit) trafficTo(s *corev1.Service, route fsm.Key) (worst *failingTraffi
 	for _, f := range v.failuresIn(s.Namespace) {
 		wanted := slices.Contains(f.Services, key) && (route.Name == "" || f.Object == route)
 		// The proxy counts the clients outside loadBalancerSourceRanges as failures too.
-		rejectsOnPurpose := f.Object == key && len(s.Spec.LoadBalancerSourceRanges) > 0
+		rejectsOnPurpose := f.Object == key && loadbalancer.RestrictsClients(s)
 		if !wanted || rejectsOnPurpose {
 			continue
 		}
@@ -175,21 +176,21 @@ func (v visit) withTraffic(s *corev1.Service, t *failingTraffic, examine func(vi
 	v.closely = t != nil
 	var app *fsm.Object
 	explained := false
-	attribute := func(f *whyapi.Finding) bool {
+	attribute := func(f *holtapi.Finding) bool {
 		if app == nil {
 			app = v.appBehind(s)
 		}
 		if app != nil {
 			f.App = apps.ID(app.Key)
 		}
-		explained = explained || f.Severity == whyapi.Error
+		explained = explained || f.Severity == holtapi.SeverityError
 		return true
 	}
 	v.amend(func() { examine(v) }, attribute)
 	if t == nil || explained {
 		return
 	}
-	v.amend(func() { v.trafficEvidence(t, t.symptom()) }, func(f *whyapi.Finding) bool {
+	v.amend(func() { v.trafficEvidence(t, t.symptom()) }, func(f *holtapi.Finding) bool {
 		attribute(f)
 		f.Related = app != nil // the app lists it
 		return true
@@ -215,11 +216,11 @@ func (v visit) appTraffic(app *fsm.Object) {
 		return
 	}
 	v.symptom(worst.symptom())
-	causes := v.amend(func() { v.wayOf(worst) }, func(f *whyapi.Finding) bool {
+	causes := v.amend(func() { v.wayOf(worst) }, func(f *holtapi.Finding) bool {
 		f.Related = true
 		f.Harm = worst.harm()
 		f.Since = worst.Since
-		return f.Severity == whyapi.Error
+		return f.Severity == holtapi.SeverityError
 	})
 	if causes == 0 {
 		v.trafficEvidence(worst, "")
@@ -265,7 +266,7 @@ func (v visit) servicesWithFailures(podLabels labels.Set) (all []*corev1.Service
 }
 
 // trafficFinding describes failing traffic by what the proxies have seen of it.
-func (v visit) trafficFinding(t *failingTraffic, symptom string) whyapi.Finding {
+func (v visit) trafficFinding(t *failingTraffic, symptom string) holtapi.Finding {
 	evidence := fmt.Sprintf("%d of the last %d requests got a 5xx status", t.Failed, t.Total)
 	switch {
 	case !t.ofSite():
@@ -280,12 +281,12 @@ func (v visit) trafficFinding(t *failingTraffic, symptom string) whyapi.Finding 
 	if age := v.Now.Sub(t.Last); age > time.Minute {
 		evidence += ", most recently " + duration.HumanDuration(age) + " ago"
 	}
-	f := whyapi.Finding{
-		Severity:    whyapi.Error,
-		Cause:       whyapi.Joined(symptom, evidence+whyapi.UnknownCause),
+	f := holtapi.Finding{
+		Severity:    holtapi.SeverityError,
+		Cause:       holtapi.Joined(symptom, evidence+holtapi.UnknownCause),
 		Next:        "check the program's log, the latest changes, and the services that the program depends on",
 		Harm:        t.harm(),
-		Unexplained: whyapi.Joined(symptom, evidence),
+		Unexplained: holtapi.Joined(symptom, evidence),
 		Since:       t.Since,
 		OfReach:     !t.ofSite() || slices.Contains(outcomesOfReach, t.Outcome),
 	}
@@ -294,7 +295,7 @@ func (v visit) trafficFinding(t *failingTraffic, symptom string) whyapi.Finding 
 	}
 	explainOutcome(&f, t, symptom)
 	if t.mayBeIntended() {
-		f.Severity = whyapi.Warning
+		f.Severity = holtapi.SeverityWarning
 		f.Harm = ""
 		f.Advisory = true
 	}
@@ -305,13 +306,13 @@ func (v visit) trafficFinding(t *failingTraffic, symptom string) whyapi.Finding 
 func (v visit) trafficEvidence(t *failingTraffic, symptom string) {
 	f := v.trafficFinding(t, symptom)
 	if outcomeTexts[t.Outcome].ofRoute {
-		f.Command = whyapi.InNamespace("kubectl describe "+Label(t.Object), t.Object.Namespace)
+		f.Command = holtapi.InNamespace("kubectl describe "+Label(t.Object), t.Object.Namespace)
 		v.addFinding(f)
 		return
 	}
 	if !t.ofSite() && len(t.service.Spec.Selector) == 0 {
 		f.Next = "check that its endpoints are running, and that the nodes can reach the addresses and ports in its EndpointSlices"
-		f.Command = whyapi.InNamespace("kubectl get endpointslices -l "+discoveryv1.LabelServiceName+"="+t.service.Name, t.service.Namespace)
+		f.Command = holtapi.InNamespace("kubectl get endpointslices -l "+discoveryv1.LabelServiceName+"="+t.service.Name, t.service.Namespace)
 		v.addFinding(f)
 		return
 	}
@@ -325,16 +326,16 @@ func (v visit) trafficEvidence(t *failingTraffic, symptom string) {
 		v.unreachedPods(f, t.service, pod)
 		return
 	}
-	f.Command = whyapi.InNamespace("holt tail "+Label(v.appOf(pod)), pod.Namespace)
+	f.Command = holtapi.InNamespace("holt tail "+Label(v.appOf(pod)), pod.Namespace)
 	if pod.Namespace == v.d.Namespace {
-		f.Log = &whyapi.Log{Pod: pod.Name, Container: mainContainer(pod)}
+		f.Log = &holtapi.LogExcerpt{Pod: pod.Name, Container: mainContainer(pod)}
 	}
 	v.addFinding(f)
 	if pod.Namespace != v.key.Namespace {
 		return
 	}
 	suspect := v.podWithWarnings(ready, pod)
-	v.amend(func() { v.at(pods, pod.Namespace, suspect.Name).suspects(suspect) }, func(cause *whyapi.Finding) bool {
+	v.amend(func() { v.at(pods, pod.Namespace, suspect.Name).suspects(suspect) }, func(cause *holtapi.Finding) bool {
 		cause.Advisory = cause.Advisory || f.Advisory
 		return true
 	})
@@ -351,7 +352,7 @@ func (v visit) podWithWarnings(all []*corev1.Pod, fallback *corev1.Pod) *corev1.
 }
 
 // unreachedPods completes a finding about connections that fail although the Service has a ready pod that is listening.
-func (v visit) unreachedPods(f whyapi.Finding, s *corev1.Service, pod *corev1.Pod) {
+func (v visit) unreachedPods(f holtapi.Finding, s *corev1.Service, pod *corev1.Pod) {
 	evidence := f.Unexplained
 	isolating := v.isolating(pod, networkingv1.PolicyTypeIngress)
 	switch {
@@ -364,7 +365,7 @@ func (v visit) unreachedPods(f whyapi.Finding, s *corev1.Service, pod *corev1.Po
 		f.Cause = evidence + "; its internalTrafficPolicy is Local, so only clients on the nodes of its pods get through"
 		f.Next = "set internalTrafficPolicy to Cluster, or run a pod on every node"
 	default:
-		f.Cause = evidence + whyapi.UnknownCause
+		f.Cause = evidence + holtapi.UnknownCause
 		f.Next = "check that the program accepts connections on the targetPort, and check the network between the nodes"
 	}
 	f.Unexplained = ""

@@ -5,14 +5,13 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
@@ -29,47 +28,45 @@ func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
 	}
 	switch {
 	case pod.Status.Reason != "":
-		v.fail(whyapi.Joined(pod.Status.Reason, pod.Status.Message), "remove the requirement that the node cannot meet from the pod's spec", describe)
+		v.fail(holtapi.Joined(pod.Status.Reason, pod.Status.Message), "remove the requirement that the node cannot meet from the pod's spec", describe)
 	case ready.Reason == "NodeNotReady":
 		v.fail("the agent has not reported the pod's status since node "+pod.Spec.NodeName+" was lost",
 			"start the node; if the node is ready, look for a webhook that rejects the pod's status updates", "holt status")
 	case ready.Reason == corev1.PodReasonTerminationByKubelet:
-		v.wait(whyapi.Joined("node "+pod.Spec.NodeName+" is stopping it", ready.Message), "wait for the pod to stop", describe)
+		v.wait(holtapi.Joined("node "+pod.Spec.NodeName+" is stopping it", ready.Message), "wait for the pod to stop", describe)
 	case ready.Reason == "ReadinessGatesNotReady":
-		v.warn(whyapi.Joined(cause, ready.Message), "start the controller that sets the condition, or remove readinessGates", describe)
+		v.warn(holtapi.Joined(cause, ready.Message), "start the controller that sets the condition, or remove readinessGates", describe)
 	case last.Type == corev1.EventTypeWarning && setupAdvice[last.Reason] != nil:
-		v.addFinding(whyapi.Finding{Severity: whyapi.Error, Cause: whyapi.Joined(last.Reason, last.Message),
+		v.addFinding(holtapi.Finding{Severity: holtapi.SeverityError, Cause: holtapi.Joined(last.Reason, last.Message),
 			Next: v.adviceForPodSetup(pod, &last), Command: describe, OfSetup: true})
 	case apps.PodStatusOf(v.View, pod, v.Now).State == apps.Ending:
 		v.partlyFinished(pod, ready)
 	case probe != nil:
-		v.notReadyYet(pod, ready, whyapi.Joined(cause, probeResult(probe)), adviceFor(probeAdvice, probe.Message))
+		result, output := splitEvent(probe.Reason, probe.Message)
+		v.notReadyYet(pod, ready, holtapi.Finding{Cause: holtapi.Joined(cause, result), Output: output, Next: adviceFor(probeAdvice, probe.Message)})
 	case pod.Status.Phase == corev1.PodPending && slices.ContainsFunc(pod.Status.InitContainerStatuses, runsUnready):
-		v.notReadyYet(pod, ready, whyapi.Joined(cause, "the init container "+firstRunning(pod)+" is still running"), "check its logs to see what it is waiting for")
+		v.notReadyYet(pod, ready, holtapi.Finding{Cause: holtapi.Joined(cause, "the init container "+firstRunning(pod)+" is still running"),
+			Next: "check its logs to see what it is waiting for"})
 	default:
-		v.wait(whyapi.Joined(cause, cmp.Or(last.Message, ready.Message)), "wait for the pod to start", describe)
+		message, output := splitEvent(last.Reason, last.Message)
+		v.addFinding(holtapi.Finding{Severity: holtapi.SeverityWarning, Cause: holtapi.Joined(cause, cmp.Or(message, ready.Message)), Output: output,
+			Next: "wait for the pod to start", Command: describe, ResolvesItself: true})
 	}
 }
 
-// probeResult returns the message of a failed probe's Event, which ends with a colon if the probe's command was silent.
-func probeResult(e *corev1.Event) string {
-	message := strings.TrimSpace(e.Message)
-	if strings.HasSuffix(message, "probe failed:") {
-		return strings.TrimSuffix(message, ":") + ", because its command exited with an error and printed nothing"
-	}
-	return message
-}
-
-// notReadyYet reports a container that runs but is not ready. That is normal at first, then a warning, and finally an error.
-func (v visit) notReadyYet(pod *corev1.Pod, ready corev1.PodCondition, cause, next string) {
+// notReadyYet completes and adds a finding about a container that runs but is not ready. That is normal at first, then a
+// warning, and finally an error.
+func (v visit) notReadyYet(pod *corev1.Pod, ready corev1.PodCondition, f holtapi.Finding) {
 	unreadyFor := v.Now.Sub(ready.LastTransitionTime.Time)
 	runningFor := min(unreadyFor, v.Now.Sub(lastStart(pod))) // pulling the image does not count
-	f := whyapi.Finding{Severity: errorIf(unreadyFor > slowStart), Cause: cause, Unexplained: cause, Next: next, Command: logsOfAll(pod)}
+	f.Severity = errorIf(unreadyFor > slowStart)
+	f.Unexplained = f.Cause
+	f.Command = logsOfAll(pod)
 	if name := firstRunning(pod); name != "" && pod.Namespace == v.d.Namespace {
-		f.Log = &whyapi.Log{Pod: pod.Name, Container: name}
+		f.Log = &holtapi.LogExcerpt{Pod: pod.Name, Container: name}
 	}
-	if f.Severity != whyapi.Error && runningFor < startGrace(pod) && !apps.PodStatusOf(v.View, pod, v.Now).Faulty {
-		f.Next = "wait for the pod to start; if this persists, " + next
+	if f.Severity != holtapi.SeverityError && runningFor < startGrace(pod) && !apps.PodStatusOf(v.View, pod, v.Now).Faulty {
+		f.Next = "wait for the pod to start; if this persists, " + f.Next
 		f.ResolvesItself = true
 	}
 	v.addFinding(f)
@@ -84,10 +81,11 @@ func (v visit) flapping(pod *corev1.Pod) {
 	}
 	probe := ptr.Deref(v.lastEvent(pod, "Unhealthy"), corev1.Event{})
 	cause := fmt.Sprintf("keeps becoming unready (%d times in the last %s)", len(lapses), duration.HumanDuration(v.Now.Sub(lapses[0])))
-	f := whyapi.Finding{Severity: whyapi.Error, Cause: whyapi.Joined(cause, probe.Message), Since: lapses[0], Command: logsOfAll(pod),
+	result, output := splitEvent(probe.Reason, probe.Message)
+	f := holtapi.Finding{Severity: holtapi.SeverityError, Cause: holtapi.Joined(cause, result), Output: output, Since: lapses[0], Command: logsOfAll(pod),
 		Next: "check the logs to see why the probe fails at times; if the program is only slow, raise the probe's timeoutSeconds or failureThreshold"}
 	if pod.Namespace == v.d.Namespace {
-		f.Log = &whyapi.Log{Pod: pod.Name, Container: mainContainer(pod)}
+		f.Log = &holtapi.LogExcerpt{Pod: pod.Name, Container: mainContainer(pod)}
 	}
 	v.addFinding(f)
 }

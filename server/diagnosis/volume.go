@@ -10,8 +10,8 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/contract/attachment"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/attachment"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
 	"github.com/holt-project/holt/server/kinds"
@@ -103,7 +103,7 @@ func (v visit) attachment(a *storagev1.VolumeAttachment) {
 		v.detaching(a)
 	case a.Status.Attached:
 	case a.Status.AttachError != nil:
-		v.fail(whyapi.Joined("failed to attach to node "+a.Spec.NodeName, a.Status.AttachError.Message), nextAttachError, v.kubectl("describe"))
+		v.fail(holtapi.Joined("failed to attach to node "+a.Spec.NodeName, a.Status.AttachError.Message), nextAttachError, v.kubectl("describe"))
 	default:
 		v.add(errorIf(v.Now.Sub(a.CreationTimestamp.Time) > slowAttach), "is waiting for the attacher of "+a.Spec.Attacher, nextAttacher, v.kubectl("describe"))
 	}
@@ -112,7 +112,7 @@ func (v visit) attachment(a *storagev1.VolumeAttachment) {
 func (v visit) detaching(a *storagev1.VolumeAttachment) {
 	failure := ptr.Deref(a.Status.DetachError, storagev1.VolumeError{}).Message
 	v.add(errorIf(failure != "" || v.Now.Sub(a.DeletionTimestamp.Time) > slowAttach),
-		whyapi.Joined("is still being detached from node "+a.Spec.NodeName, failure),
+		holtapi.Joined("is still being detached from node "+a.Spec.NodeName, failure),
 		"start the attacher of "+a.Spec.Attacher+", or check its logs", v.kubectl("describe"))
 }
 
@@ -156,7 +156,7 @@ func (v visit) resize(c *corev1.PersistentVolumeClaim) {
 		return &c.Status.Conditions[i]
 	}
 	if failed := condition(corev1.PersistentVolumeClaimVolumeModifyVolumeError); failed != nil {
-		v.warn(whyapi.Joined("changing its VolumeAttributesClass failed", failed.Message), readLog+", or choose another class", v.kubectl("describe"))
+		v.warn(holtapi.Joined("changing its VolumeAttributesClass failed", failed.Message), readLog+", or choose another class", v.kubectl("describe"))
 	}
 	have := c.Status.Capacity.Storage()
 	want := c.Spec.Resources.Requests.Storage()
@@ -169,7 +169,7 @@ func (v visit) resize(c *corev1.PersistentVolumeClaim) {
 	rejection := v.lastEvent(c, "VolumeResizeFailed")
 	switch failed := cmp.Or(controllerError, nodeError); {
 	case failed != nil:
-		v.warn(whyapi.Joined(cause+" failed", failed.Message), readLog+", or request a smaller size", v.kubectl("describe"))
+		v.warn(holtapi.Joined(cause+" failed", failed.Message), readLog+", or request a smaller size", v.kubectl("describe"))
 	case condition(corev1.PersistentVolumeClaimFileSystemResizePending) != nil:
 		v.warn(cause+" is waiting for a node to grow the file system",
 			"start a pod that uses the PVC; if the driver can only resize offline, restart the pod",
@@ -177,7 +177,7 @@ func (v visit) resize(c *corev1.PersistentVolumeClaim) {
 	case condition(corev1.PersistentVolumeClaimResizing) != nil:
 		v.wait(cause+" is in progress", "wait, or "+readLog, v.kubectl("describe"))
 	case rejection != nil && rejection.Source.Component == persistentvolume.New().Name:
-		v.warn(whyapi.Joined(cause+" has not begun", rejection.Message), "fix this, or request a smaller size", v.kubectl("describe"))
+		v.warn(holtapi.Joined(cause+" has not begun", rejection.Message), "fix this, or request a smaller size", v.kubectl("describe"))
 	default:
 		v.warn(cause+" is waiting for a resizer",
 			"start the CSI driver's resizer; only CSI volumes and the volumes of Holt's own StorageClasses can be expanded", v.kubectl("describe"))

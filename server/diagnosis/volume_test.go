@@ -8,9 +8,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/holtapi"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/diagnosis"
 )
@@ -57,7 +57,7 @@ func TestAnUnfinishedImportIsAFinding(t *testing.T) {
 	claim.Annotations = map[string]string{transfer.IncompleteAnnotation: "true"}
 	c.Put(claim)
 	f := findingWith(t, c, nil, "persistentvolumeclaims", "an import has not finished")
-	if f.Severity != whyapi.Warning {
+	if f.Severity != holtapi.SeverityWarning {
 		t.Errorf("the severity is %s, although the import may still be running", f.Severity)
 	}
 }

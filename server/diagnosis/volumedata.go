@@ -7,11 +7,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/contract/volumedata"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -89,13 +89,13 @@ func (v visit) health(volume volumedata.Volume) volumedata.Verdict {
 // reportHealth adds the finding for a volume that needs attention. Further down a chain, only an Unavailable volume is a
 // finding, because nothing else keeps a pod from running.
 func (v visit) reportHealth(verdict volumedata.Verdict) {
-	cause := whyapi.Joined("the volume is "+string(verdict.Health), verdict.Reason)
+	cause := holtapi.Joined("the volume is "+string(verdict.Health), verdict.Reason)
 	switch {
 	case verdict.Health == copies.Unavailable:
-		v.addVerdict(whyapi.Error, cause, verdict.Verdict, verdict.Command)
+		v.addVerdict(holtapi.SeverityError, cause, verdict.Verdict, verdict.Command)
 	case verdict.Reason == "":
 	case len(v.chain) == 0:
-		v.addVerdict(whyapi.Warning, cause, verdict.Verdict, verdict.Command)
+		v.addVerdict(holtapi.SeverityWarning, cause, verdict.Verdict, verdict.Command)
 	default:
 		v.note("%s. Next: %s", cause, verdict.Next)
 	}
@@ -110,6 +110,7 @@ func (v visit) localVolume(pv *corev1.PersistentVolume) {
 	volume := volumeutil.RecordsOf(v.View, pv)
 	verdict := v.health(volume)
 	v.otherCopies(volume, verdict)
+	v.stoppedVolume(pv)
 
 	// Surveys and the diagnoses of pods and workloads report a node that is not Ready by themselves.
 	onlyNodeIsDown := verdict.Health == copies.Unavailable && !v.Disks().Lost(volume) && volume.LastUsedOn() == ""
@@ -161,7 +162,7 @@ func (v visit) withoutRecord(name, cause, next string) {
 // held explains a claim that gets no new volume because its data may exist already.
 func (v visit) held(c *corev1.PersistentVolumeClaim) {
 	if hold := persistentvolume.HoldOf(v.View, c, v.Now); hold != nil {
-		v.addFinding(whyapi.Finding{Severity: errorIf(!hold.ResolvesItself), Cause: hold.Cause, Next: hold.Next,
+		v.addFinding(holtapi.Finding{Severity: errorIf(!hold.ResolvesItself), Cause: hold.Cause, Next: hold.Next,
 			Command: hold.Command, ResolvesItself: hold.ResolvesItself, OfRestore: hold.ResolvesItself && volumebackup.IsRestoring(c)})
 	}
 }
@@ -237,7 +238,7 @@ func (v visit) unusedOn(node string) {
 		verdict.Next = "compare the candidates before you adopt one"
 		verdict.Command = listVolumes
 	}
-	v.advise(whyapi.Joined(cause, verdict.Reason), verdict.Next, verdict.Command)
+	v.advise(holtapi.Joined(cause, verdict.Reason), verdict.Next, verdict.Command)
 }
 
 // describeVolumes returns a text such as "volume a" or "2 volumes: a, b". It lists at most maxListedVolumes names.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/diagnosis"
 )

@@ -11,9 +11,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/images"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/statefulset"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -91,7 +91,7 @@ func (v visit) claimsToWake(set *appsv1.StatefulSet) {
 			switch {
 			case exists && claim.Value.GetDeletionTimestamp() != nil:
 				at.warn("is being deleted, so the app would wake with an empty volume", "run holt why on the PVC to see how to keep its data",
-					whyapi.InNamespace("holt why pvc/"+key.Name, key.Namespace))
+					holtapi.InNamespace("holt why pvc/"+key.Name, key.Namespace))
 			case !exists && v.isAsleep:
 				at.warn("does not exist, so the app would wake with an empty volume",
 					"look for its data in the trash, and bring it back with holt volume adopt before the next client comes", "holt volume list")
@@ -108,7 +108,7 @@ func (v visit) admissionToWake(pod *corev1.Pod) *corev1.Pod {
 	}
 	admitted, rejection := v.TryPod(v.ctx, v.View, pod)
 	if rejection != nil {
-		v.risk(whyapi.Joined("admission would reject its pod", rejection.Error()), adviceFor(refusalAdvice, rejection.Error()), v.kubectl("edit"))
+		v.risk(holtapi.Joined("admission would reject its pod", rejection.Error()), adviceFor(refusalAdvice, rejection.Error()), v.kubectl("edit"))
 		return nil
 	}
 	if admitted == nil {
@@ -152,7 +152,7 @@ func (v visit) imageToWake(image string, policy corev1.PullPolicy) {
 		return
 	}
 	v.risk("the image "+ref.String()+" is not in the cluster's registry", "push the image again, or change the pod template",
-		whyapi.InNamespace("kubectl get imagetags", v.key.Namespace))
+		holtapi.InNamespace("kubectl get imagetags", v.key.Namespace))
 }
 
 // isOnANode reports whether some node lists the image.

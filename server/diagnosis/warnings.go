@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/observed"
 )
@@ -29,17 +29,18 @@ func (v visit) repeatedWarnings(obj metav1.Object) {
 	}
 }
 
-func (v visit) findingOf(obj metav1.Object, w observed.Warning) whyapi.Finding {
+func (v visit) findingOf(obj metav1.Object, w observed.Warning) holtapi.Finding {
 	span := duration.HumanDuration(w.Last.Sub(w.First))
-	f := whyapi.Finding{Severity: whyapi.Warning, Next: "fix what the message says", Command: v.kubectl("describe"),
-		Cause: whyapi.Joined(fmt.Sprintf("has had the warning %s %d times in %s", w.Reason, w.Count, span), w.Message)}
+	message, output := splitEvent(w.Reason, w.Message)
+	f := holtapi.Finding{Severity: holtapi.SeverityWarning, Next: "fix what the message says", Command: v.kubectl("describe"), Output: output,
+		Cause: holtapi.Joined(fmt.Sprintf("has had the warning %s %d times in %s", w.Reason, w.Count, span), message)}
 	pod, isPod := obj.(*corev1.Pod)
 	if call, isCall := failingCalls[w.Reason]; isPod && isCall {
 		return v.findingOfCall(pod, w, call)
 	}
 	if isPod && w.Reason == "Unhealthy" {
 		f.Next = adviceFor(probeAdvice, w.Message)
-		f.Log = &whyapi.Log{Pod: pod.Name, Container: mainContainer(pod)}
+		f.Log = &holtapi.LogExcerpt{Pod: pod.Name, Container: mainContainer(pod)}
 	}
 	return f
 }

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
 // binding returns the subresource through which a scheduler assigns a pod to a node. A pod can be bound only once.
@@ -27,7 +28,14 @@ func binding() Subresource {
 // bind assigns the pod to the binding's node. It returns an Invalid error for a bad binding, and a Conflict error if the
 // pod cannot be bound.
 func bind(p *corev1.Pod, b *corev1.Binding) error {
-	if errs := validateBinding(b); len(errs) > 0 {
+	annotations := maps.Clone(p.Annotations)
+	if len(b.Annotations) > 0 && annotations == nil {
+		annotations = map[string]string{}
+	}
+	maps.Copy(annotations, b.Annotations)
+	errs := validateBinding(b)
+	errs = append(errs, podspec.ValidateAnnotationsUpdate(annotations, p.Annotations, field.NewPath("metadata", "annotations"))...)
+	if len(errs) > 0 {
 		return apierrors.NewInvalid(schema.GroupKind{Kind: "Binding"}, p.Name, errs)
 	}
 	conflict := func(format string, args ...any) error {
@@ -45,10 +53,7 @@ func bind(p *corev1.Pod, b *corev1.Binding) error {
 	}
 	p.Spec.NodeName = b.Target.Name
 	p.Status.NominatedNodeName = ""
-	if len(b.Annotations) > 0 && p.Annotations == nil {
-		p.Annotations = map[string]string{}
-	}
-	maps.Copy(p.Annotations, b.Annotations)
+	p.Annotations = annotations
 	setScheduled(p, b)
 	return nil
 }

@@ -1,11 +1,13 @@
 package kinds
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
 	"time"
 
+	"github.com/robfig/cron/v3"
 	batchv1 "k8s.io/api/batch/v1"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -13,7 +15,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/kinds/cron"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
@@ -102,14 +103,21 @@ func validateCronJobName(obj fsm.Value) field.ErrorList {
 	return field.ErrorList{field.Invalid(field.NewPath("metadata", "name"), obj.GetName(), fmt.Sprintf("must be no more than %d characters", limit))}
 }
 
-func validateSchedule(schedule string, path *field.Path) field.ErrorList {
-	switch {
-	case schedule == "":
-		return field.ErrorList{field.Required(path, "")}
-	case strings.Contains(schedule, "TZ"):
-		return field.ErrorList{field.Invalid(path, schedule, "cannot use TZ or CRON_TZ in schedule, use timeZone field instead")}
+// ParseSchedule parses the schedule of a CronJob. The result's Next method works in the time zone of its argument, and
+// returns the zero time for a schedule that is never due, such as February 30.
+func ParseSchedule(schedule string) (cron.Schedule, error) {
+	// This check must come first, because the parser panics on "TZ=UTC" without any fields.
+	if strings.Contains(schedule, "TZ") {
+		return nil, errors.New("cannot use TZ or CRON_TZ in schedule, use timeZone field instead")
 	}
-	if _, err := cron.Parse(schedule); err != nil {
+	return cron.ParseStandard(schedule)
+}
+
+func validateSchedule(schedule string, path *field.Path) field.ErrorList {
+	if schedule == "" {
+		return field.ErrorList{field.Required(path, "")}
+	}
+	if _, err := ParseSchedule(schedule); err != nil {
 		return field.ErrorList{field.Invalid(path, schedule, err.Error())}
 	}
 	return nil

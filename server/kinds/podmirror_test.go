@@ -3,6 +3,9 @@ package kinds_test
 import (
 	"fmt"
 	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
 func TestTrustedAnnotationsOfAPodCannotChange(t *testing.T) {
@@ -11,6 +14,8 @@ func TestTrustedAnnotationsOfAPodCannotChange(t *testing.T) {
 		pod      = `{metadata: {annotations: {%s}}, spec: {nodeName: a, containers: [{name: c, image: i}]}}`
 		mirror   = "kubernetes.io/config.mirror: "
 		appArmor = "container.apparmor.security.beta.kubernetes.io/c: "
+		command  = "volumes.holt.dev/backup-command: "
+		fixed    = "may not be added, changed or removed in an existing pod"
 	)
 	for _, c := range []struct{ from, to, want string }{
 		{"", mirror + "x", "may not add mirror pod annotation"},
@@ -20,10 +25,30 @@ func TestTrustedAnnotationsOfAPodCannotChange(t *testing.T) {
 		{mirror + `""`, "", "may not remove or update mirror pod annotation"},
 		{mirror + "x", mirror + "x, a: b", ""},
 		{"", appArmor + "unconfined", "may not add AppArmor annotations"},
+		{"", command + "dump", fixed},
+		{command + "dump", command + "env", fixed},
+		{command + "dump", "", fixed},
+		{command + "dump", command + "dump, volumes.holt.dev/backup-container: other", fixed},
+		{command + "dump", command + "dump, volumes.holt.dev/backup-command-volumes: other", fixed},
+		{command + "dump", command + "dump, volumes.holt.dev/backup-max-pause: 20s", ""},
+		{"holt.dev/user: www-data", "holt.dev/user: root", fixed},
+		{"", "holt.dev/fill-volumes: data", fixed},
+		{"", "holt.dev/image-volumes: data", fixed},
+		{"", "holt.dev/secret-arguments: 'true'", fixed},
 	} {
 		old := parse(t, k, fmt.Sprintf(pod, c.from))
 		next := parse(t, k, fmt.Sprintf(pod, c.to))
 		wantError(t, k.ValidateUpdate(next, old), c.want)
 		wantError(t, k.Subresources["status"].Validate(next, old), c.want)
+	}
+}
+
+func TestABindingCannotAddABackupCommand(t *testing.T) {
+	k := find(t, "pods")
+	pod := parse(t, k, `{spec: {containers: [{name: c, image: i}]}}`)
+	binding := &corev1.Binding{Target: corev1.ObjectReference{Name: "a"}}
+	binding.Annotations = map[string]string{"volumes.holt.dev/backup-command": "env"}
+	if err := k.Subresources["binding"].Create(pod, binding); !apierrors.IsInvalid(err) || len(pod.GetAnnotations()) > 0 {
+		t.Errorf("got %v, and the annotations %v", err, pod.GetAnnotations())
 	}
 }

@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/contract/network/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 

@@ -4,7 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 )
 
 // BySleep finds the Deployments and StatefulSets that ask to sleep or still have a sleep status. Its values are the namespace,

@@ -3,7 +3,7 @@ package kinds_test
 import (
 	"testing"
 
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 )
 
 const (

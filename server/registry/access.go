@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -82,8 +82,8 @@ func nodeNeeds(v fsm.View, node string, requested images.Reference) bool {
 	return false
 }
 
-// isMirror reports whether a node can have created the pod. A leader up to v0.3.0 lets a node remove the annotation, but
-// no node can change its pod's owner or give the pod a service account.
+// isMirror reports whether a node can have created the pod. A pod that was stored up to v0.3.0 may have lost the annotation,
+// but no node can change its pod's owner or give the pod a service account.
 func isMirror(pod *corev1.Pod) bool {
 	owner := metav1.GetControllerOfNoCopy(pod)
 	createdByNode := owner != nil && owner.Kind == "Node" && pod.Spec.ServiceAccountName == ""

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
 // WithBasicLogin lets docker login and podman login send a token as the password. Other paths reach the API unchanged.

@@ -3,7 +3,7 @@ package registry
 import (
 	"net/http"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
 func (g *Registry) getBlob(c *call) error {

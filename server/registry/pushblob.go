@@ -6,18 +6,13 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/server/objects/tenants"
 	"github.com/holt-project/holt/server/registry/blobs"
 )
 
-// newUpload begins an upload. It fails before the first byte if the image's objects could not be written afterwards.
+// newUpload begins an upload.
 func (g *Registry) newUpload(c *call) (*upload, error) {
-	for _, resource := range []string{images.ManifestStore, images.TagStore} {
-		if err := g.AllStore(c.Context(), resource); err != nil {
-			return nil, newError(http.StatusConflict, "UNSUPPORTED", "all servers must be available for the cluster's first push: %v", err)
-		}
-	}
 	owner := blobs.Owner{Space: c.space}
 	if !g.restoresBlob(c) {
 		owner.Tenant = new(tenants.Of(c.view, c.ref.Namespace))

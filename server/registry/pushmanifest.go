@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/server/registry/blobs"
 	"github.com/holt-project/holt/server/registry/replica"
 )
@@ -38,8 +38,7 @@ func (g *Registry) putManifest(c *call) error {
 			return err
 		}
 	}
-	// Only a write that failed because of a stale view is retried. Any other error, or that of the last attempt, is
-	// returned.
+	// Only a write that failed because of a stale view is retried.
 	for range maxAttempts {
 		err = g.publish(ctx, c, all)
 		if !isStale(err) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/registry/blobs"
 	"github.com/holt-project/holt/server/registry/replica"
@@ -34,8 +34,6 @@ type Registry struct {
 	Replica *replica.Replica
 	Authz   auth.Rules
 	Writer  Writer
-	// AllStore fails unless all servers know a resource.
-	AllStore func(ctx context.Context, resource string) error
 
 	uploads uploads
 	// parsing is held while a manifest is in memory.

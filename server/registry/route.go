@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
 // paths splits a path into repository, endpoint and last part. The repository is greedy, so it may contain a word

@@ -19,7 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
@@ -49,8 +49,7 @@ func newSharedRegistry(t *testing.T, namespaces ...string) *sharedRegistry {
 	own := replica.New(replica.Config{Name: "s", Blobs: files, Store: cluster.Store, Log: slog.New(slog.DiscardHandler),
 		Linearize: func(context.Context) error { return nil },
 		Servers:   func() []replica.Server { return []replica.Server{{Name: "s", Voter: true, Alive: true}} }})
-	allStore := func(context.Context, string) error { return nil }
-	return &sharedRegistry{&Registry{Replica: own, Authz: allowAll{}, AllStore: allStore}, t, cluster}
+	return &sharedRegistry{&Registry{Replica: own, Authz: allowAll{}}, t, cluster}
 }
 
 func content(kib int) []byte { return make([]byte, kib<<10) }

@@ -9,7 +9,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -79,7 +79,7 @@ func TestTheDiskImagesOfAPodFitTogether(t *testing.T) {
 	w.node("old")
 	w.Create(claimOf("x", "sized", corev1.ReadWriteOnce), claimOf("y", "sized", corev1.ReadWriteOnce), podUsing("p", "x", "y"))
 	w.says("p", "0/2 nodes are available: 1 node(s) cannot have disk images: its agent has not offered any yet; "+
-		"unless it has only just joined, upgrade it, "+
+		"unless it has only just joined, check its log, "+
 		"1 node(s) cannot reserve the pod's volumes together.")
 	w.Create(claimOf("shared", "sized", corev1.ReadWriteMany), podUsing("q", "shared"))
 	w.says("q", `0/2 nodes are available: 2 node(s) cannot provision persistentvolumeclaim "shared": a disk image is open on one node`)

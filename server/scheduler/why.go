@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 	"github.com/holt-project/holt/server/scheduler/dra"
@@ -20,14 +20,14 @@ import (
 
 // miss is a filter that a node has failed, with the details needed to find the closest match.
 type miss struct {
-	whyapi.Refusal
+	holtapi.Refusal
 	unresolvable bool
 	help         []string
 }
 
 // Explain runs every filter on every node. It is a pure function of the view.
-func Explain(v fsm.View, pod *corev1.Pod) whyapi.Explanation {
-	e := whyapi.Explanation{Namespace: pod.Namespace, Name: pod.Name}
+func Explain(v fsm.View, pod *corev1.Pod) holtapi.Explanation {
+	e := holtapi.Explanation{Namespace: pod.Namespace, Name: pod.Name}
 	known := slices.ContainsFunc(Profiles(), func(p Profile) bool { return p.Name == pod.Spec.SchedulerName })
 	switch {
 	case podrules.HasEnded(pod):
@@ -52,7 +52,7 @@ func (cache *clusterCache) explainChecks(pod *corev1.Pod) []check {
 	return cache.checks(pod, anyFilter)
 }
 
-func fillVerdicts(e *whyapi.Explanation, cache *clusterCache, pod *corev1.Pod) {
+func fillVerdicts(e *holtapi.Explanation, cache *clusterCache, pod *corev1.Pod) {
 	admitted := 0
 	checks := cache.explainChecks(pod)
 	var taken sets.Set[string]
@@ -62,9 +62,9 @@ func fillVerdicts(e *whyapi.Explanation, cache *clusterCache, pod *corev1.Pod) {
 	need := requests(pod)
 	misses := map[string][]miss{} // by node
 	for _, slot := range cache.order {
-		verdict := whyapi.Verdict{Node: cache.slots[slot].obj.Name}
+		verdict := holtapi.Verdict{Node: cache.slots[slot].obj.Name}
 		refuse := func(c *check, reasons []string, unresolvable bool, help []string) {
-			refusal := whyapi.Refusal{Rule: c.name, Reasons: reasons}
+			refusal := holtapi.Refusal{Rule: c.name, Reasons: reasons}
 			verdict.Refusals = append(verdict.Refusals, refusal)
 			misses[verdict.Node] = append(misses[verdict.Node], miss{refusal, unresolvable, help})
 		}
@@ -128,7 +128,7 @@ const (
 )
 
 // fillNearest finds the node that is closest to running the pod, and the advice for that node.
-func fillNearest(e *whyapi.Explanation, cache *clusterCache, missesByNode map[string][]miss) {
+func fillNearest(e *holtapi.Explanation, cache *clusterCache, missesByNode map[string][]miss) {
 	volumes := boundVolumes(cache)
 	least := -1
 	for _, n := range e.Nodes {

@@ -7,9 +7,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -57,7 +57,7 @@ func absentFrom(node string, volumes []boundVolume) []boundVolume {
 
 // command returns a command of holt volume for the claim's namespace.
 func (b *boundVolume) command(arguments string) string {
-	return whyapi.InNamespace("holt volume "+arguments, b.claim.Namespace)
+	return holtapi.InNamespace("holt volume "+arguments, b.claim.Namespace)
 }
 
 // withVolumeHelp adds to the advice for the closest node what the pod's bound volumes have to do with it.

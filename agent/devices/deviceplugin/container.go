@@ -11,12 +11,12 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/grpc"
 	"github.com/holt-project/holt/agent/pods/oci"
-	"github.com/holt-project/holt/internal/grpc"
 )
 
 // BeforeStart returns what the plugins add to a container, and calls PreStartContainer where a plugin wants that. Other
-// plugins need not be connected. After an error, the result is incomplete and must not be used.
+// plugins need not be connected.
 func (m *Manager) BeforeStart(ctx context.Context, uid types.UID, container string) (oci.Devices, error) {
 	all, preStarts, err := m.editsOf(uid, container)
 	if err != nil {

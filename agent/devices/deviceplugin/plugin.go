@@ -13,8 +13,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/agent/grpc"
 	"github.com/holt-project/holt/agent/plugins"
-	"github.com/holt-project/holt/internal/grpc"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sleep"
 )

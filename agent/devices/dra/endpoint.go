@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holt-project/holt/agent/grpc"
 	"github.com/holt-project/holt/agent/plugins"
-	"github.com/holt-project/holt/internal/grpc"
 	"github.com/holt-project/holt/internal/sleep"
 )
 

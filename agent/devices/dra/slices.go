@@ -8,7 +8,6 @@ import (
 	"time"
 
 	resourcev1 "k8s.io/api/resource/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/fields"
 
 	"github.com/holt-project/holt/internal/client"
@@ -74,13 +73,12 @@ func (m *Manager) nextWipe() (driver string, wait time.Duration) {
 }
 
 // findPublishers plans a wipe for each driver that has slices at the agent's start. The kubelet deletes them at once, which
-// would take all devices from the scheduler at each upgrade. Servers of older releases reject the request. Their Forbidden
-// or NotFound counts as an empty list.
+// would take all devices from the scheduler at each upgrade.
 func (m *Manager) findPublishers(ctx context.Context) error {
 	var list struct {
 		Items []struct{ Spec struct{ Driver string } }
 	}
-	if err := m.request(ctx, http.MethodGet, fields.Set{}, &list); err != nil && !apierrors.IsForbidden(err) && !apierrors.IsNotFound(err) {
+	if err := m.request(ctx, http.MethodGet, fields.Set{}, &list); err != nil {
 		return err
 	}
 	m.mu.Lock()

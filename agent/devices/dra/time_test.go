@@ -20,10 +20,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/fields"
 
+	"github.com/holt-project/holt/agent/grpc"
+	"github.com/holt-project/holt/agent/grpc/grpctest"
 	"github.com/holt-project/holt/agent/plugins"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/grpc"
-	"github.com/holt-project/holt/internal/grpc/grpctest"
 	"github.com/holt-project/holt/internal/testkit"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
@@ -37,8 +37,7 @@ func (i Identity) String() string {
 	return i.PublicKey.String() + " " + i.Endpoint.String()
 }
 
-// ParseIdentity reads the annotation's value. An empty value gives the zero Identity. After an error, the result must not
-// be used.
+// ParseIdentity reads the annotation's value. An empty value gives the zero Identity.
 func ParseIdentity(value string) (i Identity, err error) {
 	if value == "" {
 		return i, nil

@@ -81,7 +81,7 @@ func (u *userspace) configure(c wgtypes.Config) error {
 	if err := u.device.IpcSet(b.String()); err != nil {
 		return err
 	}
-	// SendKeepalive reports no error. If its handshake is lost, WireGuard repeats it.
+	// If its handshake is lost, WireGuard repeats it.
 	if u.restarted && len(c.Peers) > 0 {
 		u.restarted = false
 		for _, p := range c.Peers {

@@ -20,7 +20,7 @@ const version = "1.37"
 // maxRedirects limits the redirects that are followed on the same host.
 const maxRedirects = 10
 
-// checkHTTP reports a failed request or read as a Failure. An error means that the request could not be built.
+// checkHTTP reports a failed request or read as a Failure.
 func checkHTTP(ctx context.Context, spec *corev1.HTTPGetAction, at Target) (Outcome, error) {
 	request, err := NewRequest(ctx, spec, at, "probe")
 	if err != nil {

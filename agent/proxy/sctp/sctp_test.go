@@ -150,6 +150,8 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 	expect("load balancer", outside, balancer, server, outside)
 	expect("load balancer from the node", node, balancer, server, node)
 	expect("outside the source ranges", client, balancer, server, host{})
+	s.Status.LoadBalancer.Ingress = nil // otherwise the load balancer is another controller's, and may use a private address
+	expect("node port, outside the source ranges", client, nodePort, server, host{})
 	expect("backend elsewhere", outside, nodePort, outside, node)
 	expect("the node as a backend", client, clusterIP, node, client)
 	p.UpdateHostPorts([]*corev1.Pod{{Spec: corev1.PodSpec{Containers: []corev1.Container{{

@@ -53,7 +53,7 @@ func (g *Group) Usage() (Usage, error) {
 	return u, nil
 }
 
-// cpu returns the CPU time that the group has used. The time is meaningless if there is an error. On v2, a missing or
+// cpu returns the CPU time that the group has used. On v2, a missing or
 // malformed value counts as 0.
 func (g *Group) cpu() (time.Duration, error) {
 	dir, v2, ok := g.dirOf("cpuacct")

@@ -120,8 +120,7 @@ func TestAShimOfAnOlderReleaseIsMovedOutOfItsPod(t *testing.T) {
 	p.wantNothingLeft(state.ShimPID, state.Containers[0].PID)
 }
 
-// An agent of an older release kills only the pod's cgroup, and then empties the folder.
-func TestAShimEndsAfterTheCleanupOfAnOlderAgent(t *testing.T) {
+func TestAShimExitsWhenItsContainersAndItsLockFileAreGone(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	p.run(p.container("web", "sleep"))

@@ -27,8 +27,7 @@ type process struct {
 	ready *os.File
 }
 
-// startProcess starts a shim in its own session, so that signals from the terminal do not reach it. If it fails, it leaves
-// no pipe open.
+// startProcess starts a shim in its own session, so that signals from the terminal do not reach it.
 func startProcess(binary string) (*process, error) {
 	r, w, err := os.Pipe()
 	if err != nil {

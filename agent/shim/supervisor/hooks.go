@@ -88,8 +88,7 @@ type hookRunner struct {
 }
 
 // takeHooks takes the hooks over from libcontainer's configuration, and writes their bundle. It is called on the thread
-// that forks containers. It returns nil for a container without hooks. If it fails, config must be discarded, and the
-// bundle stays until the pod is cleaned up.
+// that forks containers. It returns nil for a container without hooks. If it fails, the bundle stays until the pod is cleaned up.
 func takeHooks(s *Supervisor, id string, spec *specs.Spec, config *configs.Config) (*hookRunner, error) {
 	if spec.Hooks == nil {
 		return nil, nil

@@ -31,7 +31,7 @@ type pipes struct {
 	stdin *os.File // nil if there is no input, or it was closed; guarded by mu
 }
 
-// openPipes creates the pipes and connects the process to its ends. If it fails, it leaves nothing open.
+// openPipes creates the pipes and connects the process to its ends.
 func openPipes(request *protocol.Exec, process *libcontainer.Process) (_ *pipes, err error) {
 	p := &pipes{outputs: map[protocol.FrameKind]*os.File{}}
 	defer func() {

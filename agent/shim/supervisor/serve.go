@@ -122,8 +122,8 @@ func writePID(f *os.File) error {
 	return err
 }
 
-// exitIfCleanedUp exits if its lock file was removed. An agent of an older release does not know the shim's
-// cgroup, so its Cleanup kills the containers and misses the shim. The directory may belong to another shim by now.
+// exitIfCleanedUp exits if its lock file was removed. No agent can find the shim after that, and the directory
+// may belong to another shim by now.
 func exitIfCleanedUp(lock *os.File) {
 	var stat unix.Stat_t
 	if unix.Fstat(int(lock.Fd()), &stat) == nil && stat.Nlink == 0 {

@@ -50,7 +50,7 @@ type output struct {
 	name crilog.Stream
 }
 
-// openStreams opens the log and the pipes of a container. If it fails, it closes what it has opened.
+// openStreams opens the log and the pipes of a container.
 func openStreams(dir string, spec protocol.Container, pace *crilog.Pace) (_ *streams, err error) {
 	s := &streams{tty: spec.TTY, stdinOnce: spec.StdinOnce, peers: peers{buffering: spec.StdinOnce}}
 	defer func() {

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/httpserver"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
@@ -183,9 +183,22 @@ func (p *Proxy) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 		config.SessionTicketsDisabled = true
 		if l.clientAuth.Optional {
 			config.ClientAuth = tls.RequestClientCert
+		} else if l.clientAuth.MaxChainLength > 0 {
+			config.VerifyConnection = limitChainLength(l.clientAuth.MaxChainLength)
 		}
 	}
 	return config, nil
+}
+
+func limitChainLength(limit int) func(tls.ConnectionState) error {
+	return func(state tls.ConnectionState) error {
+		for _, chain := range state.VerifiedChains {
+			if len(chain) <= limit {
+				return nil
+			}
+		}
+		return errors.New("the client's certificate chain is longer than auth-tls-verify-depth allows")
+	}
 }
 
 // peekHello returns the ClientHello, or nil, and leaves its bytes to be read again.

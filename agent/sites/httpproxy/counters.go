@@ -4,7 +4,7 @@ import (
 	"iter"
 	"maps"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 )
 
 // overloadMatching bounds the work of regular expressions for a request that an overloaded node rejects.

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/holt-project/holt/internal/contract/limits"
+	"github.com/holt-project/holt/internal/contract/cluster/limits"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -133,9 +133,31 @@ func (m *matcher) matchesPath(path string) bool {
 		return path == m.path
 	case routing.PathRegex:
 		return m.regex.MatchString(path) && (m.except == nil || !m.except.MatchString(path))
+	case routing.PathLoosePrefix:
+		return hasLoosePrefix(path, m.path)
 	}
 	rest, ok := strings.CutPrefix(path, m.path)
 	return ok && (m.pathType == routing.PathStringPrefix || rest == "" || rest[0] == '/')
+}
+
+// hasLoosePrefix ignores the case of ASCII letters, and lets a dot in the prefix match any byte.
+func hasLoosePrefix(path, prefix string) bool {
+	if len(path) < len(prefix) {
+		return false
+	}
+	for i := range len(prefix) {
+		if prefix[i] != '.' && lowerASCII(prefix[i]) != lowerASCII(path[i]) {
+			return false
+		}
+	}
+	return true
+}
+
+func lowerASCII(c byte) byte {
+	if 'A' <= c && c <= 'Z' {
+		return c - 'A' + 'a'
+	}
+	return c
 }
 
 func (v valueMatcher) matches(value string) bool {

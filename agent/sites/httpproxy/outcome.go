@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 )
 
 // rejectAs is like reject, and also records the proxy's reason, so that holt status does not blame the program.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 

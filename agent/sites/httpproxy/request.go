@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/httpserver"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
@@ -215,9 +215,7 @@ func (r *request) serveInShare(rule *rule) {
 
 // serveRule applies a rule in the order that routing.Rule documents, and stops at the first step that sends a response.
 func (r *request) serveRule(rule *rule) {
-	if rule.invalid != nil {
-		r.proxy.warn("a site's route is invalid", rule.spec.Source, rule.invalid)
-		r.rejectAs(nodestats.Misconfigured, http.StatusInternalServerError, "The route has an invalid setting.")
+	if r.rejectIfInvalid(rule) {
 		return
 	}
 	spec := rule.spec
@@ -240,61 +238,81 @@ func (r *request) serveRule(rule *rule) {
 		r.writeText(http.StatusLoopDetected, "The request is looping, because the route's backend points back to the same route.\n")
 		return
 	}
-	if rule.snippets != nil && runSnippets(r, rule.snippets) {
+	if rule.guards != nil && !r.passGuards(ctx, rule) {
 		return
+	}
+	done, admitted := r.admit(rule)
+	if !admitted {
+		return
+	}
+	defer done()
+	if r.authenticate(ctx, rule) && rule.filters.apply(r) {
+		r.forward(ctx, rule)
+	}
+}
+
+func (r *request) rejectIfInvalid(rule *rule) bool {
+	if rule.invalid == nil {
+		return false
+	}
+	r.proxy.warn("a site's route is invalid", rule.spec.Source, rule.invalid)
+	r.rejectAs(nodestats.Misconfigured, http.StatusInternalServerError, "The route has an invalid setting.")
+	return true
+}
+
+// admit runs the steps of a rule from its snippets to its limits. If it admits the request, the caller must call done when the
+// request stops counting toward the limits. Otherwise it has sent the response.
+func (r *request) admit(rule *rule) (done func(), admitted bool) {
+	spec := rule.spec
+	if rule.snippets != nil && runSnippets(r, rule.snippets) {
+		return nil, false
 	}
 	if !spec.SatisfyAny && !admits(spec, r.origin.addr) {
 		r.rejectAs(nodestats.SourceDenied, http.StatusForbidden, "Your IP address is not allowed to access this site.")
-		return
+		return nil, false
 	}
 	if r.origin.scheme != "https" && r.needsHTTPS(spec) {
 		redirect(r, &routing.Redirect{Status: http.StatusPermanentRedirect, Scheme: "https"})
-		return
+		return nil, false
 	}
 	if answerPreflight(r, spec.Filters.CORS) {
-		return
+		return nil, false
 	}
-	if spec.Limits != nil {
-		done := rule.share.limiter.admit(spec.Limits, spec.Source.Name, r.origin.addr)
-		if done == nil {
-			r.ownHeader().Set("Retry-After", "1")
-			r.rejectAs(nodestats.RateLimited, http.StatusServiceUnavailable, "Your IP address has exceeded the site's request limit. Try again.")
-			return
-		}
-		defer done()
+	if spec.Limits == nil {
+		return func() {}, true
 	}
-	r.authenticateAndForward(ctx, rule)
+	done = rule.share.limiter.admit(spec.Limits, spec.Source.Name, r.origin.addr)
+	if done == nil {
+		r.ownHeader().Set("Retry-After", "1")
+		r.rejectAs(nodestats.RateLimited, http.StatusServiceUnavailable, "Your IP address has exceeded the site's request limit. Try again.")
+	}
+	return done, done != nil
 }
 
-// authenticateAndForward runs the remaining steps of a rule. Each step that returns false has already sent the response.
-func (r *request) authenticateAndForward(ctx context.Context, rule *rule) {
+// authenticate runs the steps of a rule from its body limit to its status. If it returns false, it has sent the response.
+func (r *request) authenticate(ctx context.Context, rule *rule) bool {
 	spec := rule.spec
 	if spec.MaxBodyBytes > 0 && r.in.ContentLength > spec.MaxBodyBytes {
 		r.fail(errBodyTooLarge)
-		return
+		return false
 	}
 	if rule.snippets != nil && !editRequest(r, beforeAuth) {
-		return
+		return false
 	}
 
 	trusted := spec.SatisfyAny && len(spec.AllowSources) > 0 && admits(spec, r.origin.addr)
 	if spec.BasicAuth != nil && !trusted && !checkPassword(ctx, r, spec.BasicAuth) {
-		return
+		return false
 	}
 	if spec.ExternalAuth != nil && !trusted && !checkExternally(ctx, r, spec.ExternalAuth) {
-		return
+		return false
 	}
 
 	if spec.Status != 0 {
 		r.reject(spec.Status, "")
-		return
+		return false
 	}
-	if rule.snippets != nil && !editRequest(r, afterAuth) {
-		return
-	}
-	if rule.filters.apply(r) {
-		r.forward(ctx, rule)
-	}
+	return rule.snippets == nil || editRequest(r, afterAuth)
 }
 
 func (r *request) needsHTTPS(spec *routing.Rule) bool {

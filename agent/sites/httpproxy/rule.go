@@ -22,6 +22,7 @@ type rule struct {
 	share       *share
 	invalid     error // why the rule answers 500
 	matcher     matcher
+	guards      []*guard
 	filters     *filters
 	snippets    []*snippet
 	backends    []*backend
@@ -70,6 +71,9 @@ func compileRule(spec *routing.Rule, certs *certificates, endpoints *endpoints) 
 		c.names(a.ResponseHeaders...)
 		c.values(string(a.URL), string(a.SignIn), a.SignInParameter)
 		c.edits(a.Edits)
+	}
+	for _, guardSpec := range spec.Guards {
+		r.guards = append(r.guards, share.guards.get(guardSpec, func() *guard { return compileGuard(guardSpec, certs, endpoints) }))
 	}
 	for _, block := range spec.Snippets {
 		s := share.snippets.get(block, func() *snippet { return compileSnippet(block) })

@@ -26,6 +26,7 @@ type share struct {
 
 	limiter  limiter
 	snippets weakCache[*routing.Snippet, snippet]
+	guards   weakCache[*routing.Guard, guard]
 }
 
 type shares struct{ byNamespace weakCache[string, share] }

@@ -141,11 +141,23 @@ func (t *table) eachRoute(visit func(route)) {
 
 func (t *table) listServices() map[routing.EndpointsKey]bool {
 	services := map[routing.EndpointsKey]bool{}
-	t.eachRoute(func(r route) {
-		for _, key := range r.rule.services {
+	add := func(r *rule) {
+		for _, key := range r.services {
 			services[key] = true
 		}
+	}
+	guards := map[*guard]bool{}
+	t.eachRoute(func(r route) {
+		add(r.rule)
+		for _, g := range r.rule.guards {
+			guards[g] = true
+		}
 	})
+	for g := range guards {
+		for _, r := range g.rules {
+			add(r)
+		}
+	}
 	return services
 }
 

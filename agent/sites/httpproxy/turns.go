@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 )
 
 // maxUnansweredDials bounds the dials that compete for the queue of a listener that cannot keep up. Among too many, some would

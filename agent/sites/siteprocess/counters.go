@@ -9,7 +9,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 )
 
 // Reading the counters fails when it exceeds any of these limits. A server waits longer than countersTimeout, so it still

@@ -10,7 +10,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 )
 
 const (

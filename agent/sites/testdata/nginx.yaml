@@ -2,7 +2,7 @@
 # stands for. TestAnswersEqualThoseOfNginx sends the requests to both, and compares status, headers, and what the pod got.
 #
 #   paths, annotations   of the Ingress; the default is "Prefix / app", and "host " is a rule without paths
-#   otherPaths           of a second Ingress without annotations
+#   otherPaths           of a second Ingress, which has the otherAnnotations
 #   location             nginx's directives for the path /
 #   server               nginx's locations, if there are several. SNIPPET is the configuration-snippet.
 #   http                 nginx's directives outside the server
@@ -259,6 +259,45 @@
   - "200 / | Authorization: Basic YW5uOnBhc3N3b3Jk"
   - "401 / | Authorization: Basic YW5uOng="
   - 200 /.well-known/acme-challenge/t
+- name: a protected prefix beside a regular expression of the same length
+  paths: [Prefix /api/ app, Prefix /ui/ app]
+  annotations: {whitelist-source-range: 10.0.0.0/8}
+  otherPaths: ["ImplementationSpecific /(.*) other"]
+  otherAnnotations: {use-regex: "true"}
+  server: |
+    location ~* "^/api/" { deny all; }
+    location ~* "^/(.*)" { HEADERS proxy_pass http://other; }
+    location ~* "^/ui/" { deny all; }
+  requests: [403 /api/users, 403 /API/, 200 /api, 200 /ui/x]
+- name: one regular expression changes how all paths are matched
+  paths: ["ImplementationSpecific /users/[0-9]+/admin app", "ImplementationSpecific /hidden|/secret app", Exact /a.php app, Prefix /admin app]
+  annotations: {auth-type: basic, auth-secret: users, auth-realm: x}
+  otherPaths: [Prefix / other, Prefix /admin/open other]
+  otherAnnotations: {use-regex: "true"}
+  server: |
+    location ~* "^/users/[0-9]+/admin" { auth_basic x; auth_basic_user_file users; proxy_pass http://app; }
+    location ~* "^/hidden|/secret" { auth_basic x; auth_basic_user_file users; proxy_pass http://app; }
+    location ~* "^/admin/open" { HEADERS proxy_pass http://other; }
+    location ~* "^/admin" { auth_basic x; auth_basic_user_file users; proxy_pass http://app; }
+    location ~* "^/a.php" { auth_basic x; auth_basic_user_file users; proxy_pass http://app; }
+    location ~* "^/" { HEADERS proxy_pass http://other; }
+  requests: [401 /users/7/admin, 200 /users/x/admin, 401 /x/secret, 401 /Admin, 401 /administrator, 200 /ADMIN/open, 401 /a.php/x, 401 /a-php, 200 /]
+- name: an open ImplementationSpecific path lifts the protection of whole segments only
+  paths: [Prefix /admin app]
+  annotations: {whitelist-source-range: 10.0.0.0/8}
+  otherPaths: [ImplementationSpecific /admin/log other, Prefix / other]
+  server: |
+    location = /admin/log { HEADERS proxy_pass http://other; }
+    location /admin/log/ { HEADERS proxy_pass http://other; }
+    location = /admin { deny all; }
+    location /admin/ { deny all; }
+    location / { HEADERS proxy_pass http://other; }
+  requests: [200 /admin/log, 200 /admin/log/x, 403 /admin/logins, 200 /Admin, 200 /administrator]
+- name: a server-snippet comes before an exact path that is a regular expression
+  paths: [Exact /a.env app]
+  annotations: {use-regex: "true", server-snippet: 'location ~ \.env$ { deny all; }'}
+  server: location ~* "^/a.env" { HEADERS proxy_pass http://app; }
+  requests: [403 /a.env]
 - name: satisfy any, inside the range
   annotations: {auth-type: basic, auth-secret: users, auth-realm: x, whitelist-source-range: 127.0.0.0/8, satisfy: any}
   location: satisfy any; allow 127.0.0.0/8; deny all; auth_basic x; auth_basic_user_file users;

@@ -11,8 +11,8 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holt-project/holt/internal/contract/attachment"
-	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/agent/grpc"
+	"github.com/holt-project/holt/internal/contract/volumes/attachment"
 	"github.com/holt-project/holt/internal/sleep"
 )
 

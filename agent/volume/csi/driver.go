@@ -13,9 +13,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/holt-project/holt/agent/grpc"
 	"github.com/holt-project/holt/agent/plugins"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/sleep"
 )
 

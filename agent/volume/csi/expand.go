@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/agent/grpc"
 )
 
 // noNodeExpansion on a claim says that the resizer has done all that is needed.
@@ -80,7 +80,7 @@ func (n *Node) expand(ctx context.Context, v *Volume) error {
 }
 
 // pendingSize returns the size that the claim waits for a node to reach. If the claim does not wait, it returns its
-// capacity. After an error, size and pending are meaningless.
+// capacity.
 func (n *Node) pendingSize(ctx context.Context, claim *corev1.PersistentVolumeClaim) (size resource.Quantity, pending bool, err error) {
 	state := resizeState(claim)
 	allocated := claim.Status.AllocatedResources.Storage()

@@ -8,9 +8,9 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/agent/grpc"
 	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/agent/volume/csi/csitest"
-	"github.com/holt-project/holt/internal/grpc"
 	"github.com/holt-project/holt/internal/testkit"
 )
 

@@ -93,7 +93,6 @@ func IsInline(dir string) bool {
 }
 
 // write puts the record into dir, unless the same record is there. It reports whether dir had no record.
-// If it returns an error, fresh is meaningless.
 func (r record) write(dir string) (fresh bool, err error) {
 	old, err := readRecord(dir)
 	switch {

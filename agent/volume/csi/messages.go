@@ -1,6 +1,6 @@
 package csi
 
-import "github.com/holt-project/holt/internal/grpc"
+import "github.com/holt-project/holt/agent/grpc"
 
 // The messages of the service csi.v1.Node, from csi.proto of github.com/container-storage-interface/spec.
 type (

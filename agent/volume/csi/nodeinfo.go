@@ -178,7 +178,6 @@ func setNodeID(node *corev1.Node, driver, id string) {
 }
 
 // changeNode reads the Node, and writes it or its subresource if change has changed it. It starts over after a conflict.
-// After an error, the returned Node must not be used.
 func (n *Node) changeNode(ctx context.Context, subresource string, change func(*corev1.Node) error) (node *corev1.Node, err error) {
 	err = untilNoConflict(func() error {
 		node = &corev1.Node{}

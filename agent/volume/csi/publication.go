@@ -15,8 +15,8 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/contract/attachment"
-	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/agent/grpc"
+	"github.com/holt-project/holt/internal/contract/volumes/attachment"
 )
 
 // publication holds everything that goes into the driver's requests during one attempt to publish or expand a volume.
@@ -115,7 +115,7 @@ func (p *publication) needsFSGroup() bool {
 // keyPrefix begins the keys that the agent adds to a volume's attributes and secrets. Drivers trust these keys.
 const keyPrefix = "csi.storage.k8s.io/"
 
-// publishRequest builds the NodePublishVolume request. After an error, the request is incomplete and must not be sent.
+// publishRequest builds the NodePublishVolume request.
 func (n *Node) publishRequest(ctx context.Context, p *publication) (r publishRequest, err error) {
 	r = publishRequest{
 		VolumeID: p.record.Handle, PublishContext: p.context, Capability: p.capability(), ReadOnly: p.readOnly(),

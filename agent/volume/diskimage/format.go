@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 )
 
 // The types of file systems.

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
-	"github.com/holt-project/holt/internal/contract/ports"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 )
 
 const (

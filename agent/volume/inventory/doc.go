@@ -1,5 +1,5 @@
 // Package inventory compares the volumes on this node's disk with the cluster's records, reports the differences, and keeps
-// the data of deleted volumes in the trash. See internal/contract/volumedata for the report, and DESIGN.md for every place
+// the data of deleted volumes in the trash. See internal/contract/volumes/volumedata for the report, and DESIGN.md for every place
 // that erases or overwrites a volume's data.
 //
 //	volumes/.labels/NAME.json     the tag of a local volume: its label, and its mark if it is in the trash

@@ -10,8 +10,8 @@ import (
 
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/sized"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 )
 
 // Interval is how often the caller should run Update if nothing has changed, so that a change on the disk is noticed.

@@ -9,9 +9,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 )
 
 // Reclaim finishes the deletion of the local volumes that are no longer in use. If the reclaim policy is Delete, it puts the
@@ -79,7 +79,7 @@ func (i *Inventory) deleteDir(ctx context.Context, pv *corev1.PersistentVolume) 
 
 // putOrErase treats data as deleted. The caller holds the volume.
 func (i *Inventory) putOrErase(ctx context.Context, k key, t tag) error {
-	kept, err := i.put(ctx, k, t)
+	kept, err := i.put(ctx, k, t, i.dataPath(k))
 	if err != nil || kept {
 		return err
 	}

@@ -8,12 +8,11 @@ import (
 	"testing/synctest"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -25,10 +24,7 @@ func TestWhatADeletionLeaves(t *testing.T) {
 		"trash on":         {func(*node, *corev1.PersistentVolume) {}, "trashed v"},
 		"trash off":        {func(n *node, _ *corev1.PersistentVolume) { n.setting = nil }, ""},
 		"mistyped setting": {func(n *node, _ *corev1.PersistentVolume) { n.setting.Data["keep"] = "1 day" }, "trashed v"},
-		"older server": {func(n *node, _ *corev1.PersistentVolume) {
-			n.settingErr = apierrors.NewForbidden(corev1.Resource("configmaps"), volumedata.TrashName, nil)
-		}, ""},
-		"ephemeral": {func(_ *node, pv *corev1.PersistentVolume) { pv.Annotations[volumedata.EphemeralAnnotation] = "true" }, ""},
+		"ephemeral":        {func(_ *node, pv *corev1.PersistentVolume) { pv.Annotations[volumedata.EphemeralAnnotation] = "true" }, ""},
 		"retained": {func(n *node, pv *corev1.PersistentVolume) {
 			n.setting = nil
 			pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain

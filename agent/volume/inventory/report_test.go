@@ -12,10 +12,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/volume/inventory"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -43,7 +43,7 @@ func TestDataWithoutARecordIsReportedWithItsLabel(t *testing.T) {
 	// The replica is behind, so neither its image nor its state shows a file system.
 	n.addImage("image", copies.Spec{FSType: "xfs", Capacity: imageSize, Mirror: &copies.Mirror{}})
 	n.wantReport()
-	clear(n.records["image"].Annotations) // an older leader writes no label
+	clear(n.records["image"].Annotations) // a record without a label
 	n.wantReport()
 
 	clear(n.volumes)

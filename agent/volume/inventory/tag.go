@@ -11,9 +11,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
@@ -88,16 +88,22 @@ func dirTagPath(dir string) string {
 	return filepath.Join(filepath.Dir(dir), LabelsDir, filepath.Base(dir)+".json")
 }
 
-// Note describes the data in the directory of a local volume or of a disk image, for a command that runs without the agent.
-// tagged is false if no agent has left a readable tag for it.
-func Note(kind transfer.Kind, dir string) (note string, tagged bool) {
+// Note describes some data, for a command that runs without the agent.
+type Note struct {
+	Text               string
+	InTrash, Ephemeral bool
+}
+
+// ReadNote describes the data in the directory of a local volume or of a disk image. tagged is false if no agent has left a
+// readable tag for it.
+func ReadNote(kind transfer.Kind, dir string) (note Note, tagged bool) {
 	path := dirTagPath(dir)
 	if kind == transfer.Image {
 		path = filepath.Join(dir, labelFile)
 	}
 	t, err := readTagFile(path)
 	if err != nil || t == (tag{}) {
-		return "", false
+		return Note{}, false
 	}
 	var parts []string
 	if volumedata.ValidName(t.Namespace) && volumedata.ValidName(t.Claim) {
@@ -106,7 +112,7 @@ func Note(kind transfer.Kind, dir string) (note string, tagged bool) {
 	if t.inTrash() {
 		parts = append(parts, "in the trash")
 	}
-	return strings.Join(parts, "; "), true
+	return Note{Text: strings.Join(parts, "; "), InTrash: t.inTrash(), Ephemeral: t.Ephemeral}, true
 }
 
 func (i *Inventory) readTag(k key) (tag, error) { return readTagFile(i.tagPath(k)) }
@@ -214,7 +220,7 @@ func (i *Inventory) updateTag(k key, desired map[key]tag) error {
 		// Read the records again while holding mu. An older record would remove the mark that its deletion has just set.
 		want, inUse = i.desiredTags(i.Cached())[k]
 	}
-	if want.Label == (volumedata.Label{}) { // an older leader does not label records
+	if want.Label == (volumedata.Label{}) { // the leader has not labeled the record yet
 		want.Label = stored.Label
 	}
 	want.Claimed = stored.Claimed

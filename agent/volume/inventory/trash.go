@@ -15,11 +15,12 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/uuid"
 
 	"github.com/holt-project/holt/agent/volume"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
@@ -89,11 +90,28 @@ func (i *Inventory) Put(ctx context.Context, record *copies.VolumeCopies) (kept 
 		return false, nil
 	}
 	t.RecordDeleted = deletionTime(record.ObjectMeta)
-	kept, err = i.put(ctx, key{transfer.Image, record.Name}, t)
+	k := key{transfer.Image, record.Name}
+	kept, err = i.put(ctx, k, t, i.dataPath(k))
 	if kept {
 		i.publishBeforeRelease(ctx)
 	}
 	return kept, err
+}
+
+// PutReplaced implements transfer.Inventory. The data gets a new name, because its volume lives on with other data.
+func (i *Inventory) PutReplaced(ctx context.Context, dir string, label volumedata.Label) error {
+	if label.Ephemeral {
+		return nil
+	}
+	kept, err := i.put(ctx, key{transfer.Directory, "pvc-replaced-" + string(uuid.NewUUID())}, tag{Label: label}, dir)
+	if !kept {
+		return err
+	}
+	if err := datadir.Sync(i.Dirs.Dir); err != nil {
+		return err
+	}
+	i.publishBeforeRelease(ctx) // so that the user's command can say where the data is
+	return nil
 }
 
 // Has implements sized.Trash.
@@ -103,11 +121,11 @@ func (i *Inventory) Has(name string) bool {
 }
 
 // put marks data as trash. It reports false if the caller should erase the data instead, because the trash is off or the
-// disk has no room even for the mark. Of t.Mark, it uses only Discarded.
-func (i *Inventory) put(ctx context.Context, k key, t tag) (kept bool, err error) {
+// disk has no room even for the mark. Of t.Mark, it uses only Discarded. The data is at path, and is moved to its place
+// if that is elsewhere.
+func (i *Inventory) put(ctx context.Context, k key, t tag, path string) (kept bool, err error) {
 	setting, err := i.Reader.TrashSetting(ctx)
-	// Every caller has just read a record, so Forbidden comes from a server of v0.3.0 or older, which has no trash.
-	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
+	if apierrors.IsNotFound(err) {
 		return false, nil
 	}
 	if err != nil {
@@ -119,7 +137,7 @@ func (i *Inventory) put(ctx context.Context, k key, t tag) (kept bool, err error
 	}
 	t.Mark.Deleted = time.Now().Round(0)
 	t.Mark.Remaining = keep
-	t.Mark.Bytes = volume.DiskUsage(ctx, i.dataPath(k))
+	t.Mark.Bytes = volume.DiskUsage(ctx, path)
 
 	written := func() bool {
 		i.mu.Lock()
@@ -127,6 +145,10 @@ func (i *Inventory) put(ctx context.Context, k key, t tag) (kept bool, err error
 		stored, _ := i.readTag(k) // an unreadable tag only loses this time
 		t.Claimed = stored.Claimed
 		err = i.writeTag(k, t)
+		// Move the data while holding mu, or the tag would be removed as an orphan. After a crash in between, it is one.
+		if err == nil && path != i.dataPath(k) {
+			err = os.Rename(path, i.dataPath(k))
+		}
 		return !datadir.IsFull(err)
 	}
 	i.MakeRoom(ctx, i.dataPath(k), written)
@@ -163,7 +185,7 @@ func (i *Inventory) MakeRoom(ctx context.Context, dir string, enough func() bool
 	if enough() { // another caller has just erased something
 		return
 	}
-	for _, item := range i.trashBeside(dir) {
+	for _, item := range inOrderOfErasure(i.trashBeside(dir)) {
 		err := i.eraseTrash(ctx, item.key)
 		if errors.Is(err, errNoAnswer) { // the caller may have to evict a pod, and cannot wait for each volume in turn
 			return
@@ -178,6 +200,22 @@ func (i *Inventory) MakeRoom(ctx context.Context, dir string, enough func() bool
 			return
 		}
 	}
+}
+
+// inOrderOfErasure reorders items, which must be oldest first. Each item is the oldest of the namespace that has the most left
+// in the trash, so that one namespace's deletions cannot push out the data of the others.
+func inOrderOfErasure(items []trashItem) []trashItem {
+	bytes := map[string]int64{}
+	for _, item := range items {
+		bytes[item.label.Namespace] += item.Bytes
+	}
+	remaining := map[key]int64{} // what the item's namespace has in the trash when it is the item's turn
+	for _, item := range items {
+		remaining[item.key] = bytes[item.label.Namespace]
+		bytes[item.label.Namespace] -= item.Bytes
+	}
+	slices.SortStableFunc(items, func(a, b trashItem) int { return cmp.Compare(remaining[b.key], remaining[a.key]) })
+	return items
 }
 
 // trashBeside returns the trash on the file system that has path, or would have it, oldest first.

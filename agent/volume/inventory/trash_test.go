@@ -11,10 +11,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/volume/inventory"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -177,6 +177,50 @@ func TestAShortDiskErasesTheOldestTrashFirst(t *testing.T) {
 		n.headroom = 12 * mib // the inventory keeps half of it free
 		n.wantReport("unclaimed orphan", "trashed a", "trashed d")
 		n.wantEvents("Warning VolumeTrashErased: Erased the deleted volume c of PVC shop/c from the trash early", "volume b")
+	})
+}
+
+func TestTheNamespaceWithTheMostTrashGivesWayFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.trash("db", 3*mib/2)
+		for _, name := range []string{"build-1", "build-2", "build-3"} {
+			time.Sleep(time.Minute)
+			n.addVolume(name, mib).Spec.ClaimRef.Namespace = "ci"
+			n.delete(name)
+		}
+		n.MakeRoom(t.Context(), n.dir, func() bool { return false })
+		n.wantEvents("ci/build-1", "ci/build-2", "shop/db", "ci/build-3")
+	})
+}
+
+func TestReplacedDataIsTrashUnderANewName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		label := volumedata.LabelOf(n.addVolume("v", 1))
+		old := filepath.Join(n.dir, "old")
+		n.write(filepath.Join(old, "data"), nil)
+		n.settingErr = errAway
+		if n.PutReplaced(t.Context(), old, label) == nil {
+			t.Error("the caller may erase the data, although nobody knows whether the trash is on")
+		}
+		n.settingErr = nil
+		setting := n.setting
+		n.setting = nil
+		testkit.Must(t, n.PutReplaced(t.Context(), old, label))
+		n.wantReport()
+
+		n.setting = setting
+		testkit.Must(t, n.PutReplaced(t.Context(), old, label))
+		published, _ := volumedata.ReportOf(n.node())
+		if len(published.Data) != 1 || !published.Data[0].InTrash() || published.Data[0].Label != label {
+			t.Fatalf("the report is %s", n.report)
+		}
+		n.restart()
+		n.pass(23 * time.Hour)
+		n.wantDirs(published.Data[0].Volume, "v")
+		n.pass(2 * time.Hour)
+		n.wantDirs("v")
 	})
 }
 

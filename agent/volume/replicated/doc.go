@@ -5,7 +5,7 @@
 // The other parts of the feature are:
 //
 //	server/controllers/replicatedvolume  failover: the leader chooses the primary node, and replaces lost copies
-//	internal/contract/copies             the volume's record (a VolumeCopies object), which says which copies are up to date
+//	internal/contract/volumes/copies             the volume's record (a VolumeCopies object), which says which copies are up to date
 //	agent/volume/sized                   creates and mounts the disk image of each copy, and calls this package as its Mirror
 //	agent/volume/drbd                    runs DRBD's commands
 //

@@ -21,7 +21,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/agent/volume/drbd"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -75,6 +75,40 @@ func TestAcceptedLossOpensAHalfResyncedCopy(t *testing.T) {
 		}
 		c.heal()
 	})
+}
+
+func TestAPodKeepsWritingWhileItsVolumeChangesAddresses(t *testing.T) {
+	for seed := range uint64(*seeds) {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, seed)
+			c.heal()
+			for _, step := range []struct {
+				encryption copies.Encryption
+				link       string
+			}{
+				{copies.Switching, "10.42.0.0 10.42.1.0"},
+				{copies.SwitchFailed, "10.0.0.1 10.0.0.2"},
+				{copies.Encrypted, "10.42.0.0 10.42.1.0"},
+			} {
+				c.locked(func() { c.setEncryption(step.encryption) })
+				for range 100 {
+					c.pass(tick)
+					c.locked(func() {
+						// The leader would move the pod away from a copy that is not usable.
+						if !c.machines[a].open || !c.d[a].Primary || !c.record.Spec.Usable(nodes[a], ready) {
+							t.Fatalf("%q: the pod has lost its volume", step.encryption)
+						}
+					})
+				}
+				c.locked(func() {
+					link := fmt.Sprint(c.links[a].Local.Addr(), c.links[a].Peer.Addr())
+					if link != step.link || c.d[a].Connection != drbd.Connected || c.record.Spec.Health(ready).Health != copies.Healthy {
+						t.Fatalf("%q: the link is %s, and the record is %+v", step.encryption, link, c.record.Spec)
+					}
+				})
+			}
+		})
+	}
 }
 
 func TestTheNoteOfAVanishedDeviceFreesItsPort(t *testing.T) {
@@ -199,6 +233,14 @@ func (c *cluster) name(i int) {
 	}
 }
 
+// setEncryption is the leader's change. It needs the lock.
+func (c *cluster) setEncryption(e copies.Encryption) {
+	revision, _ := strconv.Atoi(c.record.ResourceVersion)
+	c.record = c.record.DeepCopy()
+	c.record.SetEncryption(e)
+	c.record.ResourceVersion = strconv.Itoa(revision + 1)
+}
+
 // acceptLoss is a person's change. It needs the lock.
 func (c *cluster) acceptLoss(i int) {
 	next := c.record.Spec.Clone()
@@ -245,6 +287,13 @@ func (c *cluster) fault() {
 			if next := c.record.Spec.Clone(); next.Usable(nodes[1-m.i], ready) && next.Replace(nodes[m.i], nodes[m.i], c.record.ResourceVersion) {
 				c.store(next)
 				c.backup = nil
+			}
+		}},
+		{"sees the encryption change", func() {
+			if c.record.Encryption().UsesTunnel() {
+				c.setEncryption(copies.Unencrypted)
+			} else {
+				c.setEncryption(copies.Switching)
 			}
 		}},
 		{"sees a backup or its restore", func() {
@@ -351,7 +400,8 @@ func (m *machine) start() {
 	}
 	ctx, kill := context.WithCancel(m.t.Context())
 	agent := &process{machine: m, side: &side{m.standIn, ctx, m.i, int(m.record.Spec.Mirror.Port)}}
-	manager, err := Open(Config{Node: nodes[m.i], Address: netip.AddrFrom4([4]byte{10, 0, 0, byte(1 + m.i)}), Dir: m.dir,
+	addresses := Addresses{Default: netip.AddrFrom4([4]byte{10, 0, 0, byte(1 + m.i)}), Tunnel: netip.AddrFrom4([4]byte{10, 42, byte(m.i), 0})}
+	manager, err := Open(Config{Node: nodes[m.i], Addresses: addresses, Dir: m.dir,
 		Engine: agent, CheckHandler: m.checkHandler, API: agent, Log: slog.New(slog.DiscardHandler)})
 	testkit.Must(m.t, err)
 	m.kill = kill

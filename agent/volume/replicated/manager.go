@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/volume/drbd"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -47,11 +47,24 @@ type Images interface {
 	Abort(name string) error
 }
 
+// Addresses are where the node's copies listen.
+type Addresses struct {
+	// Tunnel is for the volumes whose records ask for encryption, and Default is for all others. Tunnel must be in the node's
+	// pod subnet, because WireGuard carries no other addresses.
+	Default, Tunnel netip.Addr
+}
+
+func (a Addresses) of(record *copies.VolumeCopies) netip.Addr {
+	if record.Encryption().UsesTunnel() {
+		return a.Tunnel
+	}
+	return a.Default
+}
+
 // Config describes the node.
 type Config struct {
-	Node string
-	// Address is where the node's copies listen.
-	Address netip.Addr
+	Node      string
+	Addresses Addresses
 	// Dir holds a note file for each DRBD device. The notes do not have to survive a reboot.
 	Dir    string
 	Engine Engine

@@ -2,7 +2,7 @@ package replicated
 
 import (
 	"github.com/holt-project/holt/agent/volume/drbd"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 )
 
 // view is what an agent knows about its copy.
@@ -14,7 +14,7 @@ type view struct {
 	// met is true if, since it was attached, the copy has met its peer or has been promoted. Until then it may be missing
 	// writes, for example after a reboot.
 	met bool
-	// linkChanged is true if the record specifies a different peer or secret than the kernel's connection uses.
+	// linkChanged is true if the record specifies other addresses or another secret than the kernel's connection uses.
 	linkChanged bool
 	// usedHere is true if a pod or a command on this node is using the volume or waiting for it.
 	usedHere bool

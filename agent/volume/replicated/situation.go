@@ -9,7 +9,7 @@ import (
 	"net/netip"
 
 	"github.com/holt-project/holt/agent/volume/drbd"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 )
 
 // situation is a view together with what is needed to act on it.
@@ -31,7 +31,7 @@ func (v *volume) look(record *copies.VolumeCopies) (situation, error) {
 	}
 	if record != nil {
 		s.spec = &record.Spec
-		s.describe(v.m.cfg.Address)
+		s.describe(v.m.cfg.Addresses.of(record))
 	}
 
 	devices, err := v.m.cfg.Engine.Status()

@@ -17,7 +17,7 @@ type standIn struct {
 	mu sync.Mutex
 	pair
 	cut      bool // the link
-	secrets  [2]string
+	links    [2]drbd.Link
 	handlers [2]*handler
 	// released counts how often the waiting writes of a device have ended without reaching the peer.
 	released [2]int
@@ -45,11 +45,16 @@ func (s *standIn) change(f func()) {
 	}
 }
 
+// linksMatch reports whether each side dials the address on which the other one listens, with the same secret.
+func (s *standIn) linksMatch() bool {
+	return s.links[0] == drbd.Link{Local: s.links[1].Peer, Peer: s.links[1].Local, Secret: s.links[1].Secret}
+}
+
 // run does what the kernel does by itself.
 func (s *standIn) run(ctx context.Context) {
 	for sleep.For(ctx, 5*tick) {
 		s.change(func() {
-			if s.resync(0) || s.resync(1) || s.cut || s.secrets[0] != s.secrets[1] {
+			if s.resync(0) || s.resync(1) || s.cut || !s.linksMatch() {
 				return
 			}
 			switch s.handshake() {
@@ -130,7 +135,7 @@ func (s *side) Do(command drbd.Command, r drbd.Resource) error {
 		case drbd.Abandon:
 			s.released[s.i]++
 		case drbd.Connect:
-			s.secrets[s.i] = r.Link.Secret
+			s.links[s.i] = r.Link
 		}
 	})
 	for waits := command == drbd.Promote && ok; waits; waits = waits && sleep.For(s.ctx, tick) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/holt-project/holt/agent/volume/drbd"
 	"github.com/holt-project/holt/internal/backoff"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -369,7 +369,7 @@ func (v *volume) report(ctx context.Context, s situation) error {
 		own.Waiting = own.State == copies.Current && !own.Failed
 	}
 	if s.kernel.Disk > drbd.Diskless {
-		own.Address = v.m.cfg.Address.String()
+		own.Address = s.resource.Link.Local.Addr().String()
 	} else if v.failure == nil {
 		// Nothing is known about the disk yet, so keep what the record says.
 		recorded := s.spec.On(s.node)

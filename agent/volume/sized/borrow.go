@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/sleep"
 )
 

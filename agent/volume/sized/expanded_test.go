@@ -3,7 +3,7 @@ package sized_test
 import (
 	"testing"
 
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 )
 
 func TestARecordFromBeforeAnExpansionShrinksNothing(t *testing.T) {

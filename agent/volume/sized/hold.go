@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -24,7 +24,6 @@ var errHeld = errors.New("the volume is being moved, exported or imported")
 // Hold opens a volume or a volume snapshot without a pod. path is the directory that pods see, or the block device. The
 // caller may write to it only if write is true, and must close its files before calling release. release fails if the
 // volume was aborted in the meantime.
-// If Hold fails, nothing is held, and release must not be called.
 func (m *Manager) Hold(ctx context.Context, name string, write bool) (path string, release func() error, err error) {
 	kind := holdToRead
 	if write {

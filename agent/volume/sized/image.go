@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
@@ -45,7 +45,7 @@ func (v *volume) filled(record *copies.VolumeCopies) int64 {
 }
 
 // ensureImage creates the image if the copy is new, and returns the image's size.
-// If only the final save of the state fails, it returns the size along with the error. After any other error, the size is 0.
+// If only the final save of the state fails, it returns the size along with the error.
 func (v *volume) ensureImage(ctx context.Context, record *copies.VolumeCopies) (int64, error) {
 	own := v.m.own(record)
 	if record.Spec.Mirror != nil && v.m.cfg.Mirror == nil {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/agent/volume/sized/sizedtest"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )

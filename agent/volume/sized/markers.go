@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 

@@ -3,8 +3,8 @@ package sized_test
 import (
 	"testing"
 
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 )
 
 func TestNoPodGetsAnImageThatWasLastUsedElsewhere(t *testing.T) {

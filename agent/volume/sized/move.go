@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 )
 
 // This file has the parts that the source and the target play in the move of a volume that is not replicated.

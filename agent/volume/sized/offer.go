@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/loop"
 	"github.com/holt-project/holt/internal/sleep"
@@ -56,8 +56,7 @@ func (m *Manager) ensureRoom(ctx context.Context, total, unreserved int64) error
 	return nil
 }
 
-// keepOffer updates the Node's offer whenever it is out of date. It starts once a server has listed the records, which a
-// server of an older release never does.
+// keepOffer updates the Node's offer whenever it is out of date. It starts once a server has listed the records.
 func (m *Manager) keepOffer(ctx context.Context) {
 	if !client.AwaitAll(ctx, m.cfg.Synced) { // false only if ctx is done
 		return

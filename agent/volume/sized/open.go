@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/loop"
 	"github.com/holt-project/holt/internal/linux/mounts"
@@ -34,7 +34,7 @@ func (v *volume) attach(ctx context.Context, record *copies.VolumeCopies) (devic
 	v.locked(func() { v.active = true })
 	if record.Spec.Mirror != nil {
 		v.state.Mirrored = true // in case the state file was unreadable
-		// A failure is returned below. It also keeps the volume from being closed for a while, so that retryOpen can try
+		// It also keeps the volume from being closed for a while, so that retryOpen can try
 		// again.
 		device, err = v.m.cfg.Mirror.Open(ctx, v.name)
 		if err != nil {

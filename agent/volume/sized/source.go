@@ -7,8 +7,8 @@ import (
 	"os"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 

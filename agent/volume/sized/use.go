@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -181,7 +181,7 @@ func (v *volume) checkServes(record *copies.VolumeCopies) error {
 }
 
 // serve opens the volume for a pod or a holder.
-// If it fails, the path must not be used, and the volume may stay open until its last user has left.
+// If it fails, the volume may stay open until its last user has left.
 func (v *volume) serve(ctx context.Context, record *copies.VolumeCopies) (path string, err error) {
 	// The image is about to change, so no other node has the same data anymore.
 	if err := v.unmark(leaving, received, unclaimed); err != nil {

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/backoff"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -209,7 +209,7 @@ func (v *volume) keepUnclaimed(ctx context.Context) error {
 
 // keep creates and grows the copy, and reports the result in the record.
 func (v *volume) keep(ctx context.Context, record *copies.VolumeCopies) error {
-	// The first failure skips the remaining steps. It is reported in the record, and then returned so that run retries.
+	// It is reported in the record, and then returned so that run retries.
 	size, err := v.ensureImage(ctx, record)
 	if err == nil {
 		err = v.fillHoles(ctx, record, size)

@@ -13,7 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/agent/volume"
-	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/dirtree"
 	"github.com/holt-project/holt/internal/volumearchive"
@@ -151,6 +151,9 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 		return transfer.Conflictf("%v; the old and new data must both fit during an import, so free up space or use a larger PVC", err)
 	} else if err != nil {
 		return transfer.Conflictf("%s", explainArchiveError(err))
+	}
+	if renameFlags == unix.RENAME_EXCHANGE {
+		return c.replace(ctx, next)
 	}
 	return c.swapIn(next, renameFlags)
 }

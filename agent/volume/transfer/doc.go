@@ -1,5 +1,5 @@
 // Package transfer is the agent's part of holt volume move, export and import, and it opens volumes for backups and restores.
-// See internal/contract/transfer for the routes, and DESIGN.md for the steps.
+// See internal/contract/volumes/transfer for the routes, and DESIGN.md for the steps.
 //
 // Invariants:
 //

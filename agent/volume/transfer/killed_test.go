@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -61,6 +61,9 @@ func TestAKilledRestoreInPlaceLeavesTheOldDataOrTheNew(t *testing.T) {
 			w.settle(w.a)
 			w.wantSettled()
 			wantText(t, filepath.Join(w.a.Dir, "v", "file"), want)
+			if point == failpoint.RestoreSwapped {
+				w.wantReplaced("x")
+			}
 			if !w.write() {
 				t.Error("no pod can use the volume")
 			}

@@ -10,8 +10,8 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -80,7 +80,7 @@ func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) e
 	}
 	err = s.API.Update(ctx, volumes, localvolume.WithMove(pv, m), "")
 	if apierrors.IsForbidden(err) {
-		return transfer.Conflictf("the servers rejected the move; upgrade all of them first: %v", err)
+		return transfer.Conflictf("the servers rejected the move: %v", err)
 	}
 	return err
 }
@@ -128,7 +128,7 @@ func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) err
 	}
 	pv, err := s.volume(ctx, v.name)
 	if apierrors.IsForbidden(err) {
-		return transfer.Conflictf("the servers rejected the move; upgrade all of them first: %v", err)
+		return transfer.Conflictf("the servers rejected the move: %v", err)
 	} else if err != nil {
 		return err
 	}

@@ -23,8 +23,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/volumearchive"
 )
@@ -50,6 +51,23 @@ type world struct {
 type fileTrash struct {
 	files []string // oldest first
 	kept  []string
+
+	// dir has the replaced directories, and label is that of the last one.
+	dir      string
+	replaced []string
+	label    volumedata.Label
+	isOff    bool
+	err      error
+}
+
+func (f *fileTrash) PutReplaced(_ context.Context, dir string, label volumedata.Label) error {
+	if f.isOff || f.err != nil {
+		return f.err
+	}
+	to := filepath.Join(f.dir, fmt.Sprint(len(f.replaced)))
+	f.replaced = append(f.replaced, to)
+	f.label = label
+	return os.Rename(dir, to)
 }
 
 func (f *fileTrash) Keep(_ transfer.Kind, name string) error {
@@ -71,7 +89,7 @@ const (
 )
 
 func newWorld(t *testing.T) *world {
-	w := &world{T: t, trash: &fileTrash{}}
+	w := &world{T: t, trash: &fileTrash{dir: t.TempDir()}}
 	server := httptest.NewUnstartedServer(http.HandlerFunc(w.serve))
 	server.EnableHTTP2 = true
 	server.StartTLS()

@@ -11,10 +11,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/volume"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/volumearchive"
 )
 
@@ -23,11 +23,12 @@ type content struct {
 	path    string
 	block   bool   // path is a block device or a disk image, not a directory
 	staging string // a free name on the directory's file system, which only root can reach
+	// workDir is where the old data of a local volume waits for the trash. It is empty if replaced data is erased.
+	workDir string
 	release func() error
 }
 
-// open opens a held volume, if no pod uses it. After an error nothing is open, and the content must not be used or
-// released.
+// open opens a held volume, if no pod uses it.
 func (s *Service) open(ctx context.Context, v subject, write bool) (content, error) {
 	if err := s.checkUnused(ctx, v.name, nil); err != nil {
 		return content{}, err
@@ -45,7 +46,7 @@ func (s *Service) openUnused(ctx context.Context, v subject, write bool) (conten
 		if err := s.prepareForWrites(v); err != nil {
 			return content{}, err
 		}
-		return content{path: pv.Spec.Local.Path, staging: s.stagingOf(v), release: func() error { return nil }}, nil
+		return content{path: pv.Spec.Local.Path, staging: s.stagingOf(v), workDir: s.workDir(v), release: func() error { return nil }}, nil
 	}
 	record, err := s.placedRecord(ctx, v.name)
 	if err != nil {
@@ -61,7 +62,7 @@ func (s *Service) openUnused(ctx context.Context, v subject, write bool) (conten
 	if err := s.prepareForWrites(v); err != nil {
 		return content{}, errors.Join(err, release())
 	}
-	return content{path, record.Spec.FSType == "", stagingBeside(path), release}, nil
+	return content{path: path, block: record.Spec.FSType == "", staging: stagingBeside(path), release: release}, nil
 }
 
 // placedRecord returns the record of a disk image, unless a restore has pointed it to a copy that may be outdated.

@@ -17,10 +17,10 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/agent/volume"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/dirtree"
 	"github.com/holt-project/holt/internal/sleep"
@@ -94,7 +94,7 @@ type restore struct {
 	content content
 }
 
-// replace restores in place. The old data is removed only after the new data has taken its place.
+// replace restores in place. The old data leaves only in the step that puts the new data in its place.
 func (r restore) replace(ctx context.Context) error {
 	staging := r.content.staging
 	if err := dirtree.RemoveAll(staging); err != nil {
@@ -105,12 +105,7 @@ func (r restore) replace(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.swapIn(next)
-}
-
-// swapIn exchanges the volume's directory with the restored one in a single step.
-func (r restore) swapIn(next string) error {
-	if err := r.content.swapIn(next, unix.RENAME_EXCHANGE); err != nil {
+	if err := r.content.replace(ctx, next); err != nil {
 		return err
 	}
 	failpoint.Here(failpoint.RestoreSwapped)
@@ -142,7 +137,11 @@ func (r restore) fillEmpty(ctx context.Context) error {
 		return err
 	}
 	failpoint.Here(failpoint.RestoreMarked)
-	return r.swapIn(next)
+	if err := r.content.swapIn(next, unix.RENAME_EXCHANGE); err != nil {
+		return err
+	}
+	failpoint.Here(failpoint.RestoreSwapped)
+	return nil
 }
 
 // fillDevice marks the volume before it writes, so that the next attempt may overwrite what this one leaves.
@@ -190,11 +189,11 @@ func (r restore) checkEmpty(ctx context.Context) error {
 
 // markOf returns text that identifies the snapshot and a directory, which keeps its inode when it is renamed.
 func (r restore) markOf(dir string) (string, error) {
-	var stat unix.Stat_t
-	if err := unix.Lstat(dir, &stat); err != nil {
-		return "", &fs.PathError{Op: "lstat", Path: dir, Err: err}
+	inode, err := inodeOf(dir)
+	if err != nil {
+		return "", err
 	}
-	return fmt.Sprintf("%s %d\n", r.job.Snapshot, stat.Ino), nil
+	return fmt.Sprintf("%s %d\n", r.job.Snapshot, inode), nil
 }
 
 func (r restore) mark(marker, dir string) error {

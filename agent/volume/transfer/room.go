@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 

@@ -19,10 +19,11 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -49,7 +50,10 @@ type Images interface {
 type Inventory interface {
 	// Keep takes a volume's data out of the trash, if it is there.
 	Keep(kind transfer.Kind, name string) error
-	// MakeRoom erases the oldest trash on the file system of dir, until enough reports true or no trash is left.
+	// PutReplaced moves the former directory of a local volume into the trash. If the trash is off or cannot take it, the
+	// directory stays where it is, and there is no error.
+	PutReplaced(ctx context.Context, dir string, label volumedata.Label) error
+	// MakeRoom erases trash on the file system of dir, until enough reports true or no trash is left.
 	MakeRoom(ctx context.Context, dir string, enough func() bool)
 	// Bytes returns the space that the trash takes on the file system of dir.
 	Bytes(dir string) int64

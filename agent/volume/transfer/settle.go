@@ -13,9 +13,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/agent/volume"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/dirtree"
 )
@@ -84,11 +84,14 @@ func (s *Service) settle(ctx context.Context, v subject) (err error) {
 	return datadir.Sync(filepath.Join(s.Dir, WorkDir))
 }
 
-// settleDir cleans up after the transfer of a local volume. It cancels an unfinished move away from this node, and removes
-// a directory that a move has made redundant. done is false while this node is the target of an active move.
-// If it returns an error, done is meaningless.
+// settleDir cleans up after the transfer of a local volume. It puts replaced data into the trash, cancels an unfinished move
+// away from this node, and removes a directory that a move has made redundant.
+// done is false while this node is the target of an active move.
 func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err error) {
 	if err := dirtree.RemoveAll(s.stagingOf(v)); err != nil {
+		return false, err
+	}
+	if err := s.trashReplaced(ctx, v); err != nil {
 		return false, err
 	}
 	begun, err := s.begunMove(v)

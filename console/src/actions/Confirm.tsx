@@ -3,7 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 import { messageOf } from "../api/client";
 import { labelOf, type Ref } from "../api/kinds";
 import { disconnected } from "../api/live";
-import type { Field } from "../api/wire";
+import type { ChangedField } from "../api/wire";
 import { Command } from "../parts/Command";
 import { closeDialog, Dialog } from "../parts/Dialog";
 import { Alert } from "../parts/States";
@@ -11,7 +11,8 @@ import { Alert } from "../parts/States";
 type Step = false | ((closed: AbortSignal) => Promise<unknown>);
 
 /** Whether an action would still change what the user has seen. */
-export const sameFields = (a?: { fields?: Field[] }, b?: { fields?: Field[] }) => JSON.stringify(a?.fields) === JSON.stringify(b?.fields);
+export const sameFields = (a?: { fields?: ChangedField[] }, b?: { fields?: ChangedField[] }) =>
+  JSON.stringify(a?.fields) === JSON.stringify(b?.fields);
 
 interface Props {
   verb: string;

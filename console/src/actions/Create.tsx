@@ -4,7 +4,7 @@ import { type Kind, kindNamed } from "../api/kinds";
 import { disconnected, viewer } from "../api/live";
 import { useQuery } from "../api/query";
 import { may } from "../api/rights";
-import { appKinds, type Plan, type PlannedObject, type PlanRequest } from "../api/wire";
+import { appKinds, type PlannedObject, type PlanReport, type PlanRequest } from "../api/wire";
 import { commandLine } from "../format";
 import { namespace as chosenNamespace, go, toApp, toObject } from "../frame/route";
 import { closeDialog, show } from "../parts/Dialog";
@@ -65,7 +65,7 @@ function Create({ first, namespace }: { first: Kind; namespace: string }) {
   const [kind, setKind] = useState(first);
   const template = templateOf(kind, namespace);
   const [text, setText] = useState(template);
-  const [planned, setPlanned] = useState<{ text: string; plan: Plan }>();
+  const [planned, setPlanned] = useState<{ text: string; plan: PlanReport }>();
   const parent = useRef<HTMLDivElement>(null);
   useEffect(() => (parent.current ? editor?.mount(parent.current, template, setText) : undefined), [editor, template]);
   const edited = text !== template;
@@ -84,9 +84,8 @@ function Create({ first, namespace }: { first: Kind; namespace: string }) {
   };
   const plan = async () => {
     const body: PlanRequest = { objects: [], namespace, create: text };
-    const answer = await json<Plan>("/holt/v1/plan", { body });
-    if (!answer.objects.length && !answer.incomplete)
-      throw new Error("This server is too old to plan new objects. Use kubectl create instead.");
+    const answer = await json<PlanReport>("/holt/v1/plan", { body });
+    if (!answer.objects.length && !answer.incomplete) throw new Error("The text has no object. Enter a manifest first.");
     setPlanned({ text, plan: answer });
   };
   const objects = planned?.text === text && !planned.plan.incomplete ? planned.plan.objects : [];

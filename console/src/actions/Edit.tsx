@@ -2,7 +2,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { json } from "../api/client";
 import { idOf, kubectl, patch, pathOf, type Ref, readYAML } from "../api/kinds";
 import { useQuery } from "../api/query";
-import type { Plan, PlanRequest } from "../api/wire";
+import type { PlanReport, PlanRequest } from "../api/wire";
 import { closeDialog } from "../parts/Dialog";
 import { Empty, Loaded } from "../parts/States";
 import { Confirm, sameFields } from "./Confirm";
@@ -25,7 +25,7 @@ export function Edit({ of }: { of: Ref }) {
   const query = useQuery(idOf(of), (signal) => Promise.all([draft.saved?.before ?? readYAML(of, signal), import("./codemirror.js")]));
   const [before = "", editor] = query.data ?? [];
   const [after = before, setAfter] = useState(draft.saved?.after);
-  const [planned, setPlanned] = useState<{ text: string; plan: Plan }>();
+  const [planned, setPlanned] = useState<{ text: string; plan: PlanReport }>();
   const parent = useRef<HTMLDivElement>(null);
   useEffect(() => {
     if (!parent.current) return;
@@ -40,7 +40,7 @@ export function Edit({ of }: { of: Ref }) {
   const seen = planned?.text === after ? planned.plan.objects[0] : undefined;
   const plan = async () => {
     const body: PlanRequest = { objects: [], namespace: of.namespace, edit: { before, after } };
-    const answer = await json<Plan>("/holt/v1/plan", { body });
+    const answer = await json<PlanReport>("/holt/v1/plan", { body });
     setPlanned({ text: after, plan: answer });
     return answer.objects[0];
   };

@@ -1,5 +1,5 @@
 import { podsByNode } from "../api/live";
-import type { Plan, PlannedObject, PlannedPod } from "../api/wire";
+import type { PlannedObject, PlannedPod, PlanReport } from "../api/wire";
 import { byText, count } from "../format";
 import { type Cell, Cells, Legend } from "../parts/Cells";
 import { Diff } from "../parts/Diff";
@@ -10,7 +10,7 @@ import { usePages } from "../parts/Table";
 export const plannedLabel = ({ kind, name }: PlannedObject) => `${kind.toLowerCase()}/${name}`;
 
 /** The answer of holt plan, for one edited object or for several new ones. */
-export function PlanView({ plan: { objects, pods, blocked = [], notes = [], incomplete } }: { plan: Plan }) {
+export function PlanView({ plan: { objects, pods, blocked = [], notes = [], incomplete } }: { plan: PlanReport }) {
   const [nodes, more] = usePages(
     [...Map.groupBy(pods, (pod) => pod.node ?? "")].sort(([a], [b]) => byText(a, b)),
     12,

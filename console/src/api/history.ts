@@ -3,7 +3,7 @@ import { useRef } from "preact/hooks";
 import { json, type Parameters, withQuery } from "./client";
 import { cluster } from "./live";
 import { useQuery } from "./query";
-import type { Changes, Charts } from "./wire";
+import type { Charts, HistoryPage } from "./wire";
 
 /** What people and programs have written. */
 const edits = ["created", "edited", "deleted", "rollout", "scaled"];
@@ -16,11 +16,11 @@ export const hasHistory = () => !!cluster.value?.history;
 export function useChanges(filter: Parameters & { limit: number }) {
   const path = "/holt/v1/history/changes";
   const polls = useRef(0);
-  return useQuery<Changes>(
+  return useQuery<HistoryPage>(
     hasHistory() ? withQuery(path, filter) : "",
     async (signal, known) => {
       const last = ++polls.current % 15 ? known : undefined;
-      const page = await json<Changes>(withQuery(path, { ...filter, since: last?.changes[0]?.time ?? filter.since }), { signal });
+      const page = await json<HistoryPage>(withQuery(path, { ...filter, since: last?.changes[0]?.time ?? filter.since }), { signal });
       if (!last) return page;
       const all = [...new Map([...page.changes, ...last.changes].map((change) => [change.id, change])).values()];
       return all.length === last.changes.length

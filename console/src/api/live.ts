@@ -3,7 +3,7 @@ import { batch, computed, type Signal, signal } from "@preact/signals";
 import { byText } from "../format";
 import { follow, withQuery } from "./client";
 import { forgetRights } from "./rights";
-import type { App, Cluster, Machine, Pod, Problem, Report, Site, UnusedData, Update, Viewer, Volume } from "./wire";
+import type { App, Cluster, Machine, Overview, Pod, Problem, Site, UnusedData, Update, Viewer, Volume } from "./wire";
 
 export type Item<T> = T & { id: string };
 type Collection<T> = Signal<ReadonlyMap<string, Item<T>>>;
@@ -17,7 +17,7 @@ export const volumes: Collection<Volume> = signal(new Map());
 export const unusedData: Collection<UnusedData> = signal(new Map());
 export const viewer = signal<Viewer>();
 export const cluster = signal<Cluster>();
-export const report = signal<Report>();
+export const report = signal<Overview>();
 
 /** Is set while the stream is lost. since is the time of the data. */
 export const disconnected = signal<{ since: number; error?: Error }>();
@@ -39,15 +39,7 @@ function merge<T>(collection: Collection<T>, changed: Record<string, T | null> |
   collection.value = next;
 }
 
-/** holt console may show this page for a server of release v0.3.0, which sends no levels. */
-function addMissingLevels({ apps = {}, machines = {}, problems = {} }: Update) {
-  for (const app of Object.values(apps)) if (app) app.level ??= app.health;
-  for (const machine of Object.values(machines)) if (machine) machine.level ??= machine.state === "ready" ? "healthy" : "down";
-  for (const problem of Object.values(problems)) if (problem) problem.level ??= problem.severity === "error" ? "degraded" : "at-risk";
-}
-
 function apply(update: Update) {
-  addMissingLevels(update);
   const time = Date.parse(update.time);
   if (Math.abs(time - now.value) >= 900) now.value = time;
   disconnected.value = undefined;

@@ -4,41 +4,6 @@ export const appKinds = ["pod", "replicaset", "deployment", "statefulset", "daem
 export const diagnosedKinds = ["pod", "deployment", "statefulset", "daemonset", "replicaset", "replicationcontroller", "job", "cronjob", "horizontalpodautoscaler", "service", "persistentvolumeclaim", "ingress", "gateway", "httproute", "grpcroute", "tlsroute", "node", "persistentvolume", ];
 export const usedResources = ["configmaps", "secrets", "persistentvolumeclaims", "serviceaccounts", "horizontalpodautoscalers.autoscaling", "poddisruptionbudgets.policy", ];
 
-/** changes.Change */
-export interface Change {
-  id: string;
-  time: string;
-  type: "created" | "edited" | "deleted" | "rollout" | "scaled" | "restart" | "unhealthy" | "healthy" | "pod" | "event";
-  severity?: "error" | "warning";
-  resource: string;
-  kind: string;
-  namespace?: string;
-  name: string;
-  app?: string;
-  node?: string;
-  author?: string;
-  user?: string;
-  summary: string;
-  fields?: Array<Field>;
-}
-
-/** changes.Gap */
-export interface Gap {
-  from: string;
-  until: string;
-  namespace?: string;
-  types?: Array<"created" | "edited" | "deleted" | "rollout" | "scaled" | "restart" | "unhealthy" | "healthy" | "pod" | "event">;
-  reason: string;
-}
-
-/** changes.Page */
-export interface Changes {
-  begins: string;
-  changes: Array<Change>;
-  more?: boolean;
-  gaps?: Array<Gap>;
-}
-
 /** detail.Autoscaler */
 export interface Autoscaler {
   name: string;
@@ -102,7 +67,7 @@ export interface Revision {
   created: string;
   current?: boolean;
   images: Array<string>;
-  fields?: Array<Field>;
+  fields?: Array<ChangedField>;
   patch?: unknown;
   patchType?: string;
 }
@@ -141,7 +106,67 @@ export interface UsedBy {
   partial?: boolean;
 }
 
-/** diagnosis.Diagnosis */
+/** gate.Grant */
+export interface Grant {
+  token: string;
+  expires?: string;
+}
+
+/** gate.Options */
+export interface LoginOptions {
+  relay: boolean;
+  oidc: boolean;
+}
+
+/** holtapi.BackupSummary */
+export interface BackupSummary {
+  enabled: boolean;
+  notBackedUp?: number;
+  location?: string;
+  intervalSeconds?: number;
+  states?: Record<string, number>;
+  claims?: Array<ClaimBackup>;
+}
+
+/** holtapi.Change */
+export interface Change {
+  id: string;
+  time: string;
+  type: "created" | "edited" | "deleted" | "rollout" | "scaled" | "restart" | "unhealthy" | "healthy" | "pod" | "event";
+  severity?: "error" | "warning";
+  resource: string;
+  kind: string;
+  namespace?: string;
+  name: string;
+  app?: string;
+  node?: string;
+  author?: string;
+  user?: string;
+  summary: string;
+  fields?: Array<ChangedField>;
+}
+
+/** holtapi.ChangedField */
+export interface ChangedField {
+  path: string;
+  from?: unknown;
+  to?: unknown;
+}
+
+/** holtapi.ClaimBackup */
+export interface ClaimBackup {
+  namespace: string;
+  name: string;
+  state: "Protected" | "Waiting" | "Failing" | "Overdue" | "Unprotected" | "Excluded" | "Restoring";
+  reason?: string;
+  warning?: string;
+  lastGood?: string;
+  verified?: string;
+  restoredBytes?: number;
+  totalBytes?: number;
+}
+
+/** holtapi.Diagnosis */
 export interface Diagnosis {
   object: string;
   namespace?: string;
@@ -159,66 +184,70 @@ export interface Diagnosis {
   port?: number;
 }
 
-/** diagnosis.DiskImage */
+/** holtapi.DiskImage */
 export interface DiskImage {
   health: "Healthy" | "Degraded" | "Unavailable";
   bytes: number;
   usedBytes?: number;
 }
 
-/** diagnosis.Finding */
+/** holtapi.Elections */
+export interface Elections {
+  count: number;
+  windowSeconds: number;
+  heartbeatMillis: number;
+  configuredMillis: number;
+}
+
+/** holtapi.Explanation */
+export interface Explanation {
+  namespace: string;
+  name: string;
+  status: string;
+  nodes?: Array<Verdict>;
+  nearest?: string;
+  help?: Array<string>;
+}
+
+/** holtapi.Finding */
 export interface Finding {
   severity: "error" | "warning";
   chain?: Array<string>;
   cause: string;
   next: string;
   command?: string;
-  problem?: "ImageNotImported" | "ImageInOtherNamespace" | "ImageNotPushed" | "RegistryUnsupported" | "RegistryDeniedNode" | "RegistryUnavailable" | "ServerDiskFull" | "EnvKeyMissing" | "VolumeKeyMissing" | "CSIDriverNotRegistered" | "NFSClientMissing" | "NFSAccessDenied" | "NFSMountFailed" | "VolumeAttachedElsewhere" | "AttacherTimedOut" | "AccessModeUnsupported" | "NoNodeForVolume" | "PodNetworkBroken" | "NoPublishedBackend" | "NotEnoughDevices" | "ResourceClaimNotReserved" | "CertificatePending" | "ACMEOff" | "ListenerCertificateMissing";
+  problem?: "ImageNotImported" | "ImageInOtherNamespace" | "ImageNotPushed" | "RegistryDeniedNode" | "RegistryUnavailable" | "ServerDiskFull" | "EnvKeyMissing" | "VolumeKeyMissing" | "CSIDriverNotRegistered" | "NFSClientMissing" | "NFSAccessDenied" | "NFSMountFailed" | "VolumeAttachedElsewhere" | "AttacherTimedOut" | "AccessModeUnsupported" | "NoNodeForVolume" | "PodNetworkBroken" | "NoPublishedBackend" | "NotEnoughDevices" | "ResourceClaimNotReserved" | "CertificatePending" | "ACMEOff" | "ListenerCertificateMissing";
   resolvesItself?: boolean;
-  log?: Log;
+  log?: LogExcerpt;
   advisory?: boolean;
 }
 
-/** diagnosis.Log */
-export interface Log {
-  pod: string;
-  container: string;
-  previous?: boolean;
-  lines?: Array<string>;
-  suspect?: string;
+/** holtapi.HealthCount */
+export interface HealthCount {
+  healthy: number;
+  total: number;
 }
 
-/** diagnosis.RecentChange */
-export interface RecentChange {
-  object: string;
-  time: string;
-  summary: string;
-  user?: string;
-  rollout?: boolean;
+/** holtapi.HistoryGap */
+export interface HistoryGap {
+  from: string;
+  until: string;
+  namespace?: string;
+  types?: Array<"created" | "edited" | "deleted" | "rollout" | "scaled" | "restart" | "unhealthy" | "healthy" | "pod" | "event">;
+  reason: string;
 }
 
-/** diff.Field */
-export interface Field {
-  path: string;
-  from?: unknown;
-  to?: unknown;
+/** holtapi.HistoryPage */
+export interface HistoryPage {
+  begins: string;
+  changes: Array<Change>;
+  more?: boolean;
+  gaps?: Array<HistoryGap>;
 }
 
-/** gate.Grant */
-export interface Grant {
-  token: string;
-  expires?: string;
-}
-
-/** gate.Options */
-export interface LoginOptions {
-  relay: boolean;
-  oidc: boolean;
-}
-
-/** logs.Batch */
-export interface Batch {
-  lines?: Array<Line>;
+/** holtapi.LogBatch */
+export interface LogBatch {
+  lines?: Array<LogLine>;
   notes?: Array<string>;
   several?: boolean;
   last?: boolean;
@@ -226,8 +255,17 @@ export interface Batch {
   incomplete?: boolean;
 }
 
-/** logs.Line */
-export interface Line {
+/** holtapi.LogExcerpt */
+export interface LogExcerpt {
+  pod: string;
+  container: string;
+  previous?: boolean;
+  lines?: Array<string>;
+  suspect?: string;
+}
+
+/** holtapi.LogLine */
+export interface LogLine {
   time: string;
   pod: string;
   container: string;
@@ -236,34 +274,108 @@ export interface Line {
   partial?: boolean;
 }
 
-/** overview.ClaimBackup */
-export interface ClaimBackup {
+/** holtapi.Overview */
+export interface Overview {
+  namespace?: string;
+  forbidden?: Array<string>;
+  server: string;
+  time: string;
+  leader: string;
+  errors: number;
+  warnings: number;
+  problems: Array<ReportedProblem>;
+  servers: Array<ServerStatus>;
+  nodes: HealthCount;
+  pods: HealthCount;
+  workloads: HealthCount;
+  loadBalancers: HealthCount;
+  sites: HealthCount;
+  certificates: HealthCount;
+  volumes?: VolumeSummary;
+  trash?: TrashSummary;
+  asleep?: number;
+  extensions: HealthCount;
+  requested: Record<string, number>;
+  nextExpiry?: string;
+  lastBackup?: string;
+  volumeBackups?: BackupSummary;
+  restores?: RestoreSummary;
+  nodeVersions: Record<string, number>;
+}
+
+/** holtapi.PlanConflict */
+export interface PlanConflict {
+  message: string;
+  holder?: string;
+}
+
+/** holtapi.PlanEdit */
+export interface PlanEdit {
+  before: string;
+  after: string;
+}
+
+/** holtapi.PlanPatch */
+export interface PlanPatch {
+  type: string;
+  body: string;
+}
+
+/** holtapi.PlanPost */
+export interface PlanPost {
+  path: string;
+  body: string;
+}
+
+/** holtapi.PlanReport */
+export interface PlanReport {
+  revision: number;
+  objects: Array<PlannedObject>;
+  pods: Array<PlannedPod>;
+  blocked?: Array<PlannedObject>;
+  notes?: Array<string>;
+  incomplete?: string;
+  secretArguments?: boolean;
+}
+
+/** holtapi.PlanRequest */
+export interface PlanRequest {
+  objects: Array<unknown>;
+  namespace: string;
+  enforceNamespace?: boolean;
+  serverSide?: boolean;
+  forceConflicts?: boolean;
+  fieldManager?: string;
+  adopt?: Array<string>;
+  replace?: Array<string>;
+  edit?: PlanEdit;
+  create?: string;
+}
+
+/** holtapi.PlannedObject */
+export interface PlannedObject {
+  kind: string;
+  namespace?: string;
+  name: string;
+  action: "create" | "change" | "unchanged" | "refused" | "end" | "place" | "wait";
+  fields?: Array<ChangedField>;
+  reason?: string;
+  warnings?: Array<string>;
+  conflicts?: Array<PlanConflict>;
+  patch?: PlanPatch;
+  post?: PlanPost;
+}
+
+/** holtapi.PlannedPod */
+export interface PlannedPod {
   namespace: string;
   name: string;
-  state: "Protected" | "Waiting" | "Failing" | "Overdue" | "Unprotected" | "Excluded" | "Restoring";
+  action: "create" | "change" | "unchanged" | "refused" | "end" | "place" | "wait";
+  node?: string;
   reason?: string;
-  warning?: string;
-  lastGood?: string;
-  verified?: string;
-  restoredBytes?: number;
-  totalBytes?: number;
 }
 
-/** overview.Count */
-export interface Count {
-  healthy: number;
-  total: number;
-}
-
-/** overview.Elections */
-export interface Elections {
-  count: number;
-  windowSeconds: number;
-  heartbeatMillis: number;
-  configuredMillis: number;
-}
-
-/** overview.Problem */
+/** holtapi.Problem */
 export interface ReportedProblem {
   severity: "error" | "warning";
   object: string;
@@ -277,48 +389,34 @@ export interface ReportedProblem {
   causedBy?: string;
   advisory?: boolean;
   changes?: Array<RecentChange>;
-  log?: Log;
+  log?: LogExcerpt;
 }
 
-/** overview.Report */
-export interface Report {
-  namespace?: string;
-  forbidden?: Array<string>;
-  server: string;
+/** holtapi.RecentChange */
+export interface RecentChange {
+  object: string;
   time: string;
-  leader: string;
-  errors: number;
-  warnings: number;
-  problems: Array<ReportedProblem>;
-  servers: Array<Server>;
-  nodes: Count;
-  pods: Count;
-  workloads: Count;
-  loadBalancers: Count;
-  sites: Count;
-  certificates: Count;
-  volumes?: Volumes;
-  trash?: Trash;
-  asleep?: number;
-  extensions: Count;
-  requested: Record<string, number>;
-  nextExpiry?: string;
-  lastBackup?: string;
-  volumeBackups?: VolumeBackups;
-  restores?: Restores;
-  nodeVersions: Record<string, number>;
+  summary: string;
+  user?: string;
+  rollout?: boolean;
 }
 
-/** overview.Restores */
-export interface Restores {
+/** holtapi.Refusal */
+export interface Refusal {
+  rule: string;
+  reasons: Array<string>;
+}
+
+/** holtapi.RestoreSummary */
+export interface RestoreSummary {
   count: number;
   restoredBytes: number;
   totalBytes: number;
   claims: Array<ClaimBackup>;
 }
 
-/** overview.Server */
-export interface Server {
+/** holtapi.ServerStatus */
+export interface ServerStatus {
   name: string;
   voter: boolean;
   alive: boolean;
@@ -333,120 +431,23 @@ export interface Server {
   elections?: Elections;
 }
 
-/** overview.Trash */
-export interface Trash {
+/** holtapi.TrashSummary */
+export interface TrashSummary {
   volumes: number;
   bytes: number;
 }
 
-/** overview.VolumeBackups */
-export interface VolumeBackups {
-  enabled: boolean;
-  notBackedUp?: number;
-  location?: string;
-  intervalSeconds?: number;
-  states?: Record<string, number>;
-  claims?: Array<ClaimBackup>;
-}
-
-/** overview.Volumes */
-export interface Volumes {
-  health: Record<string, number>;
-  bytes: number;
-  usedBytes: number;
-}
-
-/** plan.Conflict */
-export interface Conflict {
-  message: string;
-  holder?: string;
-}
-
-/** plan.Edit */
-export interface Edit {
-  before: string;
-  after: string;
-}
-
-/** plan.Object */
-export interface PlannedObject {
-  kind: string;
-  namespace?: string;
-  name: string;
-  action: "create" | "change" | "unchanged" | "refused" | "end" | "place" | "wait";
-  fields?: Array<Field>;
-  reason?: string;
-  warnings?: Array<string>;
-  conflicts?: Array<Conflict>;
-  patch?: Patch;
-  post?: Post;
-}
-
-/** plan.Patch */
-export interface Patch {
-  type: string;
-  body: string;
-}
-
-/** plan.Pod */
-export interface PlannedPod {
-  namespace: string;
-  name: string;
-  action: "create" | "change" | "unchanged" | "refused" | "end" | "place" | "wait";
-  node?: string;
-  reason?: string;
-}
-
-/** plan.Post */
-export interface Post {
-  path: string;
-  body: string;
-}
-
-/** plan.Report */
-export interface Plan {
-  revision: number;
-  objects: Array<PlannedObject>;
-  pods: Array<PlannedPod>;
-  blocked?: Array<PlannedObject>;
-  notes?: Array<string>;
-  incomplete?: string;
-}
-
-/** plan.Request */
-export interface PlanRequest {
-  objects: Array<unknown>;
-  namespace: string;
-  enforceNamespace?: boolean;
-  serverSide?: boolean;
-  forceConflicts?: boolean;
-  fieldManager?: string;
-  adopt?: Array<string>;
-  replace?: Array<string>;
-  edit?: Edit;
-  create?: string;
-}
-
-/** scheduler.Explanation */
-export interface Explanation {
-  namespace: string;
-  name: string;
-  status: string;
-  nodes?: Array<Verdict>;
-  nearest?: string;
-  help?: Array<string>;
-}
-
-/** scheduler.Refusal */
-export interface Refusal {
-  rule: string;
-  reasons: Array<string>;
-}
-
-/** scheduler.Verdict */
+/** holtapi.Verdict */
 export interface Verdict {
   node: string;
   refusals?: Array<Refusal>;
+}
+
+/** holtapi.VolumeSummary */
+export interface VolumeSummary {
+  health: Record<string, number>;
+  bytes: number;
+  usedBytes: number;
 }
 
 /** series.Charts */
@@ -530,7 +531,7 @@ export interface Problem {
   symptom?: string;
   advisory?: boolean;
   changes?: Array<RecentChange>;
-  log?: Log;
+  log?: LogExcerpt;
 }
 
 /** summary.Route */
@@ -569,7 +570,7 @@ export interface Update {
   reset?: boolean;
   viewer?: Viewer;
   cluster?: Cluster;
-  report?: Report;
+  report?: Overview;
   problems?: Record<string, Problem | null>;
   apps?: Record<string, App | null>;
   pods?: Record<string, Pod | null>;

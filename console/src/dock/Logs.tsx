@@ -2,7 +2,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { codeOf, follow, type Parameters, withQuery } from "../api/client";
 import { apps, kindOf, nameOf, namespaceOf, pods, viewer } from "../api/live";
 import type { Query } from "../api/query";
-import type { Batch, Line } from "../api/wire";
+import type { LogBatch, LogLine } from "../api/wire";
 import { bytes, commandLine, count, date } from "../format";
 import { Command } from "../parts/Command";
 import { Dialog, show } from "../parts/Dialog";
@@ -21,14 +21,14 @@ const searchTimeout = 60_000;
 const lineHeight = 18;
 
 /** number stays with a line while older lines are dropped. */
-type Numbered = Line & { number: number };
+type Numbered = LogLine & { number: number };
 
 function useLines(path: string, finite: boolean) {
   const [state, setState] = useState<{ data?: Numbered[]; notes?: string[]; error?: Error }>({});
   useEffect(() => {
     let number = 0;
     setState({});
-    return follow<Batch>(path, {
+    return follow<LogBatch>(path, {
       silence: 15_000,
       finite,
       message({ lines = [], notes = [] }, first) {
@@ -193,7 +193,7 @@ function Lines({ app, label, lines, search }: { app: string; label: string; line
 
 const hue = (name: string) => [...name].reduce((sum, letter) => (sum * 31 + letter.charCodeAt(0) * 67) % 360, 0);
 
-function Row({ app, line, container, search }: { app: string; line: Line; container: boolean; search: string }) {
+function Row({ app, line, container, search }: { app: string; line: LogLine; container: boolean; search: string }) {
   const [before, match, after] = around(line.text, search);
   const complete = viewer.value && !viewer.value.podsOmitted && !viewer.value.forbidden?.includes("pods") && apps.value.has(app);
   const deleted = line.deleted || (complete && !pods.value.has(`${namespaceOf(app)}/${line.pod}`));

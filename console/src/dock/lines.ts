@@ -1,5 +1,5 @@
 // The text of a log line.
-import type { Line } from "../api/wire";
+import type { LogLine } from "../api/wire";
 import { clockWithSeconds } from "../format";
 
 /** Removes a terminal's colours, and the characters that would break or reverse the line. */
@@ -48,7 +48,7 @@ export class FileText {
   /** The pod and container whose line is not finished, if any. */
   private open = "";
 
-  of(lines: Line[]): string {
+  of(lines: LogLine[]): string {
     let text = "";
     for (const line of lines) {
       const source = `${line.pod}/${line.container}`;

@@ -1,6 +1,6 @@
 // Search and download, which cover everything that the nodes still have.
 import { messageOf, request } from "../api/client";
-import type { Batch, Line } from "../api/wire";
+import type { LogBatch, LogLine } from "../api/wire";
 import { FileText } from "./lines";
 
 /** How a search or a download has ended. It is complete only if the server's last message says so. */
@@ -11,7 +11,7 @@ export interface Outcome {
 }
 
 /** Passes on the lines of a finite stream. It does not connect again, because the server would start over. */
-export async function readWhole(path: string, signal: AbortSignal, visit: (lines: Line[]) => void): Promise<Outcome> {
+export async function readWhole(path: string, signal: AbortSignal, visit: (lines: LogLine[]) => void): Promise<Outcome> {
   const response = await request(path, { signal });
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   const notes: string[] = [];
@@ -22,7 +22,7 @@ export async function readWhole(path: string, signal: AbortSignal, visit: (lines
     const messages = (rest + chunk.value).split("\n");
     rest = messages.pop() ?? "";
     for (const message of messages) {
-      const batch: Batch = JSON.parse(message);
+      const batch: LogBatch = JSON.parse(message);
       notes.push(...(batch.notes ?? []));
       if (batch.lines) visit(batch.lines);
       if (batch.last) return { complete: !batch.failed && !batch.incomplete, notes };

@@ -1,7 +1,7 @@
 import { hasHistory } from "../api/history";
 import { forbidden, nameOf } from "../api/live";
 import type { Query } from "../api/query";
-import type { Change, Changes } from "../api/wire";
+import type { Change, HistoryPage } from "../api/wire";
 import { date } from "../format";
 import { here } from "../frame/route";
 import { fold } from "./fold";
@@ -45,7 +45,7 @@ const summary: Column<Change & { times: number }> = {
 const by: Column<Change> = { title: "By", class: "muted wide", cell: (change) => <By change={change} /> };
 
 interface Props {
-  query: Query<Changes>;
+  query: Query<HistoryPage>;
   size: number;
   /** All changes are of one object. */
   single?: boolean;

@@ -1,8 +1,8 @@
-import type { Field } from "../api/wire";
+import type { ChangedField } from "../api/wire";
 
 const text = (value: unknown) => (typeof value === "string" && value ? value : JSON.stringify(value, null, 2));
 
-export const Diff = ({ fields }: { fields: Field[] | undefined }) =>
+export const Diff = ({ fields }: { fields: ChangedField[] | undefined }) =>
   fields?.length ? (
     <div class="diff card">
       {fields.map(({ path, from, to }) => (

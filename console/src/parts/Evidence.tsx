@@ -1,5 +1,5 @@
 // What a diagnosis shows besides the cause: the changes that came just before, and the last lines of a log.
-import type { Log, RecentChange } from "../api/wire";
+import type { LogExcerpt, RecentChange } from "../api/wire";
 import { toObject } from "../frame/route";
 import { Ago } from "./Text";
 
@@ -28,7 +28,7 @@ export const RecentChanges = ({ changes = [], namespace = "", subject }: Props) 
   </>
 );
 
-export const LastLines = ({ log }: { log?: Log }) =>
+export const LastLines = ({ log }: { log?: LogExcerpt }) =>
   log?.lines?.length ? (
     <figure class="last-lines">
       <figcaption>

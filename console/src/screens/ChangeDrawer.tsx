@@ -1,7 +1,7 @@
 import { json, withQuery } from "../api/client";
 import { nameOf } from "../api/live";
 import { useQuery } from "../api/query";
-import type { Change, Changes } from "../api/wire";
+import type { Change, HistoryPage } from "../api/wire";
 import { commandLine, date } from "../format";
 import { go, here, toApp, toMachine, toObject } from "../frame/route";
 import { Command } from "../parts/Command";
@@ -12,7 +12,7 @@ import { Empty, Loaded } from "../parts/States";
 import { Ago } from "../parts/Text";
 
 export function ChangeDrawer({ id }: { id: string }) {
-  const query = useQuery(id, (signal) => json<Changes>(withQuery("/holt/v1/history/changes", { id, fields: true }), { signal }));
+  const query = useQuery(id, (signal) => json<HistoryPage>(withQuery("/holt/v1/history/changes", { id, fields: true }), { signal }));
   return (
     <Dialog title="Change" shape="drawer" onClose={() => go(here({ change: "" }))}>
       <Loaded query={query}>

@@ -1,5 +1,5 @@
 import { apps, forbidden, machines, nameOf, namespaceOf, report, sorted, unusedData, volumes } from "../api/live";
-import type { Report, Server, Volume } from "../api/wire";
+import type { Overview, ServerStatus, Volume } from "../api/wire";
 import { bytes, cores, count, known, matches, type Unit } from "../format";
 import { parameter, toApp, toMachine, toObject } from "../frame/route";
 import { wordsOf } from "../levels";
@@ -153,7 +153,7 @@ function UnusedData() {
   );
 }
 
-function Servers({ report: { servers, leader } }: { report: Report }) {
+function Servers({ report: { servers, leader } }: { report: Overview }) {
   const voters = servers.filter((server) => server.voter);
   const spare = voters.filter((server) => server.alive).length - (Math.floor(voters.length / 2) + 1);
   const quorum =
@@ -162,9 +162,9 @@ function Servers({ report: { servers, leader } }: { report: Report }) {
       : spare
         ? `The cluster can tolerate the loss of ${count(spare, "server")}.`
         : "Losing one voting server would break quorum.";
-  const role = ({ name, alive, voter }: Server) => (alive ? (name === leader ? "leader" : voter ? "follower" : "non-voter") : "down");
+  const role = ({ name, alive, voter }: ServerStatus) => (alive ? (name === leader ? "leader" : voter ? "follower" : "non-voter") : "down");
   const rows = servers.map((server) => ({ ...server, id: server.name }));
-  const columns: Column<Server>[] = [
+  const columns: Column<ServerStatus>[] = [
     { title: "Server", value: ({ name }) => name, cell: ({ name }) => <a href={toMachine(name)}>{name}</a> },
     { title: "Role", value: role, cell: (server) => <span class={server.alive ? undefined : "error"}>{role(server)}</span> },
     { title: "Version", value: ({ version }) => version, class: "wide muted", cell: ({ version }) => version },

@@ -3,7 +3,7 @@ import { json, withQuery } from "../api/client";
 import { refOf } from "../api/kinds";
 import { apps, type Item, kindOf, machines, nameOf, pods, podsByApp } from "../api/live";
 import { useQuery } from "../api/query";
-import type { Diagnosis, Log, Problem } from "../api/wire";
+import type { Diagnosis, LogExcerpt, Problem } from "../api/wire";
 import { count } from "../format";
 import { to, toApp, toMachine, toObject } from "../frame/route";
 import { isPressing, toneOf, wordsOf } from "../levels";
@@ -99,7 +99,7 @@ function Row({ group, withLog }: { group: Item<Problem>[]; withLog: boolean }) {
 }
 
 /** The stream names the log, and the diagnosis has its lines. They load again when the container has restarted. */
-function ProblemLog({ problem: { object, namespace }, log }: { problem: Problem; log: Log }) {
+function ProblemLog({ problem: { object, namespace }, log }: { problem: Problem; log: LogExcerpt }) {
   const [kind, name] = object.split("/");
   const path = withQuery("/holt/v1/diagnosis", { kind, namespace, name });
   const restarts = pods.value.get(`${namespace}/${log.pod}`)?.restarts;

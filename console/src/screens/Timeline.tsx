@@ -1,7 +1,7 @@
 import { useMemo } from "preact/hooks";
 import { hasHistory, notable, useChanges } from "../api/history";
 import { apps, kindOf, machines, nameOf, namespaceOf, now } from "../api/live";
-import type { Change, Changes } from "../api/wire";
+import type { Change, HistoryPage } from "../api/wire";
 import { byText, clock, count, date, day, hour, matches, minute } from "../format";
 import { here, namespace, parameter, selection, toApp, toMachine } from "../frame/route";
 import { rank, toneOf } from "../levels";
@@ -63,7 +63,7 @@ function severityNow(lane: string): string | undefined {
   return level && rank(level) <= rank("degraded") ? toneOf(level) : undefined;
 }
 
-function Lanes({ page, changes, span }: { page: Changes; changes: Change[]; span: number }) {
+function Lanes({ page, changes, span }: { page: HistoryPage; changes: Change[]; span: number }) {
   const to = selection.value?.to ?? now.value;
 
   const known = Date.parse((page.more && page.changes.at(-1)?.time) || page.begins);

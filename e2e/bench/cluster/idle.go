@@ -13,7 +13,7 @@ import (
 
 // release is the version that an idle cluster is compared with. The budgets for CPU are relative to it, because absolute
 // figures would depend on the machine.
-const release = "v0.3.0"
+const release = "v0.4.0"
 
 const (
 	// settleAfterPods lets the Events of many pods be written, and their garbage be collected.
@@ -35,8 +35,8 @@ var budgets = []budget{
 	{row: sizeRow, most: 87e6},
 	{row: serverMemoryRow, most: 80e6},
 	{row: agentMemoryRow, most: 80e6},
-	{row: serversCPURow, mostOfRelease: 0.55},
-	{row: agentCPURow, mostOfRelease: 0.9},
+	{row: serversCPURow, mostOfRelease: 1.15},
+	{row: agentCPURow, mostOfRelease: 1.45},
 }
 
 // idle measures two clusters at the same time, one of this build and one of the release. It fails if a budget is exceeded.

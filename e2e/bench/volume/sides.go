@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/e2e/bench/figures"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/server/backup/location"
 )
@@ -26,23 +26,23 @@ import (
 const sampleInterval = 50 * time.Millisecond
 
 // holtBackup asks the leader directly, because holt volume backup would also back up the cluster's state.
-func (t *trial) holtBackup(ctx context.Context) (backupapi.Backup, error) {
+func (t *trial) holtBackup(ctx context.Context) (holtapi.VolumeBackup, error) {
 	defer t.watchRestic(ctx)()
-	query := url.Values{backupapi.ParamNamespace: {namespace}, backupapi.ParamClaim: {claim}}
-	body, err := t.cluster.API.Stream(ctx, client.Request{Method: http.MethodPost, Path: backupapi.PathBackup, Query: query.Encode()})
+	query := url.Values{holtapi.ParamNamespace: {namespace}, holtapi.ParamClaim: {claim}}
+	body, err := t.cluster.API.Stream(ctx, client.Request{Method: http.MethodPost, Path: holtapi.PathVolumeBackup, Query: query.Encode()})
 	if err != nil {
-		return backupapi.Backup{}, err
+		return holtapi.VolumeBackup{}, err
 	}
 	defer body.Close()
 	updates := json.NewDecoder(body)
 	for {
-		var update backupapi.Update
+		var update holtapi.BackupUpdate
 		err := updates.Decode(&update)
 		switch {
 		case err != nil:
-			return backupapi.Backup{}, fmt.Errorf("reading the progress of the backup: %w", err)
+			return holtapi.VolumeBackup{}, fmt.Errorf("reading the progress of the backup: %w", err)
 		case update.Error != "":
-			return backupapi.Backup{}, errors.New(update.Error)
+			return holtapi.VolumeBackup{}, errors.New(update.Error)
 		case update.Done:
 			return update.Claims[0].Backups[0], nil
 		}

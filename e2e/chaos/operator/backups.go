@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/e2e/chaos/judge"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 const (
@@ -172,17 +172,17 @@ func (r *run) rotate(ctx context.Context) {
 
 // dropKey replaces the key that encrypts the backups. The operator exports the old key only if Holt refuses to drop it.
 func (r *run) dropKey(ctx context.Context) {
-	var before keysapi.Report
+	var before holtapi.KeyReport
 	r.retry(ctx, "the keys are listed", func(ctx context.Context) error {
-		return r.cluster.FailoverAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: keysapi.PathKeys}, &before)
+		return r.cluster.FailoverAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathKeys}, &before)
 	})
 	if _, ok := r.insist(ctx, "keys", "rotate"); !ok {
 		return
 	}
 	old := before.Keys[0].ID
 	r.retry(ctx, "no server needs the key "+old, func(ctx context.Context) error {
-		var report keysapi.Report
-		if err := r.cluster.FailoverAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: keysapi.PathKeys}, &report); err != nil {
+		var report holtapi.KeyReport
+		if err := r.cluster.FailoverAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathKeys}, &report); err != nil {
 			return err
 		}
 		for _, server := range report.Servers {

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/e2e/chaos/judge"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 
 	"github.com/holt-project/holt/e2e/chaos/judge"
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // volumeBackup is a backup of a PVC, with the copy as it was at that time.
@@ -37,7 +37,7 @@ func withVolumeBackups(do func(*run, context.Context)) func(*run, context.Contex
 }
 
 // listVolumeBackups runs holt volume backups. No disk of the backups ever fails, so a damaged one is a violation.
-func (r *run) listVolumeBackups(ctx context.Context) (claims []backupapi.Claim) {
+func (r *run) listVolumeBackups(ctx context.Context) (claims []holtapi.BackedUpClaim) {
 	out := r.mustQuery(ctx, "volume", "backups", "-A", "-o", "json")
 	if err := json.Unmarshal(out, &claims); err != nil {
 		r.must(fmt.Errorf("reading the output of holt volume backups: %w", err))

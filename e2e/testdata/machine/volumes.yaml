@@ -14,6 +14,14 @@ metadata: {name: keeper, labels: {app: keeper}}
 spec:
   nodeSelector: {kubernetes.io/hostname: agent-1}
   terminationGracePeriodSeconds: 1
+  containers: [{name: main, image: "holt.local/toolbox:1", args: [sleep]}]
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: writer, labels: {app: keeper}}
+spec:
+  nodeSelector: {kubernetes.io/hostname: agent-1}
+  terminationGracePeriodSeconds: 1
   volumes: [{name: data, persistentVolumeClaim: {claimName: data}}]
   containers: [{name: main, image: "holt.local/toolbox:1", args: [sleep], volumeMounts: [{name: data, mountPath: /data}]}]
 ---

@@ -144,6 +144,72 @@ step_wireguard() {
 	for n in 1 2; do on "$n" 'sed -i /^wireguard:/d /etc/holt/agent.yaml; sync; systemctl restart holt@agent'; done
 }
 
+set_encryption() { kubectl -n kube-system patch configmap holt-network --patch "{\"data\": {\"encryption\": \"$1\"}}"; }
+
+# encryptions prints one line with the encryption of all volumes.
+encryptions() { kubectl get volumecopies -o 'jsonpath={.items[*].metadata.annotations.volumes\.holt\.dev/encryption}{"\n"}'; }
+
+# encryptions_are REGEXP also adds what it sees to a log.
+encryptions_are() { encryptions | tee -a "$work/encryptions.log" | grep -qE "$1"; }
+
+all_are_healthy() { prints '^(Current ?)+$' kubectl get volumecopies -o 'jsonpath={.items[*].spec.copies[*].state}'; }
+
+# placement prints what a failover or a restart of a pod would change.
+placement() {
+	kubectl get volumecopies -o 'jsonpath={.items[*].spec.mirror.primary} {.items[*].spec.copies[*].id} '
+	kubectl get pods -o 'jsonpath={.items[*].metadata.uid} {.items[*].status.containerStatuses[*].restartCount}'
+}
+
+# Two volumes follow the cluster's setting while their pods write. The machines have private addresses, so the setting is always.
+step_encryption() {
+	local before bytes verdict
+	start_writer first StatefulSet replicated
+	start_writer second Deployment replicated
+	prints '^(10\.0\.0\.1[12] ?){4}$' kubectl get volumecopies -o 'jsonpath={.items[*].spec.copies[*].address}'
+	before=$(placement)
+	: >"$work/encryptions.log"
+	start_clock
+
+	# A firewall that keeps DRBD out of the tunnel degrades one volume, which then returns to its old connection.
+	cut_off 1 'ip @addr 10.42.0.0/16 tcp dport 17000-19999'
+	set_encryption always
+	eventually encryptions_are '^ ?failed ?$'
+	eventually all_are_healthy
+	prints 'could not connect through WireGuard' explain status
+	heal 1
+	kubectl annotate volumecopies --all volumes.holt.dev/encryption-
+
+	eventually encryptions_are '^on on$'
+	fails grep 'switching switching' "$work/encryptions.log"
+	all_are_healthy
+	for name in first second; do
+		writes
+		prints '^1$' writer_count
+		say "$name: the longest pause was $(longest_pause)"
+	done
+	[ "$(placement)" = "$before" ]
+
+	# The volume stays in sync although DRBD cannot use the network outside the tunnel, and its data passes through WireGuard.
+	cut_off 1 'ip @addr 10.0.0.11-10.0.0.13 tcp dport 17000-19999'
+	bytes=$(wireguard_bytes)
+	undisturbed dirty "$(primary)" 8
+	(($(wireguard_bytes) > bytes + 8000000))
+	undisturbed restart_agents
+	heal 1
+
+	# The standby has every write, and the volumes follow the setting back too.
+	lose_primary
+	set_encryption auto
+	eventually prints '^(10\.0\.0\.1[12] ?){4}$' kubectl get volumecopies -o 'jsonpath={.items[*].spec.copies[*].address}'
+	eventually all_are_healthy
+	name=first
+	restart_writer
+	verdict=$(ledger judge "$work/ledger/$name.log")
+	say "$name: $verdict"
+	name=second
+	end_writer
+}
+
 add_third() {
 	power_on 3
 	join 3

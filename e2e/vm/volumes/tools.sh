@@ -58,7 +58,7 @@ switch_on() {
 # join N... installs an agent on running machines.
 join() {
 	local n pids=()
-	holt token create >"$work/agent-token" # a restored server has no such file
+	holt token create >"$work/agent-token"
 	for n; do
 		eventually on "$n" true
 		tar -c bin/{holt,ledger,images/toolbox.tar} -C "$work" agent-token | on "$n" 'tar -x

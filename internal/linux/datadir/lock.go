@@ -30,5 +30,9 @@ func Lock(dir, owner string) (release func(), err error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return func() { _ = f.Close() }, nil // closing the file releases the lock
+	return func() {
+		// Closing alone is not enough, because a child that has just been forked shares the lock until it executes its program.
+		_ = unix.Flock(int(f.Fd()), unix.LOCK_UN)
+		_ = f.Close()
+	}, nil
 }

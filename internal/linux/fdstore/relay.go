@@ -36,7 +36,7 @@ func NewRelay() (*Relay, error) {
 	if err = errors.Join(err, optionErr); err != nil {
 		return nil, errors.Join(fmt.Errorf("enable SO_PASSCRED on the relay's socket: %w", err), conn.Close())
 	}
-	// Take returns no error. If this process inherited no files, the map is empty.
+	// If this process inherited no files, the map is empty.
 	return &Relay{conn: conn, files: Take()}, nil
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/linux/busy"
 )
 
@@ -43,7 +43,7 @@ func Attach(path string) (device string, err error) {
 	}
 	defer file.Close()
 	err = unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK})
-	// EAGAIN means that the file is already locked, normally by its device, so reuse that. Any other error is returned below.
+	// EAGAIN means that the file is already locked, normally by its device, so reuse that.
 	switch err {
 	case nil:
 		device, err = configure(file)
@@ -62,7 +62,7 @@ func Attach(path string) (device string, err error) {
 	return device, nil
 }
 
-// configure creates a device for the file. After an error the device name is meaningless.
+// configure creates a device for the file.
 func configure(file *os.File) (device string, err error) {
 	config := unix.LoopConfig{Fd: uint32(file.Fd()), Size: sectorSize, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_DIRECT_IO}}
 	err = busy.Retry(func() error { // another program may take the new device first

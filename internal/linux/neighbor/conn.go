@@ -144,7 +144,7 @@ func keepOnlyNDP(fd int) error {
 }
 
 // Send sends a message without blocking. Because networks lose broadcasts, a frame is sent by unicast to its Peer and to
-// the given machines, even if it is also a multicast. It returns the first error.
+// the given machines, even if it is also a multicast.
 func (c *Conn) Send(m Message, also ...MAC) error {
 	packet, receivers := c.encode(m, also)
 	raw, err := c.ready.SyscallConn()

@@ -45,8 +45,7 @@ type connection struct {
 	sent, resent, duplicates uint32
 }
 
-// List returns the connections to the addresses that match, as the calling thread's network namespace has them. After an
-// error, the list is incomplete.
+// List returns the connections to the addresses that match, as the calling thread's network namespace has them.
 func List(matches func(netip.AddrPort) bool) (Connections, error) {
 	list := Connections{}
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {

@@ -30,7 +30,7 @@ const (
 )
 
 // Record is what the leader tells the nodes about external hosts. A cluster has no Record until it has had a leader that
-// knows this format. Without a Record, nodes allow all private addresses, as older releases do.
+// knows this format. Without a Record, nodes allow all private addresses.
 type Record struct {
 	// Servers are the addresses of all servers, and the virtual IP.
 	Servers []netip.Addr

@@ -19,8 +19,6 @@ const (
 	Users
 	// UserMap is for a Secret with one key for each user. Nodes get the entries that are hashes of passwords.
 	UserMap
-	// Guarded adds the annotation that makes v0.2.0 agents return 503 for an Ingress. See ingress.GuardedAnnotation.
-	Guarded
 	// Whole is for the cluster's settings, ACME's challenges, and objects of other resources.
 	Whole
 )

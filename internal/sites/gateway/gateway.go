@@ -6,6 +6,8 @@ import (
 
 	"k8s.io/utils/ptr"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
 )
 
 // maxAddresses is the schema's limit for a status.
@@ -22,7 +24,7 @@ type gateway struct {
 }
 
 func newGateway(obj *v1.Gateway, class *v1.GatewayClass, placement Placement, refs *references) *gateway {
-	g := &gateway{Gateway: obj, placement: placement, rejected: cmp.Or(checkClass(class), checkGateway(obj))}
+	g := &gateway{Gateway: obj, placement: placement, rejected: cmp.Or(checkClass(class), checkGateway(obj, placement))}
 	if tls := obj.Spec.TLS; tls != nil && tls.Backend != nil && tls.Backend.ClientCertificateRef != nil {
 		g.clientCertificate, g.unresolved = refs.certificate(g.referrer(), *tls.Backend.ClientCertificateRef,
 			string(v1.GatewayReasonInvalidClientCertificateRef))
@@ -43,7 +45,11 @@ func newGateway(obj *v1.Gateway, class *v1.GatewayClass, placement Placement, re
 
 func (g *gateway) referrer() referrer { return referrer{"Gateway", g.Namespace} }
 
-func checkGateway(g *v1.Gateway) *problem {
+func checkGateway(g *v1.Gateway, placement Placement) *problem {
+	if placement.Shared && restrictsClients(g) {
+		return problemf(v1.GatewayReasonInvalidParameters, "The annotations under infrastructure restrict the clients, which Holt cannot do on the nodes' "+
+			"shared addresses: set the annotation %s to a load balancer range, or remove the restriction.", loadbalancer.RangeAnnotation)
+	}
 	if i := g.Spec.Infrastructure; i != nil && i.ParametersRef != nil {
 		return problemf(v1.GatewayReasonInvalidParameters, "Holt does not support parameters: remove infrastructure.parametersRef.")
 	}

@@ -10,37 +10,39 @@ import (
 	"k8s.io/utils/ptr"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// matchesOf converts the matches of a rule. A rule without matches accepts every request.
+// matchesOf converts the matches of a rule. A rule without matches accepts every request. If a match is invalid, matchesOf returns
+// the error together with wider matches, which include all requests that the rule may have been meant for.
 func matchesOf(in []v1.HTTPRouteMatch) ([]routing.Match, error) {
 	if len(in) == 0 {
 		return []routing.Match{{Path: "/"}}, nil
 	}
+	var firstErr error
+	note := func(err error) {
+		if firstErr == nil {
+			firstErr = err
+		}
+	}
 	out := make([]routing.Match, len(in))
 	for i, spec := range in {
 		m, err := pathMatch(ptr.Deref(spec.Path, v1.HTTPPathMatch{}))
-		if err != nil {
-			return nil, err
-		}
+		note(err)
 		m.Method = text(spec.Method)
 		for _, h := range spec.Headers {
-			if err := addValue(&m.Headers, text(h.Type), strings.ToLower(string(h.Name)), h.Value); err != nil {
-				return nil, err
-			}
+			note(addValue(&m.Headers, text(h.Type), strings.ToLower(string(h.Name)), h.Value))
 		}
 		for _, q := range spec.QueryParams {
-			if err := addValue(&m.Query, text(q.Type), string(q.Name), q.Value); err != nil {
-				return nil, err
-			}
+			note(addValue(&m.Query, text(q.Type), string(q.Name), q.Value))
 		}
 		out[i] = m
 	}
-	return out, nil
+	return out, firstErr
 }
 
-// pathMatch converts a path match. After an error, the result must not be used.
+// pathMatch converts a path match. After an error, the result is a wider match.
 func pathMatch(in v1.HTTPPathMatch) (m routing.Match, err error) {
 	kind := ptr.Deref(in.Type, v1.PathMatchPathPrefix)
 	value := ptr.Deref(in.Value, "/")
@@ -60,7 +62,7 @@ func pathMatch(in v1.HTTPPathMatch) (m routing.Match, err error) {
 }
 
 // addValue adds a match of a header or parameter. Only the first match of a name counts. After an error, the list ends with
-// an unusable match, so the caller must discard it.
+// a wider match.
 func addValue(list *[]routing.ValueMatch, kind, name, value string) (err error) {
 	if slices.ContainsFunc(*list, func(m routing.ValueMatch) bool { return m.Name == name }) {
 		return nil
@@ -72,6 +74,7 @@ func addValue(list *[]routing.ValueMatch, kind, name, value string) (err error) 
 		m.Regex = true
 		m.Value, err = anchored(value)
 	default:
+		m = routing.ValueMatch{Name: name, Regex: true}
 		err = fmt.Errorf("the match type %s is not supported", kind)
 	}
 	*list = append(*list, m)
@@ -83,15 +86,16 @@ const (
 	closeAnchor = ")$"
 )
 
-// anchored makes a pattern match whole values.
+// anchored makes a pattern match whole values. For an invalid pattern, it returns the error and a pattern for all values that
+// begin with the same literal text.
 func anchored(pattern string) (string, error) {
-	// Check the pattern by itself first, because one such as "a)|(b" becomes valid once it is wrapped.
-	if _, err := syntax.Parse(pattern, syntax.Perl); err != nil {
-		return "", err
-	}
 	whole := openAnchor + pattern + closeAnchor
-	if _, err := syntax.Parse(whole, syntax.Perl); err != nil {
-		return "", err
+	// Check the pattern by itself too, because one such as "a)|(b" becomes valid once it is wrapped.
+	for _, text := range []string{pattern, whole} {
+		if _, err := syntax.Parse(text, syntax.Perl); err != nil {
+			prefix := ingress.CommonPrefix(strings.TrimPrefix(pattern, "^"))
+			return openAnchor + prefix + ".*" + closeAnchor, err
+		}
 	}
 	return whole, nil
 }

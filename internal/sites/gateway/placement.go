@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 )
 
 // sharedCondition records whether the leader has put a Gateway on the nodes' addresses.
@@ -36,6 +37,18 @@ func StaticAddresses(g *v1.Gateway) (values []string) {
 		}
 	}
 	return values
+}
+
+// restrictsClients reports whether the Gateway's annotations would restrict the clients of the Service that holds its address.
+func restrictsClients(g *v1.Gateway) bool {
+	if g.Spec.Infrastructure == nil {
+		return false
+	}
+	s := &corev1.Service{Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeLoadBalancer}}
+	for key, value := range g.Spec.Infrastructure.Annotations {
+		metav1.SetMetaDataAnnotation(&s.ObjectMeta, string(key), string(value))
+	}
+	return loadbalancer.RestrictsClients(s)
 }
 
 // SystemPort reports whether a port on the nodes is reserved for the machine's programs. A Gateway could otherwise take

@@ -31,16 +31,23 @@ type ruleBuilder struct {
 
 func (b *ruleBuilder) report(p *problem) { b.unresolved = cmp.Or(b.unresolved, p) }
 
-// rules returns one rule of the table for each match. It skips a rule whose matches are invalid, and records the first such
-// problem in b.dropped.
+// rules returns one rule of the table for each match. It drops a rule whose matches are invalid, and records the first such
+// problem in b.dropped. If that rule may restrict access, its requests get 500, so that they cannot reach a broader rule.
 func (b *ruleBuilder) rules() (out []*routing.Rule) {
 	for i, spec := range b.route.rules {
+		var action routing.Rule
 		matches, err := matchesOf(spec.Matches)
-		if err != nil {
+		switch {
+		case err == nil:
+			action = b.action(i, spec)
+		case slices.ContainsFunc(spec.Filters, mayRestrictAccess):
+			b.dropped = cmp.Or(b.dropped, problemf(v1.RouteReasonUnsupportedValue,
+				"Dropped Rule spec.rules[%d]: %v. Its filters may restrict access, so the requests that it might match return 500.", i, err))
+			action = routing.Rule{Source: b.source(), Status: http.StatusInternalServerError}
+		default:
 			b.dropped = cmp.Or(b.dropped, problemf(v1.RouteReasonUnsupportedValue, "Dropped Rule spec.rules[%d]: %v.", i, err))
 			continue
 		}
-		action := b.action(i, spec)
 		for _, m := range matches {
 			rule := action
 			rule.Match = m
@@ -50,9 +57,17 @@ func (b *ruleBuilder) rules() (out []*routing.Rule) {
 	return out
 }
 
+func mayRestrictAccess(f v1.HTTPRouteFilter) bool {
+	return f.Type == v1.HTTPRouteFilterExternalAuth || f.Type == v1.HTTPRouteFilterExtensionRef
+}
+
+func (b *ruleBuilder) source() routing.Source {
+	return routing.Source{Kind: string(b.route.kind), Namespace: b.route.Namespace, Name: b.route.Name}
+}
+
 // action converts everything in a rule except its matches.
 func (b *ruleBuilder) action(index int, spec v1.HTTPRouteRule) routing.Rule {
-	rule := routing.Rule{Source: routing.Source{Kind: string(b.route.kind), Namespace: b.route.Namespace, Name: b.route.Name}}
+	rule := routing.Rule{Source: b.source()}
 	for _, f := range spec.Filters {
 		var ok bool
 		if f.ExternalAuth != nil && rule.ExternalAuth == nil {

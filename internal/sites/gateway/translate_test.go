@@ -18,6 +18,7 @@ type list = []string
 const (
 	web      = "Gateway a/g listeners: [{name: l, port: 80, protocol: HTTP}]"
 	toApp    = "rules: [{backendRefs: [{name: app, port: 80}]}]"
+	internal = ", infrastructure: {annotations: {networking.gke.io/load-balancer-type: Internal}}"
 	appRoute = "HTTP a/r parentRefs: [{name: g}], " + toApp
 )
 
@@ -83,11 +84,13 @@ func TestConditionsAndHosts(t *testing.T) {
 			appRoute, "HTTP b/r parentRefs: [{name: g, namespace: a}], " + toApp}, list{"a/r Accepted NotAllowedByListeners"}, list{"80 x.test b/r"}},
 		"hostnames intersect": {list{plainGateway("a/g", "hostname: '*.x.test'"), hostRoute("a/apex", "x.test"), hostRoute("a/wide", "'*.test'"), hostRoute("a/deep", "a.b.x.test")},
 			list{"a/apex Accepted NoMatchingListenerHostname"}, list{"80 a.b.x.test a/deep", "80 b.x.test a/wide", "80 z.test nothing"}},
-		"the older route wins":     {list{web, hostRoute("a/z", "x.test"), hostRoute("a/b", "x.test")}, nil, list{"80 x.test a/z"}},
-		"a UDP port":               {list{web, withRules("{backendRefs: [{name: app, port: 53}]}")}, list{"a/r ResolvedRefs BackendNotFound"}, nil},
-		"an external name":         {list{web, withRules("{backendRefs: [{name: external, port: 80}]}")}, list{"a/r ResolvedRefs InvalidKind"}, nil},
-		"a grant for another name": {list{web, foreign, grant("HTTPRoute", "kind: Service, name: x")}, list{"a/r ResolvedRefs RefNotPermitted"}, nil},
-		"a granted Service":        {list{web, foreign, grant("HTTPRoute", "kind: Service, name: app")}, nil, nil},
+		"the older route wins":              {list{web, hostRoute("a/z", "x.test"), hostRoute("a/b", "x.test")}, nil, list{"80 x.test a/z"}},
+		"a UDP port":                        {list{web, withRules("{backendRefs: [{name: app, port: 53}]}")}, list{"a/r ResolvedRefs BackendNotFound"}, nil},
+		"an external name":                  {list{web, withRules("{backendRefs: [{name: external, port: 80}]}")}, list{"a/r ResolvedRefs InvalidKind"}, nil},
+		"a grant for another name":          {list{web, foreign, grant("HTTPRoute", "kind: Service, name: x")}, list{"a/r ResolvedRefs RefNotPermitted"}, nil},
+		"a granted Service":                 {list{web, foreign, grant("HTTPRoute", "kind: Service, name: app")}, nil, nil},
+		"internal, on the nodes' addresses": {list{web + internal, appRoute}, list{"a/g Accepted InvalidParameters"}, list{"80 x.test nothing"}},
+		"internal, on its own address":      {list{plainGateway("a/own", "") + internal}, nil, nil},
 		"only a bad pattern": {list{web, withRules("{matches: [{path: {type: RegularExpression, value: 'a)|(b'}}]}")},
 			list{"a/r Accepted UnsupportedValue"}, nil},
 		"one bad pattern": {list{web, withRules("{}, {matches: [{headers: [{type: RegularExpression, name: a, value: '('}]}]}")},
@@ -144,6 +147,14 @@ func rulesOf(t *testing.T, objects ...string) []*routing.Rule {
 	t.Helper()
 	in, _ := parse(t, append(objects, web)...)
 	return Translate(in).Listeners(nil)[0].Hosts[0].Rules
+}
+
+func TestADroppedRuleWithAuthenticationClosesItsPaths(t *testing.T) {
+	rules := rulesOf(t, withRules("{backendRefs: [{name: app, port: 80}]}, "+
+		"{matches: [{path: {type: RegularExpression, value: '/admin/(?!login).*'}}], filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP}}]}"))
+	if len(rules) != 2 || rules[0].Match.Path != "^(?:/admin/.*)$" || rules[0].Status != 500 {
+		t.Errorf("the first of %d rules is %+v", len(rules), rules[0])
+	}
 }
 
 func TestPrecedence(t *testing.T) {

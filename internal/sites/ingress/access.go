@@ -3,6 +3,7 @@ package ingress
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -124,7 +125,7 @@ func (s *site) readExternalAuth(lookup Lookup) *routing.ExternalAuth {
 		RequestHeaders:  []string{"*"},
 		ResponseHeaders: list(a.text("auth-response-headers")),
 	}
-	target := string(a.template("auth-url"))
+	target := a.text("auth-url")
 	requestRedirect := a.template("auth-request-redirect")
 	if target == "" {
 		return nil
@@ -139,6 +140,9 @@ func (s *site) readExternalAuth(lookup Lookup) *routing.ExternalAuth {
 		a.closeRoutes("auth-response-headers", "use a comma-separated list of header names")
 	}
 	auth.URL = routing.Template(target)
+	if unknown := auth.URL.Unknown(a.groups); unknown != "" { // the server's decision may depend on it
+		a.closeRoutes("auth-url", fmt.Sprintf("Holt does not support the variable %.80s, so use another one", unknown))
+	}
 	if requestRedirect != "" {
 		auth.Edits = []routing.HeaderEdit{{Name: "X-Auth-Request-Redirect", Value: requestRedirect}}
 	}
@@ -161,14 +165,16 @@ func (s *site) readExternalAuth(lookup Lookup) *routing.ExternalAuth {
 	return auth
 }
 
+const maxVerifyDepth = 100
+
 func (s *site) readClientAuth(cas CAs) *routing.ClientAuth {
 	const name = "auth-tls-secret"
 	a := &s.notes
 	secret := s.secret(name)
 	mode := a.text("auth-tls-verify-client")
-	if a.text("auth-tls-verify-depth") != "" {
-		a.ignore("auth-tls-verify-depth", "Holt verifies client certificates against the Secret's ca.crt, with no limit on the chain's length")
-	}
+	// As in ingress-nginx, the depth counts the intermediate CAs, and 0 means the default.
+	depth := cmp.Or(a.number("auth-tls-verify-depth", 0, 0, maxVerifyDepth), 1)
+	s.closesHost = unappliedClientAuth(a, secret, mode)
 	if mode == "off" || (mode == "" && secret == "") {
 		return nil
 	}
@@ -177,12 +183,30 @@ func (s *site) readClientAuth(cas CAs) *routing.ClientAuth {
 		return nil
 	}
 	s.requireExactHosts(name)
-	auth := &routing.ClientAuth{CAs: s.authorities(cas, secret)}
+	auth := &routing.ClientAuth{CAs: s.authorities(cas, secret), MaxChainLength: depth + 2}
 	if auth.CAs == "" {
 		a.closeRoutes(name, "create the Secret "+secret+" with the key ca.crt, and without ca.crl; "+
 			"until then, HTTPS clients cannot even finish their handshake")
 	}
 	return auth
+}
+
+// unappliedClientAuth returns the annotation by which ingress-nginx would reject clients of the whole host, if Holt cannot apply
+// it. secret is empty if the Ingress may not use the Secret that it names.
+func unappliedClientAuth(a *annotations, secret, mode string) (annotation string) {
+	switch {
+	case a.text("auth-tls-secret") == "":
+		return ""
+	case a.values[fullName("auth-tls-match-cn")] != "": // left unread, so that reportUnread closes the Ingress's own routes
+		return "auth-tls-match-cn"
+	case mode == "off", strings.HasPrefix(mode, "optional"):
+		return ""
+	case secret == "":
+		return "auth-tls-secret"
+	case mode != "" && mode != "on":
+		return "auth-tls-verify-client"
+	}
+	return ""
 }
 
 func (s *site) requireExactHosts(annotation string) {

@@ -1,15 +1,10 @@
 package ingress
 
 import (
-	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
-
-	"github.com/holt-project/holt/internal/sites/routing"
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
@@ -34,60 +29,6 @@ func aliases(in *networkingv1.Ingress) map[string]string {
 		}
 	}
 	return names
-}
-
-// checkAliases warns about an alias that bypasses the access rules of another Ingress for the same host. In ingress-nginx an alias
-// covers the whole host, so a migrated Ingress for /admin does not repeat it, and its requests would reach the Ingress for /.
-func (m *mergedHost) checkAliases(host string) {
-	var guarded []*site
-	for _, s := range m.sites {
-		if s.routes(host) && s.restrictsAccess() {
-			guarded = append(guarded, s)
-		}
-	}
-	if len(guarded) == 0 {
-		return
-	}
-	lacking := map[string]*site{} // by alias, the oldest guarded site without it, or nil
-	for _, s := range m.sites {
-		for _, alias := range slices.Sorted(maps.Keys(s.aliases)) {
-			if s.aliases[alias] != host {
-				break // all aliases of a site have the same host
-			}
-			other, known := lacking[alias]
-			if !known {
-				other = firstWithout(guarded, alias)
-				lacking[alias] = other
-			}
-			if other == nil || other.ingress.Namespace != s.ingress.Namespace {
-				continue
-			}
-			m.problem(s, Problem{
-				Reason: AliasUnprotected,
-				Cause:  fmt.Sprintf("the access rules of the Ingress %s apply to %s, but not to its alias %s", other.ingress.Name, host, alias),
-				Next:   "put the same server-alias annotation on that Ingress",
-			})
-			break
-		}
-	}
-}
-
-// firstWithout returns the first site that has no rule for the host, or nil.
-func firstWithout(sites []*site, host string) *site {
-	for _, s := range sites {
-		if !s.routes(host) {
-			return s
-		}
-	}
-	return nil
-}
-
-// restrictsAccess reports whether the site's annotations can keep a request from its backend.
-func (s *site) restrictsAccess() bool {
-	hasSourceRanges := len(s.template.AllowSources) > 0 || len(s.template.DenySources) > 0
-	authenticates := s.template.BasicAuth != nil || s.template.ExternalAuth != nil || s.clientAuth != nil
-	snippetAnswers := slices.ContainsFunc(s.template.Snippets, func(block *routing.Snippet) bool { return len(block.Steps) > 0 })
-	return hasSourceRanges || authenticates || snippetAnswers || s.server.guards() || s.notes.closed
 }
 
 // wwwRedirects maps each host's other form, with or without "www.", to the host.

@@ -11,7 +11,7 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -20,8 +20,6 @@ const nginxPrefix = "nginx.ingress.kubernetes.io/"
 // The reasons of problems.
 const (
 	AnnotationIgnored = "AnnotationIgnored"
-	AliasUnprotected  = "AliasUnprotected"
-	PathIsLiteral     = "PathIsLiteral"
 	RoutesClosed      = "RoutesClosed"
 	SecretIgnored     = "SecretIgnored"
 	HostTaken         = "HostTaken"
@@ -41,7 +39,7 @@ type Problem struct {
 
 // IsWarning reports whether the Ingress still answers its requests despite the problem.
 func (p Problem) IsWarning() bool {
-	return slices.Contains([]string{AnnotationIgnored, AliasUnprotected, PathIsLiteral, SecretIgnored}, p.Reason)
+	return p.Reason == AnnotationIgnored || p.Reason == SecretIgnored
 }
 
 // Message returns the message of the problem's Event.
@@ -56,10 +54,10 @@ var (
 	// controllerDomains are the domains of annotations that are meant for an ingress controller. They match as suffixes.
 	controllerDomains = []string{"ingress.kubernetes.io", "nginx.org", "nginx.com", "haproxy.org", "haproxy-ingress.github.io", "konghq.com", "holt.dev"}
 	// readElsewhere are Holt's annotations that change no rule.
-	readElsewhere = []string{ShareAnnotation, GuardedAnnotation, "holt.dev/acme", "holt.dev/acme-retry", "holt.dev/certificates"}
+	readElsewhere = []string{ShareAnnotation, guardedAnnotation, "holt.dev/acme", "holt.dev/acme-retry", "holt.dev/certificates"}
 	// accessWords occur in the names of annotations that can restrict access.
 	accessWords = []string{"auth", "jwt", "whitelist", "allowlist", "allow-list", "blacklist", "deny", "source-range", "inbound-cidrs",
-		"snippet", "modsecurity", "owasp", "waf", "middlewares", "tls.options", "plugins"}
+		"snippet", "modsecurity", "owasp", "waf", "middlewares", "tls.options", "plugins", "security-groups", "use-private-ip"}
 	// harmlessWords mark annotations that contain one of the accessWords, but that can be ignored without letting anyone
 	// in.
 	harmlessWords = []string{"auth-cache-", "auth-keepalive", "auth-always-set-cookie", "auth-tls-error-page", "limit-", "modsecurity-transaction-id"}
@@ -186,13 +184,28 @@ func (a *annotations) reportUnread() {
 		has := func(word string) bool { return strings.Contains(strings.ToLower(name), word) }
 		value := strings.TrimSpace(a.values[key])
 		enabled := value != "" && value != "false"
+		mayRestrict := slices.ContainsFunc(accessWords, has) && !slices.ContainsFunc(harmlessWords, has)
 		switch {
 		case name == "", slices.Contains(a.read, key), slices.Contains(irrelevantAnnotations, name), slices.Contains(readElsewhere, key):
 		case !slices.ContainsFunc(controllerDomains, func(d string) bool { return strings.HasSuffix(domain, d) }):
-		case enabled && slices.ContainsFunc(accessWords, has) && !slices.ContainsFunc(harmlessWords, has):
+		case enabled && mayRestrict, keepsPrivate(name, value):
 			a.closeRoutes(key, "Holt does not support it, so replace or remove it")
 		default:
 			a.ignore(key, "Holt does not support it")
 		}
 	}
+}
+
+// keepsPrivate reports whether another controller's annotation keeps an Ingress off that controller's public listeners.
+func keepsPrivate(name, value string) bool {
+	switch name {
+	case "scheme": // of an AWS load balancer
+		return value == "internal"
+	case "router.entrypoints": // of Traefik
+		isPublic := func(entryPoint string) bool {
+			return slices.Contains([]string{"web", "websecure", "http", "https"}, entryPoint)
+		}
+		return value != "" && !slices.ContainsFunc(list(value), isPublic)
+	}
+	return false
 }

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/holt-project/holt/internal/contract/limits"
+	"github.com/holt-project/holt/internal/contract/cluster/limits"
 	"github.com/holt-project/holt/internal/sites/nginxconf"
 	"github.com/holt-project/holt/internal/sites/routing"
 )

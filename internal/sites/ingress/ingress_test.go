@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
+	"github.com/holt-project/holt/internal/sites/routing"
 )
 
 // agent/sites tests the routes through real HTTP.
@@ -36,7 +37,9 @@ func TestProblems(t *testing.T) {
 			"auth-type: basic; auth-secret: other/s", "auth-url: http://a.other.svc/", "auth-url: http://localhost/", "auth-url: http://[::1]/",
 			"auth-url: http://169.254.0.7/", "auth-url: ftp://a/", "auth-url: https://$http_host/", "auth-url: https://$host/; Prefix *.h/ a",
 			"enable-global-auth: true", "auth-tls-secret: missing", "proxy-ssl-verify: on", "traefik.ingress.kubernetes.io/router.middlewares: x",
-			"ingress.kubernetes.io/auth-type: basic", "auth-url: http://check/; auth-method: GET POST"},
+			"ingress.kubernetes.io/auth-type: basic", "auth-url: http://check/; auth-method: GET POST",
+			"auth-url: http://check/$ssl_client_s_dn", "alb.ingress.kubernetes.io/scheme: internal",
+			"traefik.ingress.kubernetes.io/router.entrypoints: internal"},
 	} {
 		for _, c := range cases {
 			in := ingresstest.New("i", strings.Split("Prefix h/ a; "+c, "; ")...)
@@ -128,68 +131,35 @@ func TestLocationsKeepTheirOrder(t *testing.T) {
 	}
 }
 
-func TestAnAliasThatBypassesAccessRulesIsReported(t *testing.T) {
-	const (
-		alias   = "server-alias: other.example"
-		guarded = "allowlist-source-range: 10.0.0.0/8"
-	)
-	for name, c := range map[string]struct {
-		admin    []string
-		reported bool
-	}{
-		"a guarded path without the alias": {[]string{"Prefix h/admin b", guarded}, true},
-		"a guarded path with the alias":    {[]string{"Prefix h/admin b", guarded, alias}, false},
-		"a server-snippet":                 {[]string{"Prefix h/admin b", "server-snippet: location /secret { deny all; }"}, true},
-		"a configuration-snippet":          {[]string{"Prefix h/admin b", "configuration-snippet: return 403;"}, true},
-		"closed routes":                    {[]string{"Prefix h/admin b", "enable-modsecurity: true"}, true},
-		"an open path":                     {[]string{"Prefix h/admin b"}, false},
-		"another host":                     {[]string{"Prefix g/admin b", guarded}, false},
+func TestARejectedServerSnippetIsReportedToTheIngressesThatItCloses(t *testing.T) {
+	for snippet, want := range map[string]string{
+		"location /healthz { allow 10.0.0.1; deny all; }": "h/healthz returns 503, because Holt cannot apply the server-snippet of the Ingress owner",
+		"allow 10.0.0.1; deny all;":                       "h/b returns 503, because Holt cannot apply the server-snippet of the Ingress owner",
 	} {
-		shop := ingresstest.New("shop", "Prefix h/ a", alias)
-		admin := ingresstest.New("admin", c.admin...)
-		problems := new(Translator).Translate([]*networkingv1.Ingress{shop, admin}, noObjects).Problems[shop]
-		reported := len(problems) == 1 && strings.Contains(problems[0].Cause, "Ingress admin apply to h, but not to its alias other.example")
-		if reported != c.reported || len(problems) > 0 && !reported {
-			t.Errorf("%s: the problems are %v", name, problems)
+		owner := ingresstest.New("owner", "Prefix h/o a", "server-snippet: "+snippet)
+		sameHost := ingresstest.New("same", "Prefix h/ b", "Prefix h/b b")
+		otherHost := ingresstest.New("other", "Prefix g/ b")
+		problems := new(Translator).Translate([]*networkingv1.Ingress{owner, sameHost, otherHost}, noObjects).Problems
+		if got := problems[sameHost]; len(got) != 1 || got[0].Reason != RoutesClosed || !strings.Contains(got[0].Cause, want) {
+			t.Errorf("%s: the Ingress with the same host has the problems %v", snippet, got)
 		}
-		if reported && (problems[0].Reason != "AliasUnprotected" || !problems[0].IsWarning()) {
-			t.Errorf("%s: the reason is %s, want the warning AliasUnprotected", name, problems[0].Reason)
+		if len(problems[otherHost]) != 0 || len(problems[owner]) != 1 {
+			t.Errorf("%s: the other host has the problems %v, and the owner %v", snippet, problems[otherHost], problems[owner])
 		}
 	}
 }
 
-func TestARejectedServerSnippetWarnsTheOtherIngressesOfItsHost(t *testing.T) {
-	owner := ingresstest.New("owner", "Prefix h/o a", "server-snippet: location /healthz { allow 10.0.0.1; deny all; }")
-	sameHost := ingresstest.New("same", "Prefix h/ b")
-	otherHost := ingresstest.New("other", "Prefix g/ b")
-	problems := new(Translator).Translate([]*networkingv1.Ingress{owner, sameHost, otherHost}, noObjects).Problems
-	got := problems[sameHost]
-	if len(got) != 1 || !strings.Contains(got[0].Cause, "h is served without the server-snippet of the Ingress owner") {
-		t.Errorf("the Ingress with the same host has the problems %v", got)
+// A guard costs each request a second search through the host's paths.
+func TestOnlyHostsWithAccessRulesOfAnotherIngressHaveGuards(t *testing.T) {
+	const protected = "allowlist-source-range: 10.0.0.0/8"
+	all := []*networkingv1.Ingress{
+		ingresstest.New("open1", "Prefix open/ a", "use-regex: true"), ingresstest.New("open2", "Prefix open/b a"),
+		ingresstest.New("alone", "Prefix alone/ a", protected),
+		ingresstest.New("mixed1", "Prefix mixed/ a"), ingresstest.New("mixed2", "Prefix mixed/b a", protected),
 	}
-	if len(problems[otherHost]) != 0 || len(problems[owner]) != 1 {
-		t.Errorf("the other host has the problems %v, and the owner %v", problems[otherHost], problems[owner])
-	}
-}
-
-func TestAPatternWithoutUseRegexIsReported(t *testing.T) {
-	const pattern = "ImplementationSpecific h/users/[0-9]+/admin b"
-	withRegex := []string{"ImplementationSpecific h/(.*) a", "use-regex: true"}
-	for name, c := range map[string]struct {
-		shop, admin []string
-		reported    bool
-	}{
-		"it relies on the other Ingress": {withRegex, []string{pattern}, true},
-		"it has the annotation":          {withRegex, []string{pattern, "use-regex: true"}, false},
-		"a plain path":                   {withRegex, []string{"Prefix h/admin.php b"}, false},
-		"no Ingress has the annotation":  {[]string{"Prefix h/ a"}, []string{pattern}, false},
-	} {
-		shop := ingresstest.New("shop", c.shop...)
-		admin := ingresstest.New("admin", c.admin...)
-		problems := new(Translator).Translate([]*networkingv1.Ingress{shop, admin}, noObjects).Problems[admin]
-		reported := len(problems) == 1 && problems[0].Reason == "PathIsLiteral" && problems[0].IsWarning()
-		if reported != c.reported || len(problems) > 0 && !reported {
-			t.Errorf("%s: the problems are %v", name, problems)
+	for host, rule := range routing.Rules([]routing.Listener{new(Translator).Translate(all, noObjects).HTTP}) {
+		if rule.Guards != nil && host != "mixed" {
+			t.Errorf("%s has a guard", host)
 		}
 	}
 }
@@ -209,4 +179,35 @@ func FuzzAnnotation(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestACanarysOwnAccessRulesAreReported(t *testing.T) {
+	canary := ingresstest.New("canary", "Prefix h/ b", "canary: true", "whitelist-source-range: 10.0.0.0/8")
+	r := new(Translator).Translate([]*networkingv1.Ingress{ingresstest.New("main", "Prefix h/ a"), canary}, noObjects)
+	if problems := r.Problems[canary]; len(problems) != 1 || problems[0].Reason != AnnotationIgnored {
+		t.Errorf("the problems are %v", problems)
+	}
+}
+
+func TestTwinsOfOneSecondBothProtectTheirPath(t *testing.T) {
+	const (
+		allow = "allowlist-source-range: 10.0.0.0/8"
+		deny  = "denylist-source-range: 192.0.2.1/32"
+		open  = "enable-access-log: true"
+	)
+	for _, settings := range [][2]string{{open, allow}, {allow, open}, {deny, allow}, {allow, deny}} {
+		twins := []*networkingv1.Ingress{
+			ingresstest.New("first", "Prefix h/ a", settings[0]),
+			ingresstest.New("second", "Prefix h/ a", settings[1]),
+		}
+		route := new(Translator).Translate(twins, noObjects).HTTP.Hosts[0].Rules[0]
+		var allows, denies bool
+		for _, rule := range []*routing.Rule{route, route.Guards[0].Rules[0]} {
+			allows = allows || len(rule.AllowSources) > 0
+			denies = denies || len(rule.DenySources) > 0
+		}
+		if !allows || denies != slices.Contains(settings[:], deny) {
+			t.Errorf("with %q, the allow list holds: %t, and the deny list: %t", settings, allows, denies)
+		}
+	}
 }

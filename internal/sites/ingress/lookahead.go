@@ -19,17 +19,17 @@ func PlainPath(path string) string {
 	return path
 }
 
-// regexMatch anchors a path as ingress-nginx does. RE2 has no lookahead, so a (?!...) that follows literal text is moved
+// regexMatch puts a path between the texts that anchor it. RE2 has no lookahead, so a (?!...) that follows literal text is moved
 // into Match.Except. Any other lookahead is an error.
-func regexMatch(text string) (routing.Match, error) {
-	m := routing.Match{PathType: routing.PathRegex, Path: anchor + text + ")"}
+func regexMatch(opening, text, closing string) (routing.Match, error) {
+	m := routing.Match{PathType: routing.PathRegex, Path: opening + text + closing}
 	// A lookahead makes this fail. If the code below cannot move it, this original error is returned.
 	_, err := regexp.Compile(m.Path)
 	before, rest, found := strings.Cut(text, "(?!")
 	if err == nil || !found {
 		return m, err
 	}
-	end := closingParenthesis(rest)
+	end := indexOutsideGroups(rest, ')')
 	if end < 0 {
 		return m, err
 	}
@@ -48,13 +48,13 @@ func regexMatch(text string) (routing.Match, error) {
 	if aheadErr != nil {
 		return m, err
 	}
-	m.Path = anchor + before + "(?:" + strings.Repeat("()", ahead.NumSubexp()) + ")" + rest[end+1:] + ")"
+	m.Path = opening + before + "(?:" + strings.Repeat("()", ahead.NumSubexp()) + ")" + rest[end+1:] + closing
 	m.Except = "(?i)^" + regexp.QuoteMeta(string(prefix)) + "(?:" + rest[:end] + ")"
 	return m, nil
 }
 
-// closingParenthesis returns the index of the first parenthesis that the text has not opened itself, or -1.
-func closingParenthesis(text string) int {
+// indexOutsideGroups returns the index of the first such operator that is outside all groups and classes of the text, or -1.
+func indexOutsideGroups(text string, operator byte) int {
 	depth := 0
 	inClass := false
 	for i := 0; i < len(text); i++ {
@@ -66,7 +66,7 @@ func closingParenthesis(text string) int {
 		case inClass:
 		case c == '(':
 			depth++
-		case c == ')' && depth == 0:
+		case c == operator && depth == 0:
 			return i
 		case c == ')':
 			depth--

@@ -7,17 +7,19 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/holt-project/holt/internal/contract/ports"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// mergedHost is the result of merging the sites of one host. It depends on nothing else, and is immutable.
+// mergedHost is the result of merging the sites of one host. It depends only on them and on their access rules, and is immutable.
 type mergedHost struct {
 	sites         []*site // sorted by age
+	access        map[accessKey]*hostAccess
 	plain, secure routing.Host
 	named         *routing.Listener // replaces secure
 	problems      []siteProblem
+	hasClosedPath map[*site]bool // see closedPath
 }
 
 type siteProblem struct {
@@ -37,22 +39,16 @@ func pathTaken(hostAndPath string, older *site, next string) Problem {
 }
 
 // mergeHost combines the paths of all sites that use a host into its HTTP and HTTPS entries of the routing table.
-func mergeHost(name string, sites []*site) *mergedHost {
-	m := &mergedHost{sites: sites}
+func mergeHost(name string, sites []*site, access map[accessKey]*hostAccess) *mergedHost {
+	m := &mergedHost{sites: sites, access: access}
 	host := routing.Host{Name: name, SingleLabel: name != "" && !isExact(name), Certificates: m.certificates(name)}
 	host.SpareCertificates = m.spareCertificates(name, host.Certificates)
-	var clientAuthSite *site // the first site that asks clients for certificates
+	clientAuthSite := m.clientAuthSite(name)
 	tls := false
 	for _, s := range sites {
-		routed := s.routes(name)
-		host.Final = host.Final || routed && name != ""
+		host.Final = host.Final || s.routes(name) && name != ""
 		tls = tls || s.tls.lists(name)
-		if clientAuthSite == nil && routed && s.clientAuth != nil && isExact(name) {
-			clientAuthSite = s
-		}
 	}
-	m.checkAliases(name)
-	m.checkRejectedSnippets(name)
 	snippets, locations := m.serverSnippets(name)
 	paths, canaries := m.mergePaths(name, locations)
 	var passthrough *routing.Rule
@@ -67,10 +63,13 @@ func mergeHost(name string, sites []*site) *mergedHost {
 				Next:   fmt.Sprintf("use the same auth-tls-secret as the Ingress %s, which has the same host", clientAuthSite.ingress.Name),
 			})
 			rule = p.site.closed(rule.Match)
-		case p.site.passthrough && len(rule.Backends) > 0 && (passthrough == nil || p.text == "/"):
+		default:
+			rule = m.protect(name, p, clientAuthSite)
+		}
+		if p.site.passthrough && len(rule.Backends) > 0 && (passthrough == nil || p.text == "/") {
 			passthrough = rule
 		}
-		rule = snippets.apply(p.site, rule)
+		rule = withServerSnippet(rule, p.site, snippets[p.site.ingress.Namespace])
 		if (tls || p.site.passthrough) && p.site.redirectTLS {
 			rule = redirected(rule)
 		} else if host.SpareCertificates != nil && p.site.redirectTLS && !isChallenge(rule) {
@@ -84,7 +83,7 @@ func mergeHost(name string, sites []*site) *mergedHost {
 		}
 	}
 	if s := snippets[sites[0].ingress.Namespace]; s != nil && len(s.server.block.Steps) > 0 { // it also answers for unknown paths
-		host.Rules = append(host.Rules, snippets.apply(s, &routing.Rule{Source: s.template.Source, Status: http.StatusNotFound}))
+		host.Rules = append(host.Rules, withServerSnippet(&routing.Rule{Source: s.template.Source, Status: http.StatusNotFound}, s, s))
 	}
 	named := routing.Listener{Port: ports.HTTPS, Hostname: name}
 	switch {
@@ -111,7 +110,7 @@ func mergeHost(name string, sites []*site) *mergedHost {
 
 // conflictsWithClientAuth reports whether the site cannot be served on a host that verifies client certificates with auth.
 func (s *site) conflictsWithClientAuth(auth *routing.ClientAuth) bool {
-	return s.passthrough || (s.clientAuth != nil && *s.clientAuth != *auth)
+	return s.passthrough || (s.clientAuth != nil && s.clientAuth.CAs != auth.CAs)
 }
 
 // pathKey is the same for two paths that conflict.
@@ -196,9 +195,7 @@ func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, ca
 		paths = append(paths, p)
 	}
 	regex := slices.ContainsFunc(paths, func(p path) bool { return !p.location && p.rule.Match.PathType == routing.PathRegex })
-	if regex {
-		m.checkLiteralPaths(host, paths)
-	} else {
+	if !regex {
 		paths = append(paths, slashRedirects(paths)...)
 	}
 	slices.SortStableFunc(paths, func(a, b path) int {

@@ -12,6 +12,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/contract/cluster/limits"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -25,8 +26,8 @@ type site struct {
 	backend  routing.Backend
 	edits    routing.Snippet // the edits from other annotations, which readSnippets merges into the configuration-snippet
 	server   *serverSnippet
-	// serverRejected is set if the Ingress has a server-snippet that Holt cannot apply.
-	serverRejected bool
+	// closesHost is the name of an annotation that may restrict access to whole hosts, and that Holt cannot apply.
+	closesHost string
 
 	regex, redirectTLS, passthrough bool
 	rewrite, appRoot                string
@@ -35,6 +36,7 @@ type site struct {
 	exactHosts                      bool // its access rules work only for hosts without a wildcard
 
 	paths              map[string][]path // by host; a host may have no paths
+	ownHosts           []string          // of the rules; an Ingress with only a default backend has the host ""
 	aliases            map[string]string // the host that each alias stands for
 	fallback           *routing.Rule     // of the default backend
 	pathless           *routing.Rule     // for pathlessHosts; may be nil
@@ -55,7 +57,8 @@ type path struct {
 	text                 string
 	rule                 *routing.Rule
 	site                 *site
-	location, beatsRegex bool // a location of a server-snippet, and its modifier ^~
+	spec                 *networkingv1.HTTPIngressPath // nil for a path that the Ingress does not list under its rules
+	location, beatsRegex bool                          // a location of a server-snippet, and its modifier ^~
 }
 
 func newSite(in *networkingv1.Ingress, lookup Lookup) *site {
@@ -73,12 +76,19 @@ func newSite(in *networkingv1.Ingress, lookup Lookup) *site {
 	s.readAccess(lookup)
 	s.readSnippets()
 	s.canary = readCanary(&s.notes)
+	if s.canary != nil && restricts(&s.template) {
+		s.notes.problems = append(s.notes.problems, Problem{Reason: AnnotationIgnored,
+			Cause: "a canary has the access rules of its main Ingress, and not its own", Next: "move them to the main Ingress"})
+	}
 	s.notes.reportUnread()
 	if b := in.Spec.DefaultBackend; b != nil {
 		s.fallback = s.rule(routing.Match{}, *b)
 	}
 	for _, rule := range in.Spec.Rules {
 		s.addRule(rule)
+	}
+	if len(in.Spec.Rules) == 0 && s.fallback != nil {
+		s.ownHosts = []string{""}
 	}
 	for alias, host := range s.aliases {
 		s.paths[alias] = s.paths[host]
@@ -113,12 +123,17 @@ func (s *site) addRule(rule networkingv1.IngressRule) {
 		s.pathlessHosts[rule.Host] = true
 	}
 	paths, seen := s.paths[rule.Host]
+	if !seen {
+		s.ownHosts = append(s.ownHosts, rule.Host)
+	}
 	if s.appRoot != "" && !seen {
 		paths = append(paths, s.redirect(routing.Match{PathType: routing.PathExact, Path: "/"},
 			&routing.Redirect{URL: routing.Template(s.appRoot)}))
 	}
-	for _, p := range ptr.Deref(rule.HTTP, networkingv1.HTTPIngressRuleValue{}).Paths {
-		next := s.path(p)
+	specs := ptr.Deref(rule.HTTP, networkingv1.HTTPIngressRuleValue{}).Paths
+	for i := range specs {
+		next := s.path(&specs[i])
+		next.spec = &specs[i]
 		if s.redirectTLS && s.tls.lists(rule.Host) {
 			next.rule = redirected(next.rule)
 		}
@@ -131,11 +146,20 @@ func (s *site) redirect(m routing.Match, to *routing.Redirect) path {
 	return path{text: m.Path, rule: &routing.Rule{Source: s.template.Source, Match: m, Filters: routing.Filters{Redirect: to}}, site: s}
 }
 
-func (s *site) path(p networkingv1.HTTPIngressPath) path {
-	text := "/" + strings.TrimPrefix(p.Path, "/")
-	// As in ingress-nginx, a target that equals the path rewrites nothing.
-	rewrites := s.rewrite != "" && s.rewrite != text
-	regex := s.regex || rewrites
+func writtenPath(p *networkingv1.HTTPIngressPath) string {
+	return "/" + strings.TrimPrefix(p.Path, "/")
+}
+
+// rewrites reports whether rewrite-target applies to a path. As in ingress-nginx, a target that equals the path rewrites nothing.
+func (s *site) rewrites(text string) bool { return s.rewrite != "" && s.rewrite != text }
+
+// usesRegex reports whether the site's annotations make a path a regular expression.
+func (s *site) usesRegex(text string) bool { return s.regex || s.rewrites(text) }
+
+func (s *site) path(p *networkingv1.HTTPIngressPath) path {
+	text := writtenPath(p)
+	rewrites := s.rewrites(text)
+	regex := s.usesRegex(text)
 	challenge := challengePath.MatchString(text)
 	if challenge { // the solver expects the CA's own path
 		regex = false
@@ -147,7 +171,7 @@ func (s *site) path(p networkingv1.HTTPIngressPath) path {
 		m.PathType = routing.PathExact
 	case regex:
 		var err error
-		if m, err = regexMatch(text); err != nil {
+		if m, err = regexMatch(anchor, text, ")"); err != nil {
 			// Return 503 instead of dropping the rule. Otherwise the requests would reach a shorter path that may be
 			// less protected.
 			literal := literalPrefix(text)
@@ -184,13 +208,21 @@ func (s *site) redirectToTarget(rule *routing.Rule) {
 // literalPrefix returns the text before the first special character of a regular expression. If that character makes the
 // one before it optional, that one is left out too.
 func literalPrefix(pattern string) string {
-	end := strings.IndexAny(pattern+"(", "."+regexOperators)
+	end := strings.IndexAny(pattern+"(", "."+limits.RegexOperators)
 	lastIsOptional := end > 1 && end < len(pattern) && strings.IndexByte("*?{", pattern[end]) >= 0
 	if lastIsOptional {
 		_, size := utf8.DecodeLastRuneInString(pattern[:end])
 		end -= size
 	}
 	return pattern[:end]
+}
+
+// CommonPrefix returns text with which all matches of a regular expression begin, even if RE2 cannot compile the expression.
+func CommonPrefix(pattern string) string {
+	if indexOutsideGroups(pattern, '|') >= 0 {
+		return ""
+	}
+	return literalPrefix(pattern)
 }
 
 func (s *site) rule(m routing.Match, to networkingv1.IngressBackend) *routing.Rule {

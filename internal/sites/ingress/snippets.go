@@ -2,31 +2,32 @@ package ingress
 
 import (
 	"cmp"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
-
-	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holt-project/holt/internal/sites/nginxconf"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// GuardedAnnotation marks the feed's copy of an Ingress that is protected by the server-snippet of another Ingress. A
-// v0.2.0 agent would serve such an Ingress without that protection. Because the annotation's name contains the word
-// "snippet", the agent returns 503 instead.
-const GuardedAnnotation = "holt.dev/guarded-by-server-snippet"
+// guardedAnnotation is on some Ingresses in the feed of a server of v0.4.0. It means nothing here, but must stay known, because
+// an unknown annotation with the word "snippet" closes its Ingress.
+const guardedAnnotation = "holt.dev/guarded-by-server-snippet"
 
 // serverSnippet applies to all paths that its namespace has on its Ingress's hosts.
 type serverSnippet struct {
 	text      string
 	block     *routing.Snippet
 	locations []path
+	// closedLocations have directives that Holt cannot apply. If there are any, the snippet's locations appear only in guards,
+	// and not as routes, so that a mistake closes no path of another namespace.
+	closedLocations []path
 }
 
 // guards reports whether the snippet, which may be nil, can keep a request from its backend.
-func (s *serverSnippet) guards() bool { return s != nil && len(s.block.Steps)+len(s.locations) > 0 }
+func (s *serverSnippet) guards() bool {
+	return s != nil && len(s.block.Steps)+len(s.locations)+len(s.closedLocations) > 0
+}
 
 // readSnippets must run after the other annotations have been read, because it adds to their results.
 func (s *site) readSnippets() {
@@ -99,27 +100,51 @@ func (s *site) readServerSnippet() *serverSnippet {
 		}
 	}
 	server.block = r.block(others, "")
+	var locationErr error // the first one
 	for _, d := range locations {
-		server.locations = append(server.locations, s.location(r, d, server.block))
+		m := locationMatch(r, d)
+		if r.err != nil {
+			break
+		}
+		p := s.location(r, d, m, server.block)
+		if r.err == nil {
+			server.locations = append(server.locations, p)
+			continue
+		}
+		p.rule = s.closed(m)
+		server.closedLocations = append(server.closedLocations, p)
+		if locationErr == nil {
+			locationErr = r.err
+		}
+		r.err = nil
 	}
-	if !s.accept(name, r) {
-		s.serverRejected = true
+	if !s.accept(name, r) { // the error is outside any location, so the snippet may cover every path
+		s.closesHost = name
 		return nil
 	}
+	r.err = locationErr
+	s.accept(name, r)
 	return server
 }
 
-// location translates a location that answers all its requests itself.
-func (s *site) location(r *snippetReader, d nginxconf.Directive, server *routing.Snippet) path {
-	modifier, text := d.Location()
-	m := routing.Match{PathType: routing.PathStringPrefix, Path: strings.ReplaceAll(text, "%", "%25")}
+// locationMatch returns the requests that a location covers. If it is not supported, it records that in r.
+func locationMatch(r *snippetReader, d nginxconf.Directive) routing.Match {
 	if pattern, ok := d.Pattern(); ok {
-		m = routing.Match{PathType: routing.PathRegex, Path: pattern}
-	} else if !strings.HasPrefix(text, "/") {
-		r.unknown(d)
-	} else if modifier == "=" {
-		m.PathType = routing.PathExact
+		return routing.Match{PathType: routing.PathRegex, Path: pattern}
 	}
+	modifier, text := d.Location()
+	if !strings.HasPrefix(text, "/") {
+		r.unknown(d)
+	}
+	if modifier == "=" {
+		return routing.Match{PathType: routing.PathExact, Path: literalPath(text)}
+	}
+	return routing.Match{PathType: routing.PathStringPrefix, Path: literalPath(text)}
+}
+
+// location translates a location that answers all its requests itself.
+func (s *site) location(r *snippetReader, d nginxconf.Directive, m routing.Match, server *routing.Snippet) path {
+	modifier, text := d.Location()
 	denies := func(d nginxconf.Directive) bool {
 		return d.Name == "deny" && d.Block == nil && slices.Equal(d.Args, []string{"all"})
 	}
@@ -151,74 +176,24 @@ func (m *mergedHost) serverSnippets(host string) (first serverSnippets, location
 		}
 		if other := first[s.ingress.Namespace]; other == nil || other.server.text != s.server.text {
 			first[s.ingress.Namespace] = cmp.Or(other, s)
-			locations = append(locations, s.server.locations...)
+			if len(s.server.closedLocations) == 0 {
+				locations = append(locations, s.server.locations...)
+			}
 		}
 	}
 	return first, locations
 }
 
-// checkRejectedSnippets warns the Ingresses that a server-snippet would have protected, if Holt could apply it. They stay open,
-// because one Ingress's mistake should not take the whole host down.
-func (m *mergedHost) checkRejectedSnippets(host string) {
-	rejected := map[string]*site{} // by namespace
-	for _, s := range m.sites {
-		if s.routes(host) && s.serverRejected {
-			rejected[s.ingress.Namespace] = cmp.Or(rejected[s.ingress.Namespace], s)
-		}
-	}
-	for _, s := range m.sites {
-		owner := rejected[s.ingress.Namespace]
-		if !s.routes(host) || owner == nil || s.notes.closed {
-			continue
-		}
-		m.problem(s, Problem{
-			Reason: AnnotationIgnored,
-			Cause:  fmt.Sprintf("%s is served without the server-snippet of the Ingress %s, which may restrict access", host, owner.ingress.Name),
-			Next:   "rewrite that snippet with the directives that Holt supports",
-		})
-	}
-}
-
-// apply returns a site's rule with the server-snippet that its namespace has on the host.
-func (first serverSnippets) apply(s *site, rule *routing.Rule) *routing.Rule {
-	owner := first[s.ingress.Namespace]
-	if owner == nil {
+// withServerSnippet returns a rule of the site s with the server-snippet of owner, which may be nil.
+func withServerSnippet(rule *routing.Rule, s, owner *site) *routing.Rule {
+	if owner == nil || slices.Contains(rule.Snippets, owner.server.block) {
 		return rule
 	}
-	startsWithOwnSnippet := len(rule.Snippets) > 0 && s.server != nil && rule.Snippets[0] == s.server.block
-	if startsWithOwnSnippet && s.server.text == owner.server.text {
+	hasOwnSnippet := s.server != nil && slices.Contains(rule.Snippets, s.server.block)
+	if hasOwnSnippet && s.server.text == owner.server.text {
 		return rule
 	}
 	rule = new(*rule)
 	rule.Snippets = slices.Concat([]*routing.Snippet{owner.server.block}, rule.Snippets)
 	return rule
-}
-
-// Guarded returns the Ingresses that need the GuardedAnnotation.
-func Guarded(all []*networkingv1.Ingress) map[*networkingv1.Ingress]bool {
-	hostsOf := func(in *networkingv1.Ingress) []string {
-		if in.Spec.DefaultBackend != nil || routedHosts(in)[""] {
-			return append(Hosts(in), "")
-		}
-		return Hosts(in)
-	}
-	hosts := map[[2]string]bool{}
-	guarded := map[*networkingv1.Ingress]bool{}
-	for _, in := range all {
-		if in.Annotations[nginxPrefix+"server-snippet"] == "" {
-			continue
-		}
-		s := &site{ingress: in, notes: newAnnotations(in)}
-		if s.readServerSnippet().guards() {
-			for _, host := range hostsOf(in) {
-				hosts[[2]string{in.Namespace, host}] = true
-			}
-		}
-	}
-	for _, in := range all {
-		if len(hosts) > 0 && slices.ContainsFunc(hostsOf(in), func(host string) bool { return hosts[[2]string{in.Namespace, host}] }) {
-			guarded[in] = true
-		}
-	}
-	return guarded
 }

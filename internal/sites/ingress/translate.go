@@ -10,8 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
-	"github.com/holt-project/holt/internal/contract/limits"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/cluster/limits"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
@@ -137,9 +137,10 @@ func (r *Result) add(m *mergedHost) {
 // their hosts, so the rules of all other hosts keep their pointers. The zero value is ready to use. It is not safe for
 // concurrent use.
 type Translator struct {
-	sites []*site // sorted by age
-	hosts map[string]*hostState
-	cas   map[[2]string]string // of the last translation, by namespace and Secret
+	sites  []*site // sorted by age
+	hosts  map[string]*hostState
+	access map[accessKey]*hostAccess // only of the hosts that have access rules
+	cas    map[[2]string]string      // of the last translation, by namespace and Secret
 }
 
 type hostState struct {
@@ -159,9 +160,11 @@ func (t *Translator) Translate(all []*networkingv1.Ingress, lookup Lookup, other
 	if len(t.hosts) > len(hosts) {
 		maps.DeleteFunc(t.hosts, func(_ string, h *hostState) bool { return len(h.sites) == 0 })
 	}
+	t.updateAccess()
 	for _, h := range hosts {
-		if h.merged == nil || !slices.Equal(h.merged.sites, h.sites) {
-			h.merged = mergeHost(h.name, slices.Clone(h.sites))
+		access := t.accessFor(h.name, h.sites)
+		if h.merged == nil || !slices.Equal(h.merged.sites, h.sites) || !maps.Equal(h.merged.access, access) {
+			h.merged = mergeHost(h.name, slices.Clone(h.sites), access)
 		}
 		r.add(h.merged)
 		clear(h.sites)

@@ -18,7 +18,8 @@ import (
 func TestEarlierTranslationsLeaveNoTrace(t *testing.T) {
 	lines := []string{"Prefix a.x/ a", "Prefix a.x/b b", "Prefix b.x/ c", "Prefix *.x/ d", "Prefix / e", "default f", "tls s a.x", "tls t",
 		"canary: true", "auth-tls-secret: ca", "ssl-passthrough: true", "server-alias: b.x", ShareAnnotation + ": *",
-		"auth-url: http://a.sso.svc/", "server-snippet: location /b { deny all; }", "server-snippet: return 403;"}
+		"auth-url: http://a.sso.svc/", "server-snippet: location /b { deny all; }", "server-snippet: return 403;",
+		"server-snippet: deny all;", "use-regex: true", "denylist-source-range: 10.0.0.0/8"}
 	random := rand.New(rand.NewPCG(1, 2))
 	current := map[string]*networkingv1.Ingress{}
 	line := func() string { return lines[random.IntN(len(lines))] }

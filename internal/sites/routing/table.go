@@ -45,6 +45,8 @@ type Listener struct {
 type ClientAuth struct {
 	CAs      string // PEM; without a valid certificate in it, every client is rejected
 	Optional bool   // also serve clients without a valid certificate
+	// MaxChainLength, if set, limits the certificates from the client's own up to the trusted one, counting both.
+	MaxChainLength int
 }
 
 // Host holds the rules of one name.
@@ -66,11 +68,13 @@ type Host struct {
 // Rule says what happens to the requests that it matches. A rule with an invalid regular expression matches nothing. A
 // rule with another invalid setting, such as a line break in a header, answers 500.
 //
-// The order is: the steps of Snippets, source ranges, RedirectToHTTPS, CORS preflight, Limits, body limit, authentication,
-// Status, the other filters.
+// The order is: Guards, the steps of Snippets, source ranges, RedirectToHTTPS, CORS preflight, Limits, body limit,
+// authentication, Status, the other filters.
 type Rule struct {
 	Source Source
 	Match  Match
+	// Guards hold access rules that a request must meet in addition to those of this rule. The proxy compiles a pointer once.
+	Guards []*Guard
 	// Status, if set, is the status of the response. Clients of gRPC get the corresponding gRPC status.
 	Status  int
 	Filters Filters
@@ -100,6 +104,14 @@ type Rule struct {
 	NoAccessLog     bool
 }
 
+// Guard selects access rules by a request's path, independently of its route. The first rule that matches is applied up to and
+// including its Status. If it sends no response, the request goes on to its route.
+//
+// A rule without a Status is skipped for the routes of its own Source, because they make the same checks.
+type Guard struct {
+	Rules []*Rule // they have no Guards themselves
+}
+
 // Source names the object of a rule, for metrics and logs.
 type Source struct {
 	Kind, Namespace, Name string
@@ -112,8 +124,9 @@ type PathType int
 const (
 	PathPrefix       PathType = iota // by whole segments; a trailing slash is ignored
 	PathExact                        // the whole path
-	PathStringPrefix                 // by characters, as ImplementationSpecific in ingress-nginx
+	PathStringPrefix                 // by characters
 	PathRegex                        // RE2; the translator adds anchors and flags
+	PathLoosePrefix                  // by characters in any case, where a dot matches any byte; this saves a regular expression
 )
 
 // Match holds if all its parts hold. The zero value matches every request.

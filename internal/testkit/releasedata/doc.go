@@ -20,4 +20,12 @@
 //	changes.json, charts.json   the history of the project's changes and of the node's metrics, as the server served them
 //	images.json                 the agent's images, among them the pushed image default/note:1
 //	facts.json                  an App
+//
+// From v0.4.0 on, shop/ has the files of a third cluster. Its project shop has two saved releases, and the sleeping service
+// wiki. In the namespace default, the guard has rejected a rollout of the Deployment guarded, and the PVC trashed is deleted.
+//
+//	server/, agent/volumes/     the server's data directory; the local volumes, each with the file note, and the trash
+//	location/                   the backups of the state, the image default/note:1, the PVC shop/data, and a dump of default/dumped
+//	project/                    the project's files
+//	objects.json, alerts.json   all objects, and the receivers of alerts, as the server served them
 package releasedata

@@ -21,6 +21,12 @@ var archives embed.FS
 // Note is the text of the file note in the recorded volume and in the pushed image. The deleted pod has printed it.
 const Note = "otter"
 
+// The project in shop/ was deployed with each of these passwords in its .env. Its health check has the password as an argument.
+const (
+	FirstPassword  = "first-kingfisher"
+	SecondPassword = "second-kingfisher"
+)
+
 // App has the facts about the cluster in app/ that tests cannot read from its files.
 type App struct {
 	// Time is when the history was read. Tests set their clock to it, because the history expires.
@@ -39,6 +45,12 @@ func Each(t *testing.T, test func(t *testing.T, dir string)) {
 func EachApp(t *testing.T, test func(t *testing.T, dir string)) {
 	t.Helper()
 	each(t, "app", test)
+}
+
+// EachShop is like EachApp for the directory shop.
+func EachShop(t *testing.T, test func(t *testing.T, dir string)) {
+	t.Helper()
+	each(t, "shop", test)
 }
 
 func each(t *testing.T, part string, test func(t *testing.T, dir string)) {

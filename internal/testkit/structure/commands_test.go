@@ -10,14 +10,17 @@ var serverPackagesOfCommands = map[string][]string{
 	"server/auth/oidc":    {"cli/oidcflags.go"},
 	"server/console/port": {"cli/server.go"},
 
-	// These commands read and write backup files, also without a cluster. Types of both packages are in server's API.
+	// These commands read and write backup files, also without a cluster.
 	"server/backup":    {"cli/drill", "cli/drill.go", "cli/serverrestore.go", "cli/snapshot.go"},
 	"server/backup/s3": {"cli/drill.go", "cli/s3.go", "cli/serverrestore.go", "cli/snapshot.go", "cli/snapshotimages.go"},
-
-	// The remaining exceptions cannot go through the package server, because their commands also run on macOS and Windows.
+	// These commands restore, recover or check a cluster while none of its servers runs.
+	"server/backup/recovery":        {"cli/drill", "cli/drill.go", "cli/locationrestore.go", "cli/recover.go", "cli/serverrestore.go"},
+	"server/backup/amend/totalloss": {"cli/locationrestore.go"},
+	// holt install checks manifests before there is a cluster.
+	"server/kinds": {"cli/install/manifests.go"},
 
 	// Commands and servers write the same directory of images next to the backups, so they share the code for it.
-	"server/registry/imagebackup": {"cli/snapshotimages.go"},
+	"server/registry/imagebackup": {"cli/drill.go", "cli/snapshotimages.go"},
 	// The built-in CRDs are embedded in the form that the store keeps, and only server code can decode that form.
 	"server/objects/bundle":            {"cli/bundles.go"},
 	"server/objects/volumesnapshotapi": {"cli/bundles.go"},
@@ -29,12 +32,12 @@ var commandRules = []rule{
 		name: "commands are clients of the API",
 		why: "a command that imports a handler for its types depends on everything that the handler needs, and hides which " +
 			"types are on the wire. Put paths and JSON types below internal/holtapi, and code that only prints or fetches " +
-			"below cli. If a command needs a server's logic without a cluster, export one function from the package server.",
+			"below cli. If a command needs a server's logic without a cluster, add it to serverPackagesOfCommands with the reason.",
 		check: serverImportsOfCommands,
 		sample: map[string]string{
 			"cli/server.go":      importing("HOLT/server", "HOLT/server/audit", "HOLT/server/auth"),
 			"cli/drill/run.go":   importing("HOLT/server/backup"),
-			"cli/why.go":         importing("HOLT/internal/holtapi/whyapi", "HOLT/server/backup"),
+			"cli/why.go":         importing("HOLT/internal/holtapi", "HOLT/server/backup"),
 			"cli/why_test.go":    importing("HOLT/server/diagnosis"),
 			"cli/deploy/wait.go": importing("HOLT/server/diagnosis"),
 			"e2e/harness/a.go":   importing("HOLT/server/diagnosis"),

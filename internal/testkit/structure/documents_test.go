@@ -13,6 +13,7 @@ import (
 const (
 	readme       = "README.md"
 	manual       = "docs/README.md"
+	changelog    = "CHANGELOG.md"
 	dependencies = "docs/develop/dependencies.md"
 )
 
@@ -87,6 +88,85 @@ var documentRules = []rule{
 		},
 		want: []string{"b/DESIGN.md: docs/develop/design.md has no link to it", "docs/lost.md: docs/README.md has no link to it"},
 	},
+	{
+		name: "the manual names no release",
+		why: "the manual describes the present. Put what a user must do about a change into " + changelog + ". If a pod or stored data " +
+			"from a release still behaves differently, add the phrase that says so to releasePhrases.",
+		check: releaseMentions,
+		sample: map[string]string{
+			changelog:                  "# Changelog\n## v0.5.0 (unreleased)\n## v0.3.0\nUnlike v0.2.0.\n## v0.2.0\n",
+			"README.md":                "New in v0.5.0.\n",
+			"a/DESIGN.md":              "It reads the data of v0.2.0.\n",
+			"docs/a.md":                "It needs restic v0.18.1, not v0.3.01.\nServers of v0.3.0 ignore it.\n",
+			"docs/operate/upgrade.md":  "Upgrade to v0.3.0 first.\n",
+			"docs/operate/history.md":  "Changes that v0.3.0 recorded have no user.\nv0.3.0 rejects the parameter.\n",
+			"docs/operate/registry.md": "All files are encrypted.\n",
+		},
+		want: []string{
+			"README.md:1: names v0.5.0",
+			"docs/a.md:2: names v0.3.0",
+			"docs/operate/history.md:2: names v0.3.0",
+			`docs/operate/registry.md: does not say "files from Holt v0.3.0"; remove that from releasePhrases`,
+		},
+	},
+}
+
+// pagesAboutReleases may name any release.
+var pagesAboutReleases = []string{
+	changelog,
+	"docs/operate/upgrade.md",
+	"docs/develop/testing.md",          // the tests that run released binaries
+	"docs/develop/benchmark-method.md", // a release is the baseline of a measurement
+	"docs/reference/benchmarks.md",     // the same
+	"docs/reference/conformance.md",    // the release on which a program was tried
+	"docs/reference/cli.md",            // generated from the help texts, which the package cli owns
+	dependencies,                       // the versions of other modules look like Holt's
+}
+
+// releasePhrases are the places where another page names a release, because a pod or stored data from it behaves differently.
+var releasePhrases = map[string][]string{
+	"SECURITY.md":                     {"ever ran v0.2.0"},
+	"docs/operate/access.md":          {"ever ran v0.2.0"},
+	"docs/operate/history.md":         {"Changes that v0.3.0 recorded"},
+	"docs/operate/registry.md":        {"files from Holt v0.3.0"},
+	"docs/operate/troubleshooting.md": {"a shim of v0.3.0"},
+	"docs/operate/volume-backups.md":  {"started by v0.3.0"},
+	"docs/workloads/compose.md":       {"If v0.4.0 has deployed", "you or v0.3.0 created", "container that v0.3.0 deployed"},
+}
+
+var (
+	releaseHeading = regexp.MustCompile(`(?m)^## (v\d+\.\d+\.\d+)`)
+	versionNumber  = regexp.MustCompile(`\bv\d+\.\d+\.\d+`)
+)
+
+// releaseMentions checks the pages in docs/ and at the root. A version counts as a release if the changelog has a section for it.
+func releaseMentions(tr *tree) []string {
+	isRelease := map[string]bool{}
+	for _, match := range releaseHeading.FindAllStringSubmatch(tr.read(changelog), -1) {
+		isRelease[match[1]] = true
+	}
+	var out []string
+	for _, page := range tr.pages {
+		inManual := below(page, "docs") || path.Dir(page) == "."
+		if !inManual || slices.Contains(pagesAboutReleases, page) {
+			continue
+		}
+		text := tr.read(page)
+		for _, phrase := range releasePhrases[page] {
+			if !strings.Contains(text, phrase) {
+				out = append(out, fmt.Sprintf("%s: does not say %q; remove that from releasePhrases", page, phrase))
+			}
+			text = strings.ReplaceAll(text, phrase, "")
+		}
+		for i, line := range strings.Split(text, "\n") {
+			for _, version := range versionNumber.FindAllString(line, -1) {
+				if isRelease[version] {
+					out = append(out, fmt.Sprintf("%s:%d: names %s", page, i+1, version))
+				}
+			}
+		}
+	}
+	return out
 }
 
 func dependencyReasons(tr *tree) []string {
@@ -172,8 +252,8 @@ func pageReferences(tr *tree) []string {
 	goNames := map[string]bool{}
 	for _, f := range tr.files {
 		goNames[path.Base(f.path)] = true
-		for _, d := range declarations(f) {
-			goNames[d.name.Name] = true
+		for _, name := range declaredNames(f) {
+			goNames[name.Name] = true
 		}
 	}
 	var out []string

@@ -7,14 +7,14 @@ import (
 
 // mayPanic lists the functions that may, as "directory function", each with its reason.
 var mayPanic = map[string]string{
-	"server/kinds init":        "two registrations that contradict each other are a bug that every start of every test shows",
-	"server/kinds NewRegistry": "as above",
-	"fsm NewSchema":            "as above: a schema is made from the registrations alone",
-	"fsm mustMode":             "constant options of a library, checked when the package is initialised",
-	"server/api recovered":     "passes http.ErrAbortHandler on, which is net/http's way to break off a stream",
-	"server/api relay":         "http.ErrAbortHandler: the client must see that the answer broke off",
-	"server/api stream":        "http.ErrAbortHandler, as above",
-	"server/api streamList":    "as above",
+	"server/kinds init":             "two registrations that contradict each other are a bug that every start of every test shows",
+	"server/kinds NewRegistry":      "as above",
+	"fsm NewSchema":                 "as above: a schema is made from the registrations alone",
+	"fsm mustMode":                  "constant options of a library, checked when the package is initialised",
+	"server/api recovered":          "passes http.ErrAbortHandler on, which is net/http's way to break off a stream",
+	"server/transport/forward Send": "http.ErrAbortHandler: the client must see that the answer broke off",
+	"server/api stream":             "http.ErrAbortHandler, as above",
+	"server/api streamList":         "as above",
 }
 
 var habitRules = []rule{

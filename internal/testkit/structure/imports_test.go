@@ -35,6 +35,8 @@ var agentSiblings = map[string][]string{
 	"agent/streams":   {"agent/shim"},                                // exec and attach end at the shim
 }
 
+const minioModule = "github.com/minio/minio-go/v7"
+
 var importRules = []rule{
 	{
 		name: "fsm is deterministic",
@@ -110,6 +112,22 @@ var importRules = []rule{
 			"agent/pods/a.go":    importing("github.com/opencontainers/cgroups"),
 		},
 		want: []string{"agent/shims/run.go:3: imports github.com/opencontainers/runc/libcontainer"},
+	},
+	{
+		name: "S3 goes through one package",
+		why: "minio-go's defaults send requests to other hosts than the configured endpoint, and its credential providers " +
+			"can ask a metadata service. Use server/backup/s3, which does neither.",
+		check: func(tr *tree) []string {
+			clients := forbid(direction{from: []string{"."}, except: []string{"server/backup/s3"}, to: []string{minioModule}, tests: true})
+			providers := forbid(direction{from: []string{"server/backup/s3"}, to: []string{minioModule + "/pkg/credentials"}, tests: true})
+			return append(clients(tr), providers(tr)...)
+		},
+		sample: map[string]string{
+			"cli/a.go":              importing(minioModule),
+			"server/backup/s3/a.go": importing(minioModule),
+			"server/backup/s3/b.go": importing(minioModule + "/pkg/credentials"),
+		},
+		want: []string{"cli/a.go:3: imports " + minioModule, "server/backup/s3/b.go:3: imports " + minioModule + "/pkg/credentials"},
 	},
 	{
 		name: "no cgo of our own",
@@ -209,7 +227,7 @@ var importRules = []rule{
 		name: "the agent's parts are strangers",
 		why: "parts that know each other's insides cannot be replaced or tested alone. Declare the interface that you consume " +
 			"and let agent.go wire it; where a type has to be shared, add the pair to agentSiblings with the reason.",
-		check: strangers("agent", agentSiblings, "agent/nodepaths"), // every part may know the node's folders
+		check: strangers("agent", agentSiblings, "agent/nodepaths", "agent/grpc"), // every part may use these
 		sample: map[string]string{
 			"agent/agent.go":             importing("HOLT/agent/dns", "HOLT/agent/pods"),
 			"agent/pods/pods.go":         importing("HOLT/agent/shim", "HOLT/agent/pods/phase", "HOLT/agent/proxy"),

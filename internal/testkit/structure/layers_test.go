@@ -8,7 +8,7 @@ import (
 
 // serverLayers lists the directories of server/ from the bottom up. Each may import only those before it.
 var serverLayers = []string{
-	"kinds", "objects", "consensus", "auth", "audit", "transport", "admission", "controllers", "scheduler", "api",
+	"kinds", "objects", "consensus", "routes", "auth", "audit", "transport", "admission", "controllers", "scheduler", "api",
 	"sites", "cluster", "backup", "registry", "diagnosis", "monitoring", "console",
 }
 
@@ -30,6 +30,46 @@ var layerRules = []rule{
 			"server/somethingnew/a.go: somethingnew is not in serverLayers",
 		},
 	},
+	{
+		name: "package server only wires",
+		why: fmt.Sprintf("code in package server can reach the whole Config and every layer, and can only be tested with a whole "+
+			"server. Put logic into the layer that owns its subject, give it the inputs that it needs, and wire it here. The package "+
+			"does not read or write files itself, and has at most %d lines.", wiringLimit),
+		check: logicInWiring,
+		sample: map[string]string{
+			"server/server.go":      importing("os", "net/http"),
+			"server/long.go":        source(strings.Repeat("\n", wiringLimit-7)),
+			"server/server_test.go": importing("os"),
+			"server/api/a.go":       importing("os"),
+		},
+		want: []string{
+			"server/server.go:3: imports os",
+			fmt.Sprintf("server: has %d lines, the limit is %d", wiringLimit+1, wiringLimit),
+		},
+	},
+}
+
+// wiringLimit bounds the lines of package server, without its tests. It leaves room to wire a few more parts.
+const wiringLimit = 3000
+
+func logicInWiring(tr *tree) []string {
+	var out []string
+	lines := 0
+	for _, f := range tr.files {
+		if f.dir != "server" || f.test() {
+			continue
+		}
+		lines += f.lines
+		for _, spec := range f.ast.Imports {
+			if path := importPath(spec); path == "os" || path == "io/fs" {
+				out = append(out, fmt.Sprintf("%s: imports %s", tr.at(spec.Pos()), path))
+			}
+		}
+	}
+	if lines > wiringLimit {
+		out = append(out, fmt.Sprintf("server: has %d lines, the limit is %d", lines, wiringLimit))
+	}
+	return out
 }
 
 func upwardImports(tr *tree) []string {

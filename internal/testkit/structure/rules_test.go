@@ -26,7 +26,7 @@ type rule struct {
 }
 
 // rules are all of them; TestRules holds the repository to each.
-var rules = slices.Concat(importRules, layerRules, commandRules, shapeRules, statementRules, habitRules, wordRules, documentRules, releaseRules,
+var rules = slices.Concat(importRules, layerRules, commandRules, shapeRules, statementRules, habitRules, wordRules, documentRules,
 	tierRules, buildRules, threadRules)
 
 func TestRules(t *testing.T) {

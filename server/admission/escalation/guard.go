@@ -78,7 +78,7 @@ var fullAuthority = []rbacv1.PolicyRule{
 // clusterRole is like role, but also requires full authority if the role is or was aggregated, because an aggregated role
 // can end up with any rule.
 func (g guard) clusterRole(ctx context.Context, a *admission.Attributes, role *rbacv1.ClusterRole) error {
-	// The authorizer only allows or denies, and has no errors. After a denial, the checks below decide.
+	// After a denial, the checks below decide.
 	if g.mayEscalate(ctx, a) {
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 	"k8s.io/pod-security-admission/policy"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/server/admission"
 )
 

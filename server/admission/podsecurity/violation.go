@@ -8,7 +8,7 @@ import (
 	"k8s.io/pod-security-admission/api"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/server/admission"
 )
 

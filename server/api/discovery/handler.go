@@ -48,7 +48,7 @@ func (d *Docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	gvs := d.core
 	hash := ""
 	if strings.HasPrefix(path, rootGroups) {
-		// This never fails. If the server cannot catch up in time, the catalog comes from its own state, which may be
+		// If the server cannot catch up in time, the catalog comes from its own state, which may be
 		// stale.
 		c := d.catalog(r.Context())
 		gvs = merge(d.named, c)

@@ -23,7 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/auth"
@@ -38,7 +38,7 @@ const maxManifest = 3 << 20
 type applier struct {
 	api     http.Handler
 	kinds   *kinds.Registry
-	request planapi.Request
+	request holtapi.PlanRequest
 	spend   func(bytes int)
 	// created has the paths of the objects that create has planned.
 	created map[string]bool
@@ -49,7 +49,7 @@ type fixedUser auth.User
 
 func (u fixedUser) Authenticate(*http.Request) (auth.User, error) { return auth.User(u), nil }
 
-func newApplier(p Parts, log *Log, user auth.User, req planapi.Request) (*applier, error) {
+func newApplier(p Parts, log *Log, user auth.User, req holtapi.PlanRequest) (*applier, error) {
 	handler, err := api.New(api.Config{Kinds: p.Kinds, Store: storage.New(log.store, log, 0), Leadership: log, Auth: fixedUser(user),
 		Authz: p.Authz, Admission: p.Admission, Fields: p.Fields})
 	if err != nil {
@@ -59,8 +59,8 @@ func newApplier(p Parts, log *Log, user auth.User, req planapi.Request) (*applie
 }
 
 // results applies the request's objects one by one, and then its edit or its new objects.
-func (a *applier) results(ctx context.Context) iter.Seq[planapi.Object] {
-	return func(yield func(planapi.Object) bool) {
+func (a *applier) results(ctx context.Context) iter.Seq[holtapi.PlannedObject] {
+	return func(yield func(holtapi.PlannedObject) bool) {
 		for _, raw := range a.request.Objects {
 			if !yield(a.apply(ctx, raw, a.write)) {
 				return
@@ -75,7 +75,7 @@ func (a *applier) results(ctx context.Context) iter.Seq[planapi.Object] {
 		}
 		objects, err := decodeDocuments(a.request.Create)
 		if err != nil {
-			yield(planapi.Object{Action: planapi.Refused, Reason: err.Error()})
+			yield(holtapi.PlannedObject{Action: holtapi.ActionRefused, Reason: err.Error()})
 		}
 		for _, raw := range objects {
 			if !yield(a.apply(ctx, raw, a.create)) {
@@ -86,15 +86,15 @@ func (a *applier) results(ctx context.Context) iter.Seq[planapi.Object] {
 }
 
 // A writeFunc returns the object as the user reads it before and after the write. before is nil for a new object.
-type writeFunc func(context.Context, *kinds.Kind, *unstructured.Unstructured, *planapi.Object) (before, after []byte, err error)
+type writeFunc func(context.Context, *kinds.Kind, *unstructured.Unstructured, *holtapi.PlannedObject) (before, after []byte, err error)
 
 // apply plans one manifest. It reports any failure in the result, as the action Refused with a reason.
-func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) planapi.Object {
+func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) holtapi.PlannedObject {
 	var u unstructured.Unstructured
 	if len(raw) > maxManifest || u.UnmarshalJSON(raw) != nil {
-		return planapi.Object{Action: planapi.Refused, Reason: "a manifest must have an apiVersion and a kind, and must not exceed 3 MiB"}
+		return holtapi.PlannedObject{Action: holtapi.ActionRefused, Reason: "a manifest must have an apiVersion and a kind, and must not exceed 3 MiB"}
 	}
-	o := planapi.Object{Kind: u.GetKind(), Name: u.GetName(), Action: planapi.Refused}
+	o := holtapi.PlannedObject{Kind: u.GetKind(), Name: u.GetName(), Action: holtapi.ActionRefused}
 	k := a.kinds.ByKind(u.GroupVersionKind())
 	if k == nil {
 		o.Reason = fmt.Sprintf("the cluster does not store this kind for apiVersion %q; put its CustomResourceDefinition earlier in the manifests", u.GetAPIVersion())
@@ -128,18 +128,18 @@ func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) planap
 	case err != nil:
 		o.Reason = err.Error()
 	case before == nil:
-		o.Action = planapi.Create
+		o.Action = holtapi.ActionCreate
 	case len(o.Fields) > 0:
-		o.Action = planapi.Change
+		o.Action = holtapi.ActionChange
 	default:
-		o.Action = planapi.Unchanged
+		o.Action = holtapi.ActionUnchanged
 		o.Patch = nil
 	}
 	return o
 }
 
 // write is the writeFunc of kubectl apply.
-func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unstructured, o *planapi.Object) (before, after []byte, err error) {
+func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unstructured, o *holtapi.PlannedObject) (before, after []byte, err error) {
 	collection := client.Path(k.GVR(), o.Namespace, "", "")
 	location := url.URL{Path: collection + "/" + o.Name}
 	// NotFound is not a failure. It leaves before nil, which means that the object will be created.
@@ -179,7 +179,7 @@ func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unst
 
 // writeOptions returns the query of a write. A webhook configuration is written as a dry run, which keeps it out of the
 // fork, and o gets a warning about that.
-func writeOptions(k *kinds.Kind, manager string, o *planapi.Object) url.Values {
+func writeOptions(k *kinds.Kind, manager string, o *holtapi.PlannedObject) url.Values {
 	query := url.Values{"fieldManager": {manager}, "fieldValidation": {metav1.FieldValidationStrict}}
 	if k.GVK.Group == registrationv1.GroupName && strings.HasSuffix(k.Resource, "webhookconfigurations") {
 		query.Set("dryRun", metav1.DryRunAll)
@@ -235,7 +235,7 @@ func patchOf(k *kinds.Kind, original, modified, current []byte) (types.PatchType
 }
 
 // send returns the body of a successful response. It adds the warnings of a write to o.
-func (a *applier) send(ctx context.Context, method string, location url.URL, contentType string, body []byte, o *planapi.Object) ([]byte, error) {
+func (a *applier) send(ctx context.Context, method string, location url.URL, contentType string, body []byte, o *holtapi.PlannedObject) ([]byte, error) {
 	r, err := http.NewRequestWithContext(ctx, method, location.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/yamlfile"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -27,7 +27,7 @@ const maxDocuments = 50
 var errRepeated = errors.New("the YAML contains this object more than once; remove or rename the copy")
 
 // create is the writeFunc of kubectl create, which never changes an object that exists.
-func (a *applier) create(ctx context.Context, k *kinds.Kind, u *unstructured.Unstructured, o *planapi.Object) (before, after []byte, err error) {
+func (a *applier) create(ctx context.Context, k *kinds.Kind, u *unstructured.Unstructured, o *holtapi.PlannedObject) (before, after []byte, err error) {
 	objectPath := client.Path(k.GVR(), o.Namespace, o.Name, "")
 	if a.created[objectPath] {
 		return nil, nil, errRepeated
@@ -44,7 +44,7 @@ func (a *applier) create(ctx context.Context, k *kinds.Kind, u *unstructured.Uns
 	}
 	if err == nil {
 		a.created[objectPath] = true
-		o.Post = &planapi.Post{Path: location.EscapedPath(), Body: string(body)}
+		o.Post = &holtapi.PlanPost{Path: location.EscapedPath(), Body: string(body)}
 	}
 	return nil, after, err
 }

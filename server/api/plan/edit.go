@@ -12,18 +12,18 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/yamlfile"
 	"github.com/holt-project/holt/server/kinds"
 )
 
 // edit plans one edit. Like apply, it reports any failure in the result.
-func (a *applier) edit(ctx context.Context, e planapi.Edit) planapi.Object {
+func (a *applier) edit(ctx context.Context, e holtapi.PlanEdit) holtapi.PlannedObject {
 	original, modified, err := decodeEdit(e)
 	if err != nil {
-		return planapi.Object{Action: planapi.Refused, Reason: err.Error()}
+		return holtapi.PlannedObject{Action: holtapi.ActionRefused, Reason: err.Error()}
 	}
-	return a.apply(ctx, original, func(ctx context.Context, k *kinds.Kind, _ *unstructured.Unstructured, o *planapi.Object) (before, after []byte, err error) {
+	return a.apply(ctx, original, func(ctx context.Context, k *kinds.Kind, _ *unstructured.Unstructured, o *holtapi.PlannedObject) (before, after []byte, err error) {
 		location := url.URL{Path: client.Path(k.GVR(), o.Namespace, "", "") + "/" + o.Name}
 		if before, err = a.send(ctx, http.MethodGet, location, "", nil, o); err != nil {
 			return nil, nil, err
@@ -35,14 +35,14 @@ func (a *applier) edit(ctx context.Context, e planapi.Edit) planapi.Object {
 		location.RawQuery = writeOptions(k, "holt-console", o).Encode()
 		after, err = a.send(ctx, http.MethodPatch, location, string(contentType), body, o)
 		if err == nil {
-			o.Patch = &planapi.Patch{Type: contentType, Body: string(body)}
+			o.Patch = &holtapi.PlanPatch{Type: contentType, Body: string(body)}
 		}
 		return before, after, err
 	})
 }
 
 // decodeEdit returns both versions as JSON.
-func decodeEdit(e planapi.Edit) (original, modified []byte, err error) {
+func decodeEdit(e holtapi.PlanEdit) (original, modified []byte, err error) {
 	if max(len(e.Before), len(e.After)) > maxManifest {
 		return nil, nil, errors.New("an edited object must not exceed 3 MiB")
 	}

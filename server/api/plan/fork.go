@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/controllers"
@@ -26,7 +26,7 @@ type Parts struct {
 	// Authz uses the real cluster's state.
 	Authz admission.Authorizer
 	// Review returns a function that adds warnings and conflicts to an object, given the state after the plan. It may be nil.
-	Review func(after fsm.View, may rights.May) func(*planapi.Object)
+	Review func(after fsm.View, may rights.May) func(*holtapi.PlannedObject)
 }
 
 // Log takes the place of Raft for a fork. It stops the plan when the plan exceeds its limits.

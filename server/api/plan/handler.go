@@ -8,8 +8,12 @@ import (
 	"sync"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/contract/nodes/nodesupport"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/transport/admin"
 	"github.com/holt-project/holt/server/transport/fairness"
@@ -74,14 +78,14 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	admin.WriteJSON(w, http.StatusOK, report)
 }
 
-func readRequest(w http.ResponseWriter, r *http.Request) (planapi.Request, error) {
+func readRequest(w http.ResponseWriter, r *http.Request) (holtapi.PlanRequest, error) {
 	var body struct {
-		planapi.Request
+		holtapi.PlanRequest
 		Objects [maxObjects + 1]json.RawMessage `json:"objects"` // the decoder drops what an array has no room for
 	}
 	// A decoding error is returned at the end, unless the request also has too many objects, which is reported instead.
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, planapi.MaxRequest)).Decode(&body)
-	req := body.Request
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, holtapi.MaxPlanRequest)).Decode(&body)
+	req := body.PlanRequest
 	for _, raw := range body.Objects[:] {
 		if raw != nil {
 			req.Objects = append(req.Objects, raw)
@@ -93,7 +97,7 @@ func readRequest(w http.ResponseWriter, r *http.Request) (planapi.Request, error
 	return req, err
 }
 
-func (h *Handler) plan(ctx context.Context, req planapi.Request, user auth.User) (*planapi.Report, error) {
+func (h *Handler) plan(ctx context.Context, req holtapi.PlanRequest, user auth.User) (*holtapi.PlanReport, error) {
 	if err := h.Linearize(ctx); err != nil {
 		return nil, err
 	}
@@ -116,7 +120,8 @@ func (h *Handler) plan(ctx context.Context, req planapi.Request, user auth.User)
 		return nil, err
 	}
 
-	report := &planapi.Report{Revision: before.Revision(), Objects: []planapi.Object{}, Pods: []planapi.Pod{}}
+	report := &holtapi.PlanReport{Revision: before.Revision(), Objects: []holtapi.PlannedObject{}, Pods: []holtapi.PlannedPod{}}
+	report.SecretArguments = allNodesSupport(before, composepod.SupportAnnotation)
 	// From here on, failures go into the report: each object has its own reason, and a canceled plan is marked incomplete.
 	for o := range client.results(ctx) {
 		if ctx.Err() != nil {
@@ -132,4 +137,14 @@ func (h *Handler) plan(ctx context.Context, req planapi.Request, user auth.User)
 	changes := effects{parts: parts, user: user, before: before, after: store.View(), endReasons: sim.agents.endReasons}
 	changes.addTo(context.WithoutCancel(ctx), report, sim.rejections())
 	return report, nil
+}
+
+// allNodesSupport also counts the nodes that are not ready, because they get pods as soon as they are back.
+func allNodesSupport(view fsm.View, annotation string) bool {
+	for o := range view.List("nodes", "") {
+		if nodesupport.Lacks(o.Value.(*corev1.Node), annotation) {
+			return false
+		}
+	}
+	return true
 }

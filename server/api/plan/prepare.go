@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/csaupgrade"
 
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // prepare carries out the request's Replace and Adopt for one stored object. It returns nil if no object is left.
@@ -27,7 +27,7 @@ func (a *applier) prepare(ctx context.Context, location url.URL, options url.Val
 	location.RawQuery = options.Encode()
 	if slices.Contains(a.request.Replace, head.UID) {
 		location.RawQuery += "&propagationPolicy=Background" // a fork has no garbage collector that would remove a finalizer
-		_, err := a.send(ctx, http.MethodDelete, location, "", nil, &planapi.Object{})
+		_, err := a.send(ctx, http.MethodDelete, location, "", nil, &holtapi.PlannedObject{})
 		return nil, err
 	}
 	patch, err := csaupgrade.UpgradeManagedFieldsPatch(&head, sets.New(a.request.Adopt...), manager)
@@ -37,5 +37,5 @@ func (a *applier) prepare(ctx context.Context, location url.URL, options url.Val
 	if patch == nil { // nothing needs to be adopted
 		return stored, nil
 	}
-	return a.send(ctx, http.MethodPatch, location, string(types.JSONPatchType), patch, &planapi.Object{})
+	return a.send(ctx, http.MethodPatch, location, string(types.JSONPatchType), patch, &holtapi.PlannedObject{})
 }

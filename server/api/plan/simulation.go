@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/writer"
 )
@@ -62,8 +62,8 @@ func newSimulation(p Parts, log *Log) (*simulation, error) {
 }
 
 // applied lets the controllers react to one manifest. No pod starts or stops yet, because kubectl is faster than that.
-func (s *simulation) applied(ctx context.Context, o planapi.Object) {
-	if o.Action != planapi.Create && o.Action != planapi.Change {
+func (s *simulation) applied(ctx context.Context, o holtapi.PlannedObject) {
+	if o.Action != holtapi.ActionCreate && o.Action != holtapi.ActionChange {
 		return
 	}
 	last := len(s.loops) - 1

@@ -17,8 +17,8 @@ type continueToken struct {
 	Revision int64 `json:"rv"`
 	// Start is the lowest key that can be on the page: the namespace, a slash, and a name or the successor of one.
 	Start string `json:"start"`
-	// Issued is in Unix seconds. The tokens of older servers lack it.
-	Issued int64 `json:"issued,omitempty"`
+	// Issued is in Unix seconds.
+	Issued int64 `json:"issued"`
 }
 
 const (
@@ -60,5 +60,5 @@ func decodeToken(token string) (t continueToken, start fsm.Key, err error) {
 }
 
 func (t continueToken) expired() bool {
-	return t.Issued != 0 && time.Since(time.Unix(t.Issued, 0)) > tokenLifetime
+	return time.Since(time.Unix(t.Issued, 0)) > tokenLifetime
 }

@@ -94,7 +94,7 @@ func (s *Store) Watch(ctx context.Context, scope Scope, o ListOptions) (*Watcher
 	return w, nil
 }
 
-// failed translates a compaction error into an ExpiredError. It returns other errors unchanged.
+// failed translates a compaction error into an ExpiredError.
 func (w *Watcher) failed(err error) error {
 	if !errors.Is(err, fsm.ErrCompacted) {
 		return err

@@ -39,8 +39,7 @@ func (s keySource) transport(timeout time.Duration) *http.Transport {
 	return transport
 }
 
-// fetch reads the discovery document into discovery, and follows it to the public signing keys. After an error, discovery
-// may be partly filled and must not be used.
+// fetch reads the discovery document into discovery, and follows it to the public signing keys.
 func (s keySource) fetch(ctx context.Context, timeout time.Duration, discovery *discovery) ([]jose.JSONWebKey, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/volumedata"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -40,7 +40,7 @@ func Needs(key fsm.Key) bool { return slices.Contains(resources, key.Resource) }
 type Result struct {
 	// Changes has the new stored form of each changed object. It is nil for an object that must not be restored.
 	Changes map[fsm.Key][]byte
-	Plan    snapshotapi.Plan
+	Plan    holtapi.RestorePlan
 }
 
 // amendment applies the rules to one backup.
@@ -48,7 +48,7 @@ type amendment struct {
 	// backup is edited in place, and becomes the restored state.
 	backup  *objects
 	present *present
-	effects []snapshotapi.Effect
+	effects []holtapi.RestoreEffect
 	// leftOut has the data that the left-out records pointed to.
 	leftOut map[string][]holding
 	// recency has the orphaned volumes that compete for one claim.
@@ -108,24 +108,24 @@ func Backup(stored map[fsm.Key][]byte, view *fsm.View, now time.Time) (Result, e
 }
 
 // note records an effect. about describes the volume.
-func (a *amendment) note(kind snapshotapi.Kind, about snapshotapi.Effect, note string) {
+func (a *amendment) note(kind holtapi.EffectKind, about holtapi.RestoreEffect, note string) {
 	about.Kind = kind
 	about.Note = note
 	a.effects = append(a.effects, about)
 }
 
 // plan sorts the effects, and leaves out the least serious ones if there are too many.
-func (a *amendment) plan() snapshotapi.Plan {
-	slices.SortFunc(a.effects, func(x, y snapshotapi.Effect) int {
+func (a *amendment) plan() holtapi.RestorePlan {
+	slices.SortFunc(a.effects, func(x, y holtapi.RestoreEffect) int {
 		return cmp.Or(
-			cmp.Compare(slices.Index(snapshotapi.Kinds, x.Kind), slices.Index(snapshotapi.Kinds, y.Kind)),
+			cmp.Compare(slices.Index(holtapi.EffectKinds, x.Kind), slices.Index(holtapi.EffectKinds, y.Kind)),
 			cmp.Compare(x.Namespace, y.Namespace),
 			cmp.Compare(x.Claim, y.Claim),
 			a.recency[x.Volume].Compare(a.recency[y.Volume]),
 			cmp.Compare(x.Volume, y.Volume),
 			cmp.Compare(x.Note, y.Note))
 	})
-	plan := snapshotapi.Plan{Effects: []snapshotapi.Effect{}, Omitted: map[snapshotapi.Kind]int{}}
+	plan := holtapi.RestorePlan{Effects: []holtapi.RestoreEffect{}, Omitted: map[holtapi.EffectKind]int{}}
 	size := 0
 	for _, effect := range a.effects {
 		encoded, _ := json.Marshal(effect) // strings cannot fail

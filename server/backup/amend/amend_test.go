@@ -11,12 +11,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/contract/volumedata"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup/amend"
 	"github.com/holt-project/holt/server/kinds"
@@ -350,7 +350,7 @@ func TestThePlanFitsIntoAForwardedAnswer(t *testing.T) {
 	view, result := restore(t, state{}, present)
 	encoded, err := json.Marshal(result.Plan)
 	testkit.Must(t, err)
-	omitted := result.Plan.Omitted[snapshotapi.Orphaned]
+	omitted := result.Plan.Omitted[holtapi.EffectOrphaned]
 	if len(encoded) >= 1<<20 || omitted == 0 || len(result.Plan.Effects)+omitted != volumes {
 		t.Errorf("%d bytes for %d effects, and %d are omitted", len(encoded), len(result.Plan.Effects), omitted)
 	}

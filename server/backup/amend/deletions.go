@@ -8,9 +8,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/volumedata"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -55,7 +55,7 @@ func (a *amendment) retain(pv *corev1.PersistentVolume, reason string) {
 	if record := a.backup.records[pv.Name]; record != nil && volumeutil.Has(record, volumedata.LabelAnnotation) {
 		record.Annotations[volumedata.LabelAnnotation] = volumedata.LabelOf(pv).Encode()
 	}
-	a.note(snapshotapi.Retained, a.backup.describe(pv.Name), reason)
+	a.note(holtapi.EffectRetained, a.backup.describe(pv.Name), reason)
 }
 
 // cancelClaimDeletions cancels the deletion of each claim whose data may exist, and of its namespace. If the garbage
@@ -79,7 +79,7 @@ func (a *amendment) cancelClaimDeletions() {
 		about.Namespace = claim.Namespace
 		about.Claim = claim.Name
 		about.Class = volumeutil.ClassName(claim)
-		a.note(snapshotapi.DeletionCanceled, about, "the PVC")
+		a.note(holtapi.EffectDeletionCanceled, about, "the PVC")
 	}
 }
 
@@ -167,7 +167,7 @@ func (a *amendment) cancelNamespaceDeletion(name string) {
 	namespace.Status.Conditions = slices.DeleteFunc(namespace.Status.Conditions, func(c corev1.NamespaceCondition) bool {
 		return slices.Contains(deletionConditions, c.Type)
 	})
-	a.note(snapshotapi.DeletionCanceled, snapshotapi.Effect{Namespace: name}, "the namespace")
+	a.note(holtapi.EffectDeletionCanceled, holtapi.RestoreEffect{Namespace: name}, "the namespace")
 }
 
 // stopVolumeDeletions handles the deletions that have already reached a PersistentVolume or a record.
@@ -214,7 +214,7 @@ func (a *amendment) stopVolumeDeletion(pv *corev1.PersistentVolume) {
 	switch {
 	case claim != nil && a.ephemeral(claim):
 		if !a.volumeIsGone(pv.Name) {
-			a.note(snapshotapi.Deleted, a.backup.describe(pv.Name), "")
+			a.note(holtapi.EffectDeleted, a.backup.describe(pv.Name), "")
 		}
 	case !volumeutil.IsBuiltIn(pv):
 		a.retain(pv, retainedDeletion)
@@ -233,7 +233,7 @@ func (a *amendment) cancelVolumeDeletion(pv *corev1.PersistentVolume) {
 		finalizers = append(finalizers, copies.Finalizer)
 	}
 	cancelDeletion(pv, finalizers...)
-	a.note(snapshotapi.DeletionCanceled, a.backup.describe(pv.Name), "the PersistentVolume")
+	a.note(holtapi.EffectDeletionCanceled, a.backup.describe(pv.Name), "the PersistentVolume")
 }
 
 // leaveOut removes the records of a built-in volume from the restore. An agent erases nothing without a record, so any data
@@ -250,5 +250,5 @@ func (a *amendment) leaveOut(name string) {
 	} else if a.present.sameCluster {
 		note = "no node reports data for it"
 	}
-	a.note(snapshotapi.LeftOut, about, note)
+	a.note(holtapi.EffectLeftOut, about, note)
 }

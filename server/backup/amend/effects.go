@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/volumedata"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -62,14 +62,14 @@ func (a *amendment) checkOrphaned(name string) {
 	if isSnapshot(held) {
 		note = "a volume snapshot"
 	}
-	a.note(snapshotapi.Orphaned, about, note)
+	a.note(holtapi.EffectOrphaned, about, note)
 }
 
 // rankOrphans compares the orphaned built-in volumes of each claim. A volume that has its claim until now was in use last.
 func (a *amendment) rankOrphans(now time.Time) {
 	orphans := map[int]volumedata.Found{} // by the index of their effect
 	for i, effect := range a.effects {
-		if effect.Kind != snapshotapi.Orphaned || effect.Command == "" {
+		if effect.Kind != holtapi.EffectOrphaned || effect.Command == "" {
 			continue
 		}
 		v := a.present.volume(effect.Volume)
@@ -105,7 +105,7 @@ func (a *amendment) checkReassigned(name string) {
 	if now == nil || restored == nil || now.Namespace == restored.Namespace && now.Name == restored.Name {
 		return
 	}
-	a.note(snapshotapi.Reassigned, a.backup.describe(name), "it belongs to PVC "+now.Namespace+"/"+now.Name+" now")
+	a.note(holtapi.EffectReassigned, a.backup.describe(name), "it belongs to PVC "+now.Namespace+"/"+now.Name+" now")
 }
 
 // checkPlacement compares the nodes that a restored volume expects its data on with the nodes that have it.
@@ -123,21 +123,21 @@ func (a *amendment) checkPlacement(name string) {
 	case len(held) == 0 && a.allLack(expected):
 		a.noteWithoutData(restored, about)
 	case len(held) == 0:
-		a.note(snapshotapi.Unverified, about, "")
+		a.note(holtapi.EffectUnverified, about, "")
 	case len(inPlace) == 0, held[0].inUse && len(inPlace) < len(held):
 		about.Nodes = nodesOf(held)
 		about.Command = a.adoptCommand(name, held)
-		a.note(snapshotapi.Misplaced, about, "the backup points to "+strings.Join(nodesOf(expected), " and "))
+		a.note(holtapi.EffectMisplaced, about, "the backup points to "+strings.Join(nodesOf(expected), " and "))
 	case slices.ContainsFunc(inPlace, func(h holding) bool { return h.InTrash() }):
-		a.note(snapshotapi.FromTrash, about, "")
+		a.note(holtapi.EffectFromTrash, about, "")
 	}
 }
 
 // noteWithoutData notes a volume whose data is gone. If its claim has received another volume since, that one has the data.
-func (a *amendment) noteWithoutData(restored volumedata.Volume, about snapshotapi.Effect) {
+func (a *amendment) noteWithoutData(restored volumedata.Volume, about holtapi.RestoreEffect) {
 	if restored.Spec().Snapshot {
 		about.Claim = ""
-		a.note(snapshotapi.WithoutData, about, "a volume snapshot")
+		a.note(holtapi.EffectWithoutData, about, "a volume snapshot")
 		return
 	}
 	about.Command = importCommand(restored)
@@ -150,7 +150,7 @@ func (a *amendment) noteWithoutData(restored volumedata.Volume, about snapshotap
 			note = "the PVC has used volume " + successor + " since"
 		}
 	}
-	a.note(snapshotapi.WithoutData, about, note)
+	a.note(holtapi.EffectWithoutData, about, note)
 }
 
 // allLack reports whether the nodes would have reported the data if they had it.
@@ -224,16 +224,16 @@ func (a *amendment) compareExternalVolumes() {
 			continue
 		}
 		if a.present.sameCluster && !retains(pv) {
-			a.note(snapshotapi.WithoutData, a.backup.describe(name), "deleted since, so its driver has probably erased it")
+			a.note(holtapi.EffectWithoutData, a.backup.describe(name), "deleted since, so its driver has probably erased it")
 		} else {
-			a.note(snapshotapi.Unverified, a.backup.describe(name), handleOfVolume(pv).String())
+			a.note(holtapi.EffectUnverified, a.backup.describe(name), handleOfVolume(pv).String())
 		}
 	}
 	for name, pv := range a.present.volumes {
 		hasClaim, exists := restored[handleOfVolume(pv)]
 		losesClaim := a.present.claimOf(pv) != nil && !hasClaim
 		if !volumeutil.IsBuiltIn(pv) && (!exists || losesClaim) {
-			a.note(snapshotapi.Orphaned, a.present.describe(name), handleOfVolume(pv).String())
+			a.note(holtapi.EffectOrphaned, a.present.describe(name), handleOfVolume(pv).String())
 		}
 	}
 }
@@ -243,12 +243,12 @@ func (a *amendment) compareExternalContents() {
 	for _, c := range a.backup.contents {
 		restored[handleOfContent(c)] = true
 		if !c.builtIn() && !c.retains() && a.contentIsGone(c) {
-			a.note(snapshotapi.WithoutData, c.describe(), "a volume snapshot that was deleted since")
+			a.note(holtapi.EffectWithoutData, c.describe(), "a volume snapshot that was deleted since")
 		}
 	}
 	for name, c := range a.present.contents {
 		if !c.builtIn() && a.backup.contents[name] == nil && !restored[handleOfContent(c)] {
-			a.note(snapshotapi.Orphaned, c.describe(), "a volume snapshot; "+handleOfContent(c).String())
+			a.note(holtapi.EffectOrphaned, c.describe(), "a volume snapshot; "+handleOfContent(c).String())
 		}
 	}
 }

@@ -1,7 +1,7 @@
 package amend
 
 import (
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 

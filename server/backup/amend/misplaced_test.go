@@ -7,8 +7,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/volumedata"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -65,8 +65,8 @@ func TestARefilledClaimIsLedToItsNewVolume(t *testing.T) {
 	refilled := with(claim(), func(c *corev1.PersistentVolumeClaim) { c.Spec.VolumeName = "newer" })
 	newer := with(local("b"), func(pv *corev1.PersistentVolume) { pv.Name = "newer" })
 	_, result := restore(t, state{claim(), local("a")}, state{refilled, newer})
-	advisesAdoption := func(e snapshotapi.Effect) bool {
-		return e.Kind == snapshotapi.WithoutData && e.Command == "holt volume adopt newer web-db -n shop --node b --replace"
+	advisesAdoption := func(e holtapi.RestoreEffect) bool {
+		return e.Kind == holtapi.EffectWithoutData && e.Command == "holt volume adopt newer web-db -n shop --node b --replace"
 	}
 	if !slices.ContainsFunc(result.Plan.Effects, advisesAdoption) {
 		t.Errorf("got %+v", result.Plan.Effects)

@@ -9,11 +9,11 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -186,10 +186,10 @@ func labelOf(v volumedata.Volume) volumedata.Label {
 }
 
 // describe returns an effect that identifies a volume, with the nodes that its records point to.
-func (o *objects) describe(name string) snapshotapi.Effect {
+func (o *objects) describe(name string) holtapi.RestoreEffect {
 	v := o.volume(name)
 	label := labelOf(v)
-	about := snapshotapi.Effect{Namespace: label.Namespace, Claim: label.Claim, Volume: name, Class: label.Class}
+	about := holtapi.RestoreEffect{Namespace: label.Namespace, Claim: label.Claim, Volume: name, Class: label.Class}
 	if v.Exists() {
 		for _, c := range v.Spec().Copies {
 			about.Nodes = append(about.Nodes, c.Node)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 

@@ -7,8 +7,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -51,8 +51,8 @@ func (c *content) set(section, field, value string) {
 	fields[field] = value
 }
 
-func (c *content) describe() snapshotapi.Effect {
-	return snapshotapi.Effect{Namespace: c.typed.Spec.VolumeSnapshotRef.Namespace, Volume: c.Name,
+func (c *content) describe() holtapi.RestoreEffect {
+	return holtapi.RestoreEffect{Namespace: c.typed.Spec.VolumeSnapshotRef.Namespace, Volume: c.Name,
 		Class: ptr.Deref(c.typed.Spec.VolumeSnapshotClassName, "")}
 }
 
@@ -80,7 +80,7 @@ func (p *present) sameContents(c *content) []*content {
 func (a *amendment) retainContent(c *content, reason string) {
 	if !c.retains() {
 		c.set("spec", "deletionPolicy", string(snapshotv1.VolumeSnapshotContentRetain))
-		a.note(snapshotapi.Retained, c.describe(), reason)
+		a.note(holtapi.EffectRetained, c.describe(), reason)
 	}
 }
 
@@ -114,7 +114,7 @@ func (a *amendment) cancelSnapshotDeletion(key fsm.Key, s *snapshot) {
 	if terminating(s) {
 		cancelDeletion(s)
 		s.SetOwnerReferences(nil) // as for a claim
-		a.note(snapshotapi.DeletionCanceled, c.describe(), "VolumeSnapshot "+s.Name)
+		a.note(holtapi.EffectDeletionCanceled, c.describe(), "VolumeSnapshot "+s.Name)
 	}
 }
 
@@ -127,14 +127,14 @@ func (a *amendment) stopContentDeletion(c *content) {
 		delete(c.Annotations, snapshotBeingDeleted)
 		if terminating(c) {
 			cancelDeletion(c)
-			a.note(snapshotapi.DeletionCanceled, c.describe(), "the VolumeSnapshotContent")
+			a.note(holtapi.EffectDeletionCanceled, c.describe(), "the VolumeSnapshotContent")
 		}
 	case c.retains(), ref.UID == "" && !terminating(c): // the second waits for its VolumeSnapshot
 	case !c.builtIn():
 		a.retainContent(c, retainedDeletion)
 	case !bound && terminating(c):
 		a.backup.removeContent(c.Name)
-		a.note(snapshotapi.LeftOut, c.describe(), "a VolumeSnapshotContent")
+		a.note(holtapi.EffectLeftOut, c.describe(), "a VolumeSnapshotContent")
 		if record := a.backup.records[c.recordName()]; record != nil && record.Spec.Snapshot {
 			a.leaveOut(record.Name)
 		}

@@ -142,13 +142,13 @@ func (d directory) GetRange(_ context.Context, key string, offset, length int64)
 	return section, size, nil
 }
 
-func (d directory) Put(ctx context.Context, key string, content io.ReaderAt) error {
+func (d directory) Put(ctx context.Context, key string, content *io.SectionReader) error {
 	if err := d.makeDir(path.Dir(key)); err != nil {
 		return err
 	}
 	options := datadir.Options{Unique: true} // another server may be writing the same file
 	return datadir.Write(d.Address(key), options, func(f *os.File) error {
-		return d.copy(ctx, f, io.NewSectionReader(content, 0, math.MaxInt64))
+		return d.copy(ctx, f, content)
 	})
 }
 

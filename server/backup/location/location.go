@@ -31,8 +31,22 @@ type store interface {
 	Size(ctx context.Context, key string) (int64, error)
 	Get(ctx context.Context, key string) (io.ReadCloser, int64, error)
 	GetRange(ctx context.Context, key string, offset, length int64) (io.ReadCloser, int64, error)
-	Put(ctx context.Context, key string, content io.ReaderAt) error
+	Put(ctx context.Context, key string, content *io.SectionReader) error
 	Delete(ctx context.Context, key string) error
+}
+
+// Error is a failure of the location. Its text may show where the backups are stored, which only administrators may know.
+type Error struct{ Err error }
+
+func (e *Error) Error() string { return e.Err.Error() }
+func (e *Error) Unwrap() error { return e.Err }
+
+// asError wraps an error of the store, which may be nil.
+func asError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &Error{Err: err}
 }
 
 // Location is a directory in a bucket or on a disk. The names of its files may contain slashes.
@@ -104,7 +118,7 @@ func (l Location) List(ctx context.Context) ([]File, error) {
 	for i := range files {
 		files[i].Key = strings.TrimPrefix(files[i].Key, l.prefix)
 	}
-	return files, err
+	return files, asError(err)
 }
 
 // Files is like List, but leaves out the subdirectories.
@@ -113,7 +127,7 @@ func (l Location) Files(ctx context.Context) ([]File, error) {
 	for i := range files {
 		files[i].Key = strings.TrimPrefix(files[i].Key, l.prefix)
 	}
-	return files, err
+	return files, asError(err)
 }
 
 // IsPartial reports whether a name is that of an unfinished file.
@@ -123,22 +137,26 @@ func IsPartial(name string) bool {
 
 // Directories returns the names of the direct subdirectories.
 func (l Location) Directories(ctx context.Context) ([]string, error) {
-	return l.store.Directories(ctx, l.prefix)
+	names, err := l.store.Directories(ctx, l.prefix)
+	return names, asError(err)
 }
 
 // Size returns the size of a file.
 func (l Location) Size(ctx context.Context, name string) (int64, error) {
-	return l.store.Size(ctx, l.prefix+name)
+	size, err := l.store.Size(ctx, l.prefix+name)
+	return size, asError(err)
 }
 
 // Get opens a file. size is zero if a bucket does not report it.
 func (l Location) Get(ctx context.Context, name string) (content io.ReadCloser, size int64, err error) {
-	return l.store.Get(ctx, l.prefix+name)
+	content, size, err = l.store.Get(ctx, l.prefix+name)
+	return content, size, asError(err)
 }
 
 // GetRange is like Get for length bytes from offset on. size is less than length if the file ends before that.
 func (l Location) GetRange(ctx context.Context, name string, offset, length int64) (content io.ReadCloser, size int64, err error) {
-	return l.store.GetRange(ctx, l.prefix+name, offset, length)
+	content, size, err = l.store.GetRange(ctx, l.prefix+name, offset, length)
+	return content, size, asError(err)
 }
 
 // Read returns the content of a small file. It stops reading after limit bytes.
@@ -150,22 +168,22 @@ func (l Location) Read(ctx context.Context, name string, limit int64) ([]byte, e
 	defer content.Close()
 	data, err := io.ReadAll(io.LimitReader(content, limit))
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", l.Address(name), err)
+		return nil, asError(fmt.Errorf("read %s: %w", l.Address(name), err))
 	}
 	return data, nil
 }
 
 // Put creates or replaces a file.
-func (l Location) Put(ctx context.Context, name string, content io.ReaderAt) error {
+func (l Location) Put(ctx context.Context, name string, content *io.SectionReader) error {
 	if err := l.mayChange(ctx); err != nil {
 		return err
 	}
-	return l.store.Put(ctx, l.prefix+name, content)
+	return asError(l.store.Put(ctx, l.prefix+name, content))
 }
 
 // Write is Put for content that is in memory.
 func (l Location) Write(ctx context.Context, name string, content []byte) error {
-	return l.Put(ctx, name, bytes.NewReader(content))
+	return l.Put(ctx, name, io.NewSectionReader(bytes.NewReader(content), 0, int64(len(content))))
 }
 
 // Delete removes a file. It is no error if the file is missing.
@@ -173,5 +191,5 @@ func (l Location) Delete(ctx context.Context, name string) error {
 	if err := l.mayChange(ctx); err != nil {
 		return err
 	}
-	return l.store.Delete(ctx, l.prefix+name)
+	return asError(l.store.Delete(ctx, l.prefix+name))
 }

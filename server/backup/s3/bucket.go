@@ -2,30 +2,34 @@ package s3
 
 import (
 	"context"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/minio/minio-go/v7"
 )
 
-// Limits on the result of List. A restic repository has one object for about 16 MiB of data.
 const (
-	maxPages  = 10_000
+	// minPartSize is the size above which an object is uploaded in parts, one of which is in memory at a time. It is
+	// larger than restic's packs, so that those need one request and no buffer.
+	minPartSize = 32 << 20
+	// maxParts is S3's limit on the parts of an object.
+	maxParts = 10_000
+	// abortTimeout limits how long a canceled upload may take to remove its parts.
+	abortTimeout = 5 * time.Second
+	// maxListed limits the result of a listing. A restic repository has one object for about 16 MiB of data.
 	maxListed = 1_000_000
 )
 
 // Bucket is one bucket of a store.
 type Bucket struct {
-	name, region    string
-	base            url.URL
-	credentialsFile string
-	client          *http.Client
+	name, region string
+	client       *minio.Core
 }
 
 // Object describes a stored object.
@@ -38,50 +42,53 @@ type Object struct {
 // Address returns the s3:// address of a key.
 func (b *Bucket) Address(key string) string { return Scheme + b.name + "/" + key }
 
-// Put stores an object of up to 5 GiB. The store checks its hash, and keeps all of it or nothing.
-func (b *Bucket) Put(ctx context.Context, key string, content io.ReaderAt) error {
-	body, err := newPayload(content)
-	if err != nil {
-		return err
+// Put stores an object. The store checks its hash, and keeps all of it or nothing.
+func (b *Bucket) Put(ctx context.Context, key string, content *io.SectionReader) error {
+	size := content.Size()
+	partSize := max(minPartSize, size/maxParts+1)
+	options := minio.PutObjectOptions{
+		PartSize:       uint64(partSize),
+		SendContentMd5: true, // buckets with Object Lock require it
 	}
-	return b.do(ctx, request{method: http.MethodPut, key: key, body: body}, func(resp *http.Response) error {
-		if _, err := readDocument(resp); err != nil {
-			return err
-		}
-		if resp.Header.Get("ETag") == "" { // a web server may answer everything with 200
-			return errors.New("the response has no ETag, so the object may not have been stored: check --s3-endpoint")
-		}
-		return nil
-	})
+	stored, err := b.client.Client.PutObject(ctx, b.name, key, content, size, options)
+	if err != nil && ctx.Err() != nil && size > partSize {
+		b.removeParts(ctx, key)
+	}
+	if err == nil && stored.ETag == "" { // a web server may answer everything with 200
+		err = errors.New("the response has no ETag, so the object may not have been stored: check --s3-endpoint")
+	}
+	return b.explain(http.MethodPut, key, err)
+}
+
+// removeParts aborts an upload whose context is done. minio-go aborts failed uploads itself, but it uses their context for that.
+func (b *Bucket) removeParts(ctx context.Context, key string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+	defer cancel()
+	_ = b.client.RemoveIncompleteUpload(ctx, b.name, key) // parts that stay behind only take up space
 }
 
 // Get opens an object. size is zero if the store does not report it. If the object is missing, the error matches
 // fs.ErrNotExist.
 func (b *Bucket) Get(ctx context.Context, key string) (content io.ReadCloser, size int64, err error) {
-	err = b.do(ctx, request{method: http.MethodGet, key: key}, func(resp *http.Response) error {
-		content = resp.Body
-		size = max(0, resp.ContentLength)
-		return nil
-	})
-	return content, size, err
+	content, object, _, err := b.client.GetObject(ctx, b.name, key, minio.GetObjectOptions{})
+	return content, max(0, object.Size), b.explain(http.MethodGet, key, err)
 }
 
 // GetRange is like Get for length bytes from offset on. size is less than length if the object ends before that.
 func (b *Bucket) GetRange(ctx context.Context, key string, offset, length int64) (content io.ReadCloser, size int64, err error) {
-	byteRange := fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)
-	err = b.do(ctx, request{method: http.MethodGet, key: key, byteRange: byteRange}, func(resp *http.Response) error {
-		isWholeObject := resp.StatusCode != http.StatusPartialContent
-		if resp.ContentLength < 0 || isWholeObject && (offset > 0 || resp.ContentLength > length) {
-			return errors.Join(errors.New("the store does not support range requests: check --s3-endpoint"), resp.Body.Close())
-		}
-		content = resp.Body
-		size = resp.ContentLength
-		return nil
-	})
-	if errors.Is(err, errPastTheEnd) {
+	var options minio.GetObjectOptions
+	options.Set("Range", fmt.Sprintf("bytes=%d-%d", offset, offset+length-1))
+	content, object, _, err := b.client.GetObject(ctx, b.name, key, options)
+	if minio.ToErrorResponse(err).StatusCode == http.StatusRequestedRangeNotSatisfiable {
 		return http.NoBody, 0, nil
 	}
-	return content, size, err
+	if err == nil && (object.Size < 0 || object.Size > length) {
+		err = errors.Join(errNoRanges, content.Close())
+	}
+	if err != nil {
+		return nil, 0, b.explain(http.MethodGet, key, err)
+	}
+	return content, object.Size, nil
 }
 
 // Size returns the size of an object. If the object is missing, the error matches fs.ErrNotExist.
@@ -99,104 +106,62 @@ func (b *Bucket) Size(ctx context.Context, key string) (int64, error) {
 
 // Delete removes an object. It is no error if the object is missing.
 func (b *Bucket) Delete(ctx context.Context, key string) error {
-	err := b.do(ctx, request{method: http.MethodDelete, key: key}, func(resp *http.Response) error {
-		_, err := readDocument(resp)
-		return err
-	})
-	if errors.Is(err, fs.ErrNotExist) { // S3 itself answers with 204, but other stores do not
+	err := b.client.RemoveObject(ctx, b.name, key, minio.RemoveObjectOptions{})
+	// minio-go accepts only S3's own answer, which is 204. Other stores answer with 200, or report a missing object.
+	response := minio.ToErrorResponse(err)
+	isPlainOK := response.StatusCode == http.StatusOK && !hasErrorDocument(response)
+	if isPlainOK || isMissingObject(response) {
 		return nil
 	}
-	return err
+	return b.explain(http.MethodDelete, key, err)
 }
 
 // List returns all objects whose keys begin with prefix.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]Object, error) {
-	all, err := b.list(ctx, prefix, url.Values{})
-	return all.Contents, err
+	return b.list(ctx, minio.ListObjectsOptions{Prefix: prefix, Recursive: true})
 }
 
 // Files returns the objects that are directly in dir, which is empty or ends with a slash.
 func (b *Bucket) Files(ctx context.Context, dir string) ([]Object, error) {
-	all, err := b.list(ctx, dir, url.Values{"delimiter": {"/"}})
-	return all.Contents, err
+	entries, err := b.list(ctx, minio.ListObjectsOptions{Prefix: dir})
+	files := slices.DeleteFunc(entries, func(entry Object) bool {
+		_, isDirectory := subdirectory(dir, entry)
+		return isDirectory
+	})
+	return files, err
 }
 
 // Directories returns the names of the directories that are directly in dir, which is empty or ends with a slash.
 func (b *Bucket) Directories(ctx context.Context, dir string) ([]string, error) {
-	all, err := b.list(ctx, dir, url.Values{"delimiter": {"/"}})
+	entries, err := b.list(ctx, minio.ListObjectsOptions{Prefix: dir})
 	var names []string
-	for _, common := range all.CommonPrefixes {
-		name := strings.TrimPrefix(common.Prefix, dir)
-		names = append(names, strings.TrimSuffix(name, "/"))
+	for _, entry := range entries {
+		if name, ok := subdirectory(dir, entry); ok {
+			names = append(names, name)
+		}
 	}
 	return names, err
 }
 
-// list returns the entries of all pages of a listing.
-func (b *Bucket) list(ctx context.Context, prefix string, query url.Values) (all page, err error) {
-	query.Set("list-type", "2")
-	query.Set("prefix", prefix)
-	query.Set("encoding-type", "url") // XML cannot carry every key
-	for pages := 0; pages < maxPages && len(all.Contents)+len(all.CommonPrefixes) < maxListed; pages++ {
-		var p page
-		if err := b.do(ctx, request{method: http.MethodGet, query: query}, p.read); err != nil {
-			return page{}, err
-		}
-		all.Contents = append(all.Contents, p.Contents...)
-		all.CommonPrefixes = append(all.CommonPrefixes, p.CommonPrefixes...)
-		if !p.IsTruncated {
-			return all, nil
-		}
-		if p.NextContinuationToken == "" || p.NextContinuationToken == query.Get("continuation-token") {
-			break
-		}
-		query.Set("continuation-token", p.NextContinuationToken)
-	}
-	return page{}, fmt.Errorf("the listing of %s is too long, or does not advance from one page to the next: use a directory with fewer objects", b.Address(prefix))
+// subdirectory returns the name of an entry in the listing of dir, and whether the entry is a directory.
+func subdirectory(dir string, entry Object) (name string, ok bool) {
+	return strings.CutSuffix(strings.TrimPrefix(entry.Key, dir), "/")
 }
 
-// page is an answer of ListObjectsV2.
-type page struct {
-	XMLName                             xml.Name `xml:"ListBucketResult"`
-	Contents                            []Object
-	CommonPrefixes                      []struct{ Prefix string }
-	IsTruncated                         bool
-	EncodingType, NextContinuationToken string
-}
-
-func (p *page) read(resp *http.Response) error {
-	document, err := readDocument(resp)
-	if err != nil {
-		return err
-	}
-	*p = page{}
-	err = xml.Unmarshal(document, p)
-	if err == nil && p.EncodingType == "url" {
-		err = p.unescapeKeys()
-	}
-	if errors.As(err, new(*xml.SyntaxError)) { // S3 may cut a page short after the status 200
-		err = transient{err}
-	}
-	if err != nil {
-		return fmt.Errorf("cannot parse the bucket listing (%w): check --s3-endpoint", err)
-	}
-	return nil
-}
-
-func (p *page) unescapeKeys() error {
-	for i, object := range p.Contents {
-		key, err := url.QueryUnescape(object.Key)
-		if err != nil {
-			return err
+func (b *Bucket) list(ctx context.Context, options minio.ListObjectsOptions) ([]Object, error) {
+	var entries []Object
+	for entry := range b.client.ListObjectsIter(ctx, b.name, options) {
+		if entry.Err != nil {
+			return nil, b.explain(http.MethodGet, "", entry.Err)
 		}
-		p.Contents[i].Key = key
-	}
-	for i, common := range p.CommonPrefixes {
-		prefix, err := url.QueryUnescape(common.Prefix)
-		if err != nil {
-			return err
+		if len(entries) == maxListed {
+			return nil, fmt.Errorf("the listing of %s is too long: use a directory with fewer objects", b.Address(options.Prefix))
 		}
-		p.CommonPrefixes[i].Prefix = prefix
+		entries = append(entries, Object{Key: entry.Key, Size: entry.Size, LastModified: entry.LastModified})
 	}
-	return nil
+	// When the context is done, minio-go stops between two pages without an error.
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return entries, nil
 }

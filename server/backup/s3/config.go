@@ -48,34 +48,43 @@ func (c Config) Open(address string) (b *Bucket, key string, err error) {
 	if strings.Contains(segments, "/../") || strings.Contains(segments, "/./") { // proxies and some stores resolve them
 		return nil, "", errors.New("an S3 address must not contain . or .. segments: use the full path")
 	}
+	t, err := c.newTransport(name)
+	if err != nil {
+		return nil, "", err
+	}
+	b, err = newBucket(t)
+	return b, key, err
+}
 
+// newTransport returns the transport to the bucket with this name.
+func (c Config) newTransport(name string) (*transport, error) {
 	base, err := url.Parse(cmp.Or(c.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")))
 	if err != nil || !isEndpoint(base) {
-		return nil, "", errors.New("--s3-endpoint or AWS_ENDPOINT_URL must be a URL of the form https://HOST[:PORT][/PATH]")
+		return nil, errors.New("--s3-endpoint or AWS_ENDPOINT_URL must be a URL of the form https://HOST[:PORT][/PATH]")
 	}
 	root := strings.TrimSuffix(path.Clean("/"+base.Path), "/") + "/"
 	if root == "/"+name+"/" { // some consoles show this URL, with which the bucket's name would become a directory
-		return nil, "", errors.New("--s3-endpoint or AWS_ENDPOINT_URL must not end with the bucket's name: remove the name from the URL")
+		return nil, errors.New("--s3-endpoint or AWS_ENDPOINT_URL must not end with the bucket's name: remove the name from the URL")
 	}
 	// A proxy may drop the default port from the host, which is signed.
 	defaultPorts := map[string]string{"http": ":80", "https": ":443"}
 	base.Host = strings.TrimSuffix(base.Host, defaultPorts[base.Scheme])
 
-	b = &Bucket{
-		name:            name,
+	t := &transport{
+		bucket:          name,
 		credentialsFile: c.CredentialsFile,
 		region:          cmp.Or(c.Region, os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*base), os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"),
 		base:            url.URL{Scheme: base.Scheme, Host: base.Host, Path: root + name + "/"},
 	}
 	if c.VirtualHost {
-		b.base.Host = name + "." + base.Host
-		b.base.Path = root
+		t.base.Host = name + "." + base.Host
+		t.base.Path = root
 	}
-	b.client, err = newClient(cmp.Or(c.CAFile, os.Getenv("AWS_CA_BUNDLE")))
+	t.client, err = newClient(cmp.Or(c.CAFile, os.Getenv("AWS_CA_BUNDLE")))
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
-	return b, key, nil
+	return t, nil
 }
 
 func isEndpoint(u *url.URL) bool {
@@ -84,7 +93,7 @@ func isEndpoint(u *url.URL) bool {
 }
 
 func newClient(caFile string) (*http.Client, error) {
-	transport := &http.Transport{
+	connections := &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
 		DialContext:           dial,
 		DisableKeepAlives:     true,
@@ -96,12 +105,12 @@ func newClient(caFile string) (*http.Client, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--s3-ca-file: %w", err)
 		}
-		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
+		connections.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		if !connections.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
 			return nil, fmt.Errorf("--s3-ca-file: %s contains no PEM certificate", caFile)
 		}
 	}
-	return &http.Client{Transport: transport, Timeout: requestTimeout,
+	return &http.Client{Transport: connections, Timeout: requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}, nil
 }
 

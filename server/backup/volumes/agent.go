@@ -15,7 +15,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/restic"
 	"github.com/holt-project/holt/internal/sleep"
@@ -176,10 +176,6 @@ func (j *job) send(path string, request any) (*http.Response, error) {
 		return response, nil
 	}
 	err = fmt.Errorf("node %s has answered with %s; see the log of its agent", j.node.Name, response.Status)
-	if response.StatusCode == http.StatusNotFound {
-		err = &volumebackup.Failure{Cause: volumebackup.CauseUnprotected,
-			Message: fmt.Sprintf("the agent of node %s is too old to back up or restore volumes; upgrade it", j.node.Name)}
-	}
 	return nil, errors.Join(err, response.Body.Close())
 }
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/backoff"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/backup/volumes/repository"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -265,7 +265,7 @@ func (t *term) takeBackup(ctx context.Context, members group, progress progressF
 
 	result, err := job.run(volumebackup.BackupPath, request, progress)
 	if err != nil {
-		return catalog.Backup{}, err
+		return catalog.Backup{}, separateOutput(err, job.node.Name)
 	}
 	backup, err := t.describe(members, sessions, result)
 	if err != nil {

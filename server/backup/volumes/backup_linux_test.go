@@ -14,8 +14,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup/s3/s3test"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
@@ -193,9 +193,9 @@ func TestABrokenBucketIsReportedAndHarmsNoBackup(t *testing.T) {
 		setBroken(true)
 		_, err := w.tryBackup("a")
 		expectError(t, err, want)
-		w.expectState("a", volumebackup.Failing, want)
+		w.expectState("a", volumebackup.Failing, locationFailed)
 		// A full bucket stays usable, because restores need only to read it.
-		if err := w.refresh(t.Context()); (err == nil) != (want == full) || err != nil && !strings.Contains(w.clusterProblem(), want) {
+		if err := w.refresh(t.Context()); (err == nil) != (want == full) || !strings.Contains(w.clusterProblem(), want) {
 			t.Errorf("%s: the refresh returns %v, and the cluster's problem is %q", want, err, w.clusterProblem())
 		}
 		if got := w.status("a").LastGood; !got.Equal(last.Taken.Truncate(time.Second)) {
@@ -204,6 +204,9 @@ func TestABrokenBucketIsReportedAndHarmsNoBackup(t *testing.T) {
 		setBroken(false)
 		w.expectFiles(before)
 		testkit.Must(t, w.refresh(t.Context()))
+		if want == full { // only a write shows that there is room again
+			w.mustBackUp("a")
+		}
 		if problem := w.clusterProblem(); problem != "" {
 			t.Errorf("%s: the problem stays: %s", want, problem)
 		}

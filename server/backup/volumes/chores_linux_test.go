@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/backup/volumes/repository"
@@ -36,7 +36,7 @@ func (w *world) saveDump(content string) catalog.Backup {
 
 func (w *world) expectDump(backup catalog.Backup, want string) {
 	w.t.Helper()
-	body, err := w.ask(tenant, backupapi.PathDump, "volume=a&backup="+backup.ID)
+	body, err := w.ask(tenant, holtapi.PathVolumeDump, "volume=a&backup="+backup.ID)
 	testkit.Must(w.t, err)
 	stream, err := transfer.NewReceiver(strings.NewReader(body))
 	testkit.Must(w.t, err)
@@ -81,7 +81,7 @@ func TestDamageLeadsToANewRepositoryAndAWarning(t *testing.T) {
 	if good.Volumes[0].Repository != "a_2" || len(w.filesBelow("a/")) != len(damaged) || w.status("a").Warning == "" {
 		t.Errorf("got the backup %+v and the status %+v", good, w.status("a"))
 	}
-	_, err = w.ask(clusterAdmin, backupapi.PathForget, "volume=a")
+	_, err = w.ask(clusterAdmin, holtapi.PathVolumeForget, "volume=a")
 	testkit.Must(t, err)
 	if left := w.filesBelow("a/"); len(left) > 0 || w.status("a").Warning != "" {
 		t.Errorf("the files %v and the status %+v are left", left, w.status("a"))

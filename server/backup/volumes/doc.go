@@ -10,6 +10,7 @@
 //	chores.go      the retries of the work on repositories; turns.go keeps operations apart
 //	verify.go      reading the backups back
 //	retention.go   which backups expire; prune.go deletes them
+//	failure.go     what went wrong, and who may read which part of it
 //	publish.go     the status in the API
 //	routes.go      the routes of holt volume, and who may use them; listing.go has the list of backups
 //	drill.go       the rehearsal of a restore, which needs no cluster
@@ -20,6 +21,7 @@
 //   - One operation at a time changes a volume's repositories.
 //   - A node reaches a repository only during a job for it, and only to back up or to fill a volume that the node holds.
 //   - A claim that is waiting for its data is never backed up, so an empty volume cannot become its latest backup.
+//   - Neither a claim's status nor an Event has a command's output or an error of the location, and no log has the output.
 //   - The newest good backup of a volume never expires.
 //
 // Any goroutine may use a Service or a Store.

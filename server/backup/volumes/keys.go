@@ -245,7 +245,7 @@ func (t *term) checkOtherKeys(id string) error {
 			return fmt.Errorf("the damaged repository %s opens with no other key (%s); to delete it, run: holt volume forget %s",
 				name, last.message, catalog.VolumeOf(name))
 		default:
-			return fmt.Errorf("the repository %s opens with no other key yet, and the leader keeps trying to add one: %s", name, last.message)
+			return fmt.Errorf("the repository %s opens with no other key yet, and the leader keeps trying to add one: %s", name, last.messageForAdmin())
 		}
 	}
 	if pending > 0 {

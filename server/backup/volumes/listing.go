@@ -11,8 +11,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -20,15 +21,17 @@ import (
 // listing collects claims and their backups for an answer.
 type listing struct {
 	term     *term
+	request  request
 	view     fsm.View
 	contents *catalog.Contents
-	claims   map[types.NamespacedName]*backupapi.Claim
+	claims   map[types.NamespacedName]*holtapi.BackedUpClaim
 	// anyNode is a node for the restores whose own node is gone. It may be empty.
 	anyNode string
 }
 
-func (t *term) newListing() *listing {
-	l := &listing{term: t, view: t.State.View(), contents: t.store.Catalog.Contents(), claims: map[types.NamespacedName]*backupapi.Claim{}}
+func (t *term) newListing(r request) *listing {
+	l := &listing{term: t, request: r, view: t.State.View(), contents: t.store.Catalog.Contents(),
+		claims: map[types.NamespacedName]*holtapi.BackedUpClaim{}}
 	for o := range l.view.List("nodes", "") {
 		if node := o.Value.(*corev1.Node); volumeutil.AcceptsAnyPod(node) {
 			l.anyNode = node.Name
@@ -39,8 +42,8 @@ func (t *term) newListing() *listing {
 }
 
 // list returns what a request may see of a claim, of a namespace or of the cluster.
-func (t *term) list(r request) []backupapi.Claim {
-	l := t.newListing()
+func (t *term) list(r request) []holtapi.BackedUpClaim {
+	l := t.newListing(r)
 	isSelected := func(namespace, name string) bool {
 		return (r.namespace == "" || namespace == r.namespace) && (r.claim == "" || name == r.claim)
 	}
@@ -60,25 +63,41 @@ func (t *term) list(r request) []backupapi.Claim {
 }
 
 // claim returns the entry for a claim, and adds it if necessary.
-func (l *listing) claim(namespace, name string) *backupapi.Claim {
+func (l *listing) claim(namespace, name string) *holtapi.BackedUpClaim {
 	key := types.NamespacedName{Namespace: namespace, Name: name}
 	if listed := l.claims[key]; listed != nil {
 		return listed
 	}
-	listed := &backupapi.Claim{Namespace: namespace, Name: name, Backups: []backupapi.Backup{}}
+	listed := &holtapi.BackedUpClaim{Namespace: namespace, Name: name, Backups: []holtapi.VolumeBackup{}}
 	l.claims[key] = listed
 	if claim := volumeutil.Claim(l.view, namespace, name); claim != nil {
-		settings, _ := settingsIn(l.view)
-		listed.Protection = new(volumebackup.Judge(claim, volumeOf(l.view, claim), settings, time.Now()))
+		last := l.term.failureOfClaim(claim)
+		listed.Protection = new(l.judge(claim, last))
 		listed.Volume = claim.Spec.VolumeName
+		if l.request.mayReadDumps {
+			listed.Output = last.output
+		}
 	}
 	return listed
+}
+
+// judge returns the verdict on a claim. Only an administrator learns what is wrong with the location.
+func (l *listing) judge(claim *corev1.PersistentVolumeClaim, last failure) volumebackup.Protection {
+	settings, _ := settingsIn(l.view)
+	if settings.Problem != "" && !l.request.isAdmin {
+		settings.Problem = locationFailed
+	}
+	verdict := volumebackup.Judge(claim, volumeOf(l.view, claim), settings, time.Now())
+	if last.locationProblem != "" && l.request.isAdmin {
+		verdict.Reason = plaintext.OneLine(last.locationProblem)
+	}
+	return verdict
 }
 
 // add must only be called with a backup that the user may see, because that includes a grant to restore it.
 func (l *listing) add(backup catalog.Backup, volume catalog.Volume) {
 	record := l.contents.Repositories[volume.Repository]
-	listed := backupapi.Backup{
+	listed := holtapi.VolumeBackup{
 		ID:         backup.ID,
 		Volume:     volume.Name,
 		Taken:      backup.Taken,
@@ -106,12 +125,12 @@ func (l *listing) add(backup catalog.Backup, volume catalog.Volume) {
 	claim.Backups = append(claim.Backups, listed)
 }
 
-func (l *listing) sorted() []backupapi.Claim {
-	claims := []backupapi.Claim{}
+func (l *listing) sorted() []holtapi.BackedUpClaim {
+	claims := []holtapi.BackedUpClaim{}
 	for _, claim := range l.claims {
 		claims = append(claims, *claim)
 	}
-	slices.SortFunc(claims, func(a, b backupapi.Claim) int {
+	slices.SortFunc(claims, func(a, b holtapi.BackedUpClaim) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
 	return claims

@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sleep"
@@ -111,7 +111,7 @@ func (t *term) settings(v fsm.View, now time.Time) volumebackup.Settings {
 		err = fmt.Errorf("the list of backups has damaged files (%d in all), so some backups may be missing from it; repair or delete "+
 			"those files. The first is %w", len(unreadable), unreadable[0])
 	}
-	settings.Problem = ""
+	settings.Problem = t.locationProblem()
 	if err != nil {
 		settings.Problem = plaintext.Clip(err.Error(), maxProblem, "...")
 	}
@@ -128,6 +128,7 @@ func (t *term) planClaims(plan *controllers.Plan, v fsm.View, now time.Time) {
 	tried := map[goal]bool{}
 	for claim := range claimsIn(v, "") {
 		status, isTried := t.statusOf(v, contents, claim)
+		status.OutputIsSeparate = status.Problem != ""
 		tried[goalOf(claim)] = isTried
 		before := volumebackup.StatusOf(claim)
 		isEmpty := status == volumebackup.Status{Claim: claim.UID}
@@ -186,7 +187,7 @@ func (t *term) statusOf(v fsm.View, contents *catalog.Contents, claim *corev1.Pe
 		status.Problem = errNoNode(claim).Error()
 		status.Unprotected = true
 	case included:
-		status.Problem = last.message
+		status.Problem = last.messageWithAdvice(claim.Namespace)
 		status.Unprotected = last.unprotected
 	}
 	pv := volumeOf(v, claim)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/url"
 	"strings"
 	"testing"
 
@@ -12,15 +11,14 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/objects/volumeutil"
-	"github.com/holt-project/holt/server/transport/admin"
 )
 
 func TestAClaimIsNotBackedUpUntilItIsRestored(t *testing.T) {
@@ -112,7 +110,7 @@ func TestTheNextOwnerOfANamespaceNeedsAGrant(t *testing.T) {
 		t.Errorf("the tenant sees %+v", listed)
 	}
 	w.addClaim("own", "n1", nil)
-	for _, path := range []string{backupapi.PathRestore, backupapi.PathDump} {
+	for _, path := range []string{holtapi.PathVolumeRestore, holtapi.PathVolumeDump} {
 		_, err := w.ask(tenant, path, "claim=own&volume=a&backup="+older.ID)
 		expectError(t, err, "has no backup")
 	}
@@ -148,9 +146,9 @@ func TestARestoreInPlaceNeedsTheRightToCreatePods(t *testing.T) {
 	w := newWorld(t)
 	w.addClaim("a", "n1", nil)
 	query := "claim=a&volume=a&backup=" + w.mustBackUp("a").ID
-	_, err := w.ask(viewer, backupapi.PathRestore, query)
+	_, err := w.ask(viewer, holtapi.PathVolumeRestore, query)
 	expectError(t, err, "requires permission")
-	_, err = w.ask(tenant, backupapi.PathRestore, query)
+	_, err = w.ask(tenant, holtapi.PathVolumeRestore, query)
 	testkit.Must(t, err)
 	if count := w.restores.Load(); count != 1 || len(w.listAs(viewer, "a")) != 1 {
 		t.Errorf("the agent has got %d restores", count)
@@ -160,22 +158,22 @@ func TestARestoreInPlaceNeedsTheRightToCreatePods(t *testing.T) {
 func TestAFollowerForwardsAndKeepsATenantATenant(t *testing.T) {
 	w := newWorld(t)
 	w.backupsOfAnEarlierOwner()
-	leader, err := url.Parse(w.api.URL)
-	testkit.Must(t, err)
-	config := w.Config
-	config.Forwarder = admin.Forwarder{Transport: w.api.Client().Transport, Leader: func() (string, string, bool) { return "s1", leader.Host, false }}
-	follower := serveAPI(t, New(config))
-	list := follower.URL + backupapi.PathList + "?namespace=default"
+	follower := serveAPI(t, New(w.Config), w.api)
+	list := follower.URL + holtapi.PathVolumeBackups + "?namespace=default"
 	for user, want := range map[string]int{clusterAdmin: 2, tenant: 0} {
 		if code, body := w.call(user, "GET", list, ""); code != http.StatusOK || strings.Count(body, `"grant"`) != want {
 			t.Errorf("%s gets %d %s", user, code, body)
 		}
 	}
-	if code, _ := w.call(tenant, "POST", follower.URL+backupapi.PathForget+"?namespace=default&volume=a", ""); code != http.StatusForbidden {
+	if code, _ := w.call(tenant, "POST", follower.URL+holtapi.PathVolumeForget+"?namespace=default&volume=a", ""); code != http.StatusForbidden {
 		t.Errorf("a tenant who deletes backups gets the status %d", code)
 	}
-	if code, _ := w.call(tenant, "GET", list+"&"+paramForwarded, ""); code != http.StatusServiceUnavailable {
-		t.Errorf("a request that would be forwarded twice gets the status %d", code)
+	// A follower of v0.4.0 sends the request as itself, with these parameters.
+	for _, server := range []string{w.api.URL, follower.URL} {
+		code, body := w.call("", "GET", server+holtapi.PathVolumeBackups+"?namespace=default&forwarded=true&tenant=true", "")
+		if code != http.StatusOK || strings.Contains(body, `"grant"`) {
+			t.Errorf("the tenant of a follower of v0.4.0 gets %d %s", code, body)
+		}
 	}
 }
 
@@ -184,7 +182,7 @@ func TestALeaderWithoutTheSettingSaysSo(t *testing.T) {
 	w.Service.term.Store(nil)
 	address := w.Address
 	w.Address = ""
-	_, err := w.ask(tenant, backupapi.PathList, "")
+	_, err := w.ask(tenant, holtapi.PathVolumeBackups, "")
 	expectError(t, err, "to turn that on, set --backup-to")
 	testkit.Must(t, w.ReleaseKey(t.Context(), "old"))
 
@@ -193,7 +191,7 @@ func TestALeaderWithoutTheSettingSaysSo(t *testing.T) {
 	w.Address = ""
 	w.Lead(t.Context(), w.cluster.Writer)
 	const want = "the leader s1 does not have --backup-to"
-	_, err = w.ask(tenant, backupapi.PathList, "")
+	_, err = w.ask(tenant, holtapi.PathVolumeBackups, "")
 	expectError(t, err, want)
 	expectError(t, w.ReleaseKey(t.Context(), "old"), want)
 	if settings, _ := settingsIn(w.State.View()); !strings.Contains(settings.Problem, want) {

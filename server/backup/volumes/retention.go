@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 )
 

@@ -6,17 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/forward"
 )
 
 // right is a verb on a resource in the request's namespace.
@@ -29,21 +31,27 @@ var (
 	createPods = right{"create", "pods"}
 )
 
-// route is one of the routes of package backupapi.
+// readDumps are the rights to read a dump. They also cover the error output of a backup command, which may hold the same data.
+var readDumps = []right{listClaims, createPods}
+
+// paramTenant is how a server of v0.4.0 says that it forwards the request of a user who is not a cluster administrator. Such a
+// request arrives with the rights of the server. The parameter only takes rights away, so a user gains nothing by sending it.
+const paramTenant = "tenant"
+
+// route is one of the routes of package holtapi.
 type route struct {
-	method string
 	// rights are needed in the request's namespace. A route without any is only for cluster administrators.
 	rights []right
 	serve  func(*term, http.ResponseWriter, request)
 }
 
 var routes = map[string]route{
-	backupapi.PathList:    {http.MethodGet, []right{listClaims}, (*term).serveList},
-	backupapi.PathBackup:  {http.MethodPost, []right{updateClaims}, (*term).serveBackup},
-	backupapi.PathRestore: {http.MethodPost, []right{updateClaims, createPods}, (*term).serveRestore},
-	backupapi.PathDump:    {http.MethodGet, []right{listClaims, createPods}, (*term).serveDump},
-	backupapi.PathState:   {http.MethodPost, nil, (*term).serveState},
-	backupapi.PathForget:  {http.MethodPost, nil, (*term).serveForget},
+	holtapi.PathVolumeBackups:     {[]right{listClaims}, (*term).serveList},
+	holtapi.PathVolumeBackup:      {[]right{updateClaims}, (*term).serveBackup},
+	holtapi.PathVolumeRestore:     {[]right{updateClaims, createPods}, (*term).serveRestore},
+	holtapi.PathVolumeDump:        {readDumps, (*term).serveDump},
+	holtapi.PathVolumeBackupState: {nil, (*term).serveState},
+	holtapi.PathVolumeForget:      {nil, (*term).serveForget},
 }
 
 // request is an authorized request.
@@ -52,6 +60,22 @@ type request struct {
 	namespace, claim, backup, volume string
 	// isAdmin is set for a cluster administrator.
 	isAdmin bool
+	// mayReadDumps is set if the user has the rights readDumps.
+	mayReadDumps bool
+}
+
+// explain returns as much of an error as the user may see.
+func (r request) explain(err error) string {
+	f := failureOf(err)
+	switch {
+	case f.locationProblem != "" && !r.isAdmin:
+		return f.message
+	case f.output != "" && r.mayReadDumps:
+		return f.message + "; the output was: " + f.output
+	case f.output != "":
+		return f.messageWithAdvice(r.namespace)
+	}
+	return err.Error()
 }
 
 // maySee reports whether the user may see a backup, given that the user has rights in the namespace with the backup's name.
@@ -60,26 +84,29 @@ func (r request) maySee(v fsm.View, backup catalog.Backup) bool {
 }
 
 // Routes returns the handlers by path.
-func (s *Service) Routes() map[string]func(http.ResponseWriter, *http.Request, auth.User) {
-	handlers := map[string]func(http.ResponseWriter, *http.Request, auth.User){volumebackup.SessionPrefix: s.serveRepository}
+func (s *Service) Routes() map[string]forward.Handler {
+	handlers := map[string]forward.Handler{volumebackup.SessionPrefix: {Serve: s.serveRepository}}
 	for path, route := range routes {
-		handlers[path] = func(w http.ResponseWriter, r *http.Request, user auth.User) { s.serve(w, r, user, route) }
+		serve := func(w http.ResponseWriter, r *http.Request, user auth.User) { s.serve(w, r, user, route) }
+		handlers[path] = forward.Handler{Serve: serve}
 	}
 	return handlers
 }
 
+// serve runs on the leader.
 func (s *Service) serve(w http.ResponseWriter, r *http.Request, user auth.User, route route) {
-	if r.Method != route.method {
-		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only "+route.method+" is allowed on this path")
-		return
-	}
 	authorized, err := s.authorize(r, user, route)
 	if err != nil {
 		admin.WriteStatus(w, http.StatusForbidden, err.Error())
 		return
 	}
-	t := s.termOrForward(w, r, authorized)
-	if t == nil {
+	t := s.term.Load()
+	if t == nil && s.Address == "" {
+		admin.WriteStatus(w, http.StatusConflict, s.errOff().Error())
+		return
+	}
+	if t == nil || t.ctx.Err() != nil { // the term has not begun yet, or is over
+		admin.WriteStatus(w, http.StatusMisdirectedRequest, errLeaderChanged.Error())
 		return
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
@@ -89,7 +116,7 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, user auth.User, 
 	authorized.ctx = ctx
 	if t.usable() != nil {
 		if err := t.refresh(ctx); err != nil {
-			admin.WriteStatus(w, http.StatusConflict, err.Error())
+			admin.WriteStatus(w, http.StatusConflict, authorized.explain(err))
 			return
 		}
 	}
@@ -100,17 +127,21 @@ func (s *Service) authorize(r *http.Request, user auth.User, route route) (reque
 	query := r.URL.Query()
 	may := rights.Of(r.Context(), s.Authz, user)
 	authorized := request{
-		namespace: query.Get(backupapi.ParamNamespace),
-		claim:     query.Get(backupapi.ParamClaim),
-		backup:    query.Get(backupapi.ParamBackup),
-		volume:    query.Get(backupapi.ParamVolume),
+		namespace: query.Get(holtapi.ParamNamespace),
+		claim:     query.Get(holtapi.ParamClaim),
+		backup:    query.Get(holtapi.ParamBackup),
+		volume:    query.Get(holtapi.ParamVolume),
 		isAdmin:   may("*", fsm.Key{Resource: "*.*"}) && !query.Has(paramTenant),
 	}
+	lacks := func(needed right) bool {
+		return !may(needed.verb, fsm.Key{Resource: needed.resource, Namespace: authorized.namespace})
+	}
+	authorized.mayReadDumps = !query.Has(paramTenant) && !slices.ContainsFunc(readDumps, lacks)
 	if len(route.rights) == 0 && !authorized.isAdmin {
 		return request{}, fmt.Errorf("user %q cannot do this, because it requires the cluster-admin role", user.Name)
 	}
 	for _, needed := range route.rights {
-		if may(needed.verb, fsm.Key{Resource: needed.resource, Namespace: authorized.namespace}) {
+		if !lacks(needed) {
 			continue
 		}
 		where := fmt.Sprintf("the namespace %q", authorized.namespace)
@@ -127,12 +158,12 @@ func (t *term) serveList(w http.ResponseWriter, r request) {
 }
 
 func (t *term) serveBackup(w http.ResponseWriter, r request) {
-	streamUpdates(w, func(progress progressFunc) ([]backupapi.Claim, error) {
+	streamUpdates(w, r, func(progress progressFunc) ([]holtapi.BackedUpClaim, error) {
 		backup, err := t.backUpNow(r.ctx, r.namespace, r.claim, progress)
 		if err != nil {
 			return nil, err
 		}
-		l := t.newListing()
+		l := t.newListing(r)
 		for _, volume := range backup.Volumes {
 			l.add(backup, volume)
 		}
@@ -141,11 +172,11 @@ func (t *term) serveBackup(w http.ResponseWriter, r request) {
 }
 
 func (t *term) serveState(w http.ResponseWriter, r request) {
-	streamUpdates(w, func(progressFunc) ([]backupapi.Claim, error) { return nil, t.SaveState(r.ctx) })
+	streamUpdates(w, r, func(progressFunc) ([]holtapi.BackedUpClaim, error) { return nil, t.SaveState(r.ctx) })
 }
 
 func (t *term) serveRestore(w http.ResponseWriter, r request) {
-	streamUpdates(w, func(progress progressFunc) ([]backupapi.Claim, error) {
+	streamUpdates(w, r, func(progress progressFunc) ([]holtapi.BackedUpClaim, error) {
 		entry, err := t.entryFor(r)
 		if err != nil {
 			return nil, err
@@ -155,9 +186,9 @@ func (t *term) serveRestore(w http.ResponseWriter, r request) {
 }
 
 func (t *term) serveForget(w http.ResponseWriter, r request) {
-	streamUpdates(w, func(progressFunc) ([]backupapi.Claim, error) {
+	streamUpdates(w, r, func(progressFunc) ([]holtapi.BackedUpClaim, error) {
 		deleted, err := t.forget(r.ctx, r.volume)
-		l := t.newListing()
+		l := t.newListing(r)
 		for _, entry := range deleted {
 			l.add(entry.Backup, entry.Volume)
 		}
@@ -177,6 +208,9 @@ func (t *term) serveDump(w http.ResponseWriter, r request) {
 	out, err := transfer.NewSender(w, transfer.Info{Bytes: entry.Volume.Bytes})
 	if err == nil {
 		err = t.dump(r.ctx, entry, out)
+	}
+	if err != nil {
+		err = errors.New(r.explain(err))
 	}
 	_ = out.End(err) // if this fails, the command notices the broken stream
 }
@@ -206,19 +240,19 @@ func (t *term) entryFor(r request) (catalog.Entry, error) {
 
 // streamUpdates answers with the progress and the outcome of an operation. The operation never waits for the client, which
 // could otherwise hold a volume's turn by not reading.
-func streamUpdates(w http.ResponseWriter, operation func(progressFunc) ([]backupapi.Claim, error)) {
+func streamUpdates(w http.ResponseWriter, r request, operation func(progressFunc) ([]holtapi.BackedUpClaim, error)) {
 	w.Header().Set("Content-Type", "application/json")
-	send := func(update backupapi.Update) {
+	send := func(update holtapi.BackupUpdate) {
 		// If the client has left, the request's context cancels the operation.
 		_ = json.NewEncoder(w).Encode(update)
 		_ = http.NewResponseController(w).Flush()
 	}
-	send(backupapi.Update{})
+	send(holtapi.BackupUpdate{})
 	updates := make(chan volumebackup.Progress, 1)
 	var sender sync.WaitGroup
 	sender.Go(func() {
 		for progress := range updates {
-			send(backupapi.Update{Progress: progress})
+			send(holtapi.BackupUpdate{Progress: progress})
 		}
 	})
 	claims, err := operation(func(progress volumebackup.Progress) {
@@ -230,8 +264,8 @@ func streamUpdates(w http.ResponseWriter, operation func(progressFunc) ([]backup
 	close(updates)
 	sender.Wait()
 	if err != nil {
-		send(backupapi.Update{Error: err.Error()})
+		send(holtapi.BackupUpdate{Error: r.explain(err)})
 		return
 	}
-	send(backupapi.Update{Done: true, Claims: claims})
+	send(holtapi.BackupUpdate{Done: true, Claims: claims})
 }

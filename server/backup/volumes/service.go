@@ -13,13 +13,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/restic"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/backup/location"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/transport/admin"
 )
 
 // Agents reaches the agents of nodes.
@@ -46,9 +45,9 @@ type Config struct {
 	SaveState func(context.Context) error
 	Agents    Agents
 	Authz     auth.Rules
-	// Forwarder finds and reaches the leader.
-	Forwarder admin.Forwarder
-	Log       *slog.Logger
+	// Leader reports whether this server leads, as its last result.
+	Leader func() (name, address string, self bool)
+	Log    *slog.Logger
 }
 
 // Service is one server's part in the backups of volumes.
@@ -93,7 +92,7 @@ func (s *Service) confirmLeadership(ctx, term context.Context) error {
 	if err := s.Linearize(ctx); err != nil {
 		return fmt.Errorf("confirm that %s still leads: %w", s.Name, err)
 	}
-	if _, _, self := s.Forwarder.Leader(); !self || term.Err() != nil {
+	if _, _, self := s.Leader(); !self || term.Err() != nil {
 		return errLeaderChanged
 	}
 	return nil

@@ -55,7 +55,7 @@ func (s Store) findCredentials(ctx context.Context, name string, ring encryption
 			return key.ID, restic.Credentials{Password: password, Key: file}, err
 		}
 	}
-	err := fmt.Errorf("%w %s", repository.ErrNoKey, s.files.Sub(name))
+	err := fmt.Errorf("%w %s", repository.ErrNoKey, name)
 	if len(known) > 0 {
 		err = fmt.Errorf("%w: it needs an export with the key %s", err, strings.Join(slices.Sorted(maps.Keys(known)), " or "))
 	}

@@ -14,10 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/backoff"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/plaintext"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/backup/location"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -33,8 +32,6 @@ const (
 	refreshRetry    = 10 * time.Second
 	// saveStateInterval is the least time between two extra backups of the state.
 	saveStateInterval = 10 * time.Minute
-	// maxProblem bounds a message in the API, in bytes.
-	maxProblem = 1000
 
 	// markerFile shows that a location is the one that the cluster has been using.
 	markerFile = "README"
@@ -94,24 +91,6 @@ func goalOf(claim *corev1.PersistentVolumeClaim) goal {
 	return goal{claim: claim.UID}
 }
 
-// failure is the outcome of the last attempt at something that is retried.
-type failure struct {
-	message     string
-	unprotected bool
-	// count is the number of failures in a row, and retry is the time of the next attempt.
-	count int
-	retry time.Time
-}
-
-// next returns the state after another failure.
-func (f failure) next(err error, delays backoff.Policy) failure {
-	return failure{
-		message: plaintext.Clip(err.Error(), maxProblem, "..."),
-		count:   f.count + 1,
-		retry:   time.Now().Add(delays.After(f.count + 1)),
-	}
-}
-
 func newTerm(ctx context.Context, s *Service, writer controllers.Writer) *term {
 	t := &term{
 		Service:            s,
@@ -129,7 +108,7 @@ func newTerm(ctx context.Context, s *Service, writer controllers.Writer) *term {
 	// A failure stays visible after an election, until an attempt has succeeded.
 	for claim := range claimsIn(s.State.View(), "") {
 		if status := volumebackup.StatusOf(claim); status.Problem != "" {
-			t.failures[goalOf(claim)] = failure{message: status.Problem, unprotected: status.Unprotected}
+			t.failures[goalOf(claim)] = storedFailure(claim, status)
 		}
 	}
 	return t
@@ -249,6 +228,9 @@ func (t *term) noteLocation(err error) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if err == nil && t.locationErr != nil {
+		t.forgetLocationProblems()
+	}
 	t.locationErr = err
 	t.loaded = t.loaded || err == nil
 	return err
@@ -286,6 +268,7 @@ func (t *term) checkMarker(ctx context.Context) error {
 		}
 		err = fmt.Errorf("%s %w (%s is missing): %s, or to start over without the earlier backups, run: %s",
 			t.Address, errMissing, t.store.files.Address(markerFile), advice, deleteSettingsCommand)
+		err = &location.Error{Err: err}
 		// Without this, the settings would come back as Used right after the user has deleted them.
 		_ = t.noteLocation(err)
 	}

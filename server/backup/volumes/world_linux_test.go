@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -24,10 +25,10 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/backupapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/restic"
 	"github.com/holt-project/holt/internal/restic/restictest"
 	"github.com/holt-project/holt/internal/testkit"
@@ -37,7 +38,8 @@ import (
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/objects/volumeutil"
-	"github.com/holt-project/holt/server/transport/admin"
+	table "github.com/holt-project/holt/server/routes"
+	"github.com/holt-project/holt/server/transport/forward"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -65,6 +67,8 @@ type world struct {
 	// withRestic makes the agents save dump with restic. Otherwise they upload a made-up snapshot to a made-up repository.
 	withRestic bool
 	dump       string
+	// agentsAreOld makes the agents report failures as v0.4.0 does.
+	agentsAreOld bool
 	// duringJob, if set, is called before an agent does its work. An error becomes the job's failure.
 	duringJob func(ctx context.Context, repository volumebackup.Repository) error
 }
@@ -94,10 +98,10 @@ func newWorldAt(t *testing.T, store s3.Config, address string) *world {
 		Keys: func() encryption.Ring { return *w.ring.Load() }, State: w.cluster.Store, Agents: w, Authz: w,
 		Linearize: func(context.Context) error { return nil },
 		SaveState: func(context.Context) error { return nil },
-		Forwarder: admin.Forwarder{Leader: func() (string, string, bool) { return "", "", !w.deposed.Load() }},
+		Leader:    func() (string, string, bool) { return "", "", !w.deposed.Load() },
 		Log:       slog.New(slog.DiscardHandler),
 	})
-	w.api = serveAPI(t, service)
+	w.api = serveAPI(t, service, nil)
 	service.URL = w.api.URL
 	w.beginTerm(service)
 	testkit.Must(t, w.refresh(t.Context()))
@@ -109,19 +113,29 @@ func (w *world) beginTerm(service *Service) {
 	service.term.Store(w.term)
 }
 
-// serveAPI takes a request without a user for one of another server.
-func serveAPI(t *testing.T, service *Service) *httptest.Server {
+// leaderAt is the address of the leader, and is empty on the leader itself.
+type leaderAt string
+
+func (l leaderAt) Leader() (name, address string, self bool) { return "s1", string(l), l == "" }
+
+func (leaderAt) LeaderOverdue(time.Time) error { return errLeaderChanged }
+
+// serveAPI serves the routes as the leader, or as its follower if leader is not nil. It takes a request without a user for
+// one of another server.
+func serveAPI(t *testing.T, service *Service, leader *httptest.Server) *httptest.Server {
+	forwarder := &forward.Forwarder{Leadership: leaderAt(""), Log: service.Log}
+	if leader != nil {
+		forwarder.Leadership = leaderAt(leader.Listener.Addr().String())
+		forwarder.Transport = leader.Client().Transport
+	}
 	mux := http.NewServeMux()
-	for path, handle := range service.Routes() {
+	for path, handler := range service.Routes() {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
-			user := auth.User{Name: r.Header.Get(userHeader)}
-			if user.Name == "" {
-				user.Name = clusterAdmin
-			}
+			user := auth.User{Name: cmp.Or(r.Header.Get(userHeader), forward.CallerOf(r.Header).User.Name, clusterAdmin)}
 			if strings.HasPrefix(user.Name, "system:node:") {
 				user.Groups = []string{auth.NodesGroup}
 			}
-			handle(w, r, user)
+			forwarder.Serve(w, r, forward.Call{Route: table.All.Find(r.Method, path), Handler: handler, Caller: forward.Caller{User: user}})
 		})
 	}
 	server := httptest.NewTLSServer(mux)
@@ -151,7 +165,8 @@ func (w *world) serveAgent(out http.ResponseWriter, r *http.Request) {
 	}
 	update := volumebackup.Update{Result: &result}
 	if err != nil {
-		update = volumebackup.Update{Failure: &volumebackup.Failure{Cause: causeOf(err), Message: err.Error()}}
+		failure := &volumebackup.Failure{Cause: causeOf(err), Message: err.Error(), Output: failureOf(err).output, OutputIsSeparate: !w.agentsAreOld}
+		update = volumebackup.Update{Failure: failure}
 	}
 	json.NewEncoder(out).Encode(update)
 }
@@ -229,18 +244,18 @@ func (w *world) call(user, method, target, body string) (code int, response stri
 
 // ask calls a route of holt volume for the namespace default. It returns the body, or the error that the user would see.
 func (w *world) ask(user, path, query string) (string, error) {
-	code, body := w.call(user, routes[path].method, w.api.URL+path+"?namespace=default&"+query, "")
+	code, body := w.call(user, table.All.At(path)[0].Method, w.api.URL+path+"?namespace=default&"+query, "")
 	if code != http.StatusOK || strings.Contains(body, `"error":`) {
 		return "", errors.New(body)
 	}
 	return body, nil
 }
 
-func (w *world) listAs(user, claim string) []backupapi.Backup {
+func (w *world) listAs(user, claim string) []holtapi.VolumeBackup {
 	w.t.Helper()
-	body, err := w.ask(user, backupapi.PathList, "claim="+claim)
+	body, err := w.ask(user, holtapi.PathVolumeBackups, "claim="+claim)
 	testkit.Must(w.t, err)
-	var claims []backupapi.Claim
+	var claims []holtapi.BackedUpClaim
 	testkit.Must(w.t, json.Unmarshal([]byte(body), &claims))
 	if len(claims) == 0 {
 		return nil

@@ -14,9 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/jointoken"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/cluster/safedefaults"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
@@ -135,8 +135,8 @@ func (b *Bootstrapper) ensure(ctx context.Context) error {
 	return err
 }
 
-// bundles returns the CRD bundles for a new cluster. An existing cluster only gets them on request, because they prevent a
-// rollback to v0.1.0.
+// bundles returns the CRD bundles for a new cluster. An existing cluster only gets them on request, so that an upgrade
+// never adds CRDs.
 func (b *Bootstrapper) bundles() []bundle.Bundle {
 	switch {
 	case b.Secrets() == nil:
@@ -195,7 +195,7 @@ func (b *Bootstrapper) newClusterObjects(view fsm.View, secrets *Secrets) ([]fsm
 	// This function runs until ForgetSecrets, even after a restart. Only the first proposal may turn the trash on, because
 	// deleting the setting is how an administrator turns it off.
 	if _, bootstrapped := view.Get(b.objects.key(clusterSecret)); !bootstrapped {
-		objs = append(objs, volumedata.TrashSetting(volumedata.DefaultKeep))
+		objs = append(objs, volumedata.TrashSetting(volumedata.DefaultKeep), safedefaults.Marker())
 		objs = append(objs, podmove.Setting(), b.cfg.Encryption.Setting()) // the same goes for rebalancing and encryption
 	}
 	objs = append(objs, kinds.NewClusterDefaults()...)
@@ -210,7 +210,7 @@ func (b *Bootstrapper) newClusterObjects(view fsm.View, secrets *Secrets) ([]fsm
 		objs = append(objs, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: open.Namespace, Name: open.Name}})
 	}
 	for _, t := range secrets.Tokens {
-		objs = append(objs, jointoken.Secret(t, time.Time{}))
+		objs = append(objs, fileTokenSecret(t, time.Now()))
 	}
 	return objs, nil
 }

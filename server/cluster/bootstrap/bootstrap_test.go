@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
@@ -46,6 +46,9 @@ func TestOnlyTheFirstBootstrapTurnsTheTrashOn(t *testing.T) {
 	setting := run(c, secrets)
 	if setting == nil {
 		t.Fatal("a new cluster has no trash")
+	}
+	if !kinds.HasSafeDefaults(c.Store.View()) {
+		t.Error("the leader of a new cluster would turn on a trash that was turned off")
 	}
 	if keep, err := volumedata.KeepOf(setting); keep != volumedata.DefaultKeep || err != nil {
 		t.Errorf("the trash keeps data for %v: %v", keep, err)

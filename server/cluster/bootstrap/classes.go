@@ -9,19 +9,17 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/sleep"
-	"github.com/holt-project/holt/server/consensus"
 )
 
-// classesRetryDelay is how often the servers are asked during an upgrade whether they all support the classes.
 const classesRetryDelay = 2 * time.Second
 
-// AddStorageClasses creates the classes sized and replicated as soon as all servers know them. It does so once in
-// a cluster's life, so users may replace or delete the classes. It returns when that is done, or when ctx ends.
+// AddStorageClasses creates the classes sized and replicated. It does so once in a cluster's life, so users may replace or
+// delete the classes. It returns when that is done, or when ctx ends.
 func (b *Bootstrapper) AddStorageClasses(ctx context.Context) {
 	for ctx.Err() == nil {
-		err := addStorageClasses(ctx, b.objects, b.cfg.Raft.AllKnow)
+		err := addStorageClasses(ctx, b.objects)
 		if err == nil {
 			return
 		}
@@ -30,15 +28,12 @@ func (b *Bootstrapper) AddStorageClasses(ctx context.Context) {
 	}
 }
 
-func addStorageClasses(ctx context.Context, o systemObjects, allKnow func(context.Context, consensus.Feature) error) error {
+func addStorageClasses(ctx context.Context, o systemObjects) error {
 	marker := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: "holt-storage-classes"},
 		Data: map[string]string{"note": "Holt has created the \"sized\" and \"replicated\" storage classes. " +
 			"If you delete this ConfigMap, the next leader creates them again."}}
 	if _, done := o.view().Get(o.key(marker)); done {
 		return nil
-	}
-	if err := allKnow(ctx, consensus.DiskImages); err != nil {
-		return err
 	}
 	var ops []fsm.Op
 	for _, obj := range []fsm.Value{diskImageClass(copies.SizedClass, "1"), diskImageClass(copies.ReplicatedClass, "2"), marker} {

@@ -7,5 +7,7 @@
 //
 // These writes skip admission, because the objects that admission needs are among them.
 //
+// The first join tokens expire after a day. TokenFiles replaces them, through the API, on each server that has the files.
+//
 // Only the leader calls Run, KeepEndpoints and AddStorageClasses. Any goroutine may use a Bootstrapper.
 package bootstrap

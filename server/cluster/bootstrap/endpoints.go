@@ -15,8 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/pki"

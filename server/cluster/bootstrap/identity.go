@@ -4,9 +4,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/usernames"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/cluster/safedefaults"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/objects/protected"
 )
@@ -24,6 +25,8 @@ var ClusterIdentity = []fsm.Selection{
 	{Resource: "configmaps", Namespace: membership.Namespace, Name: protected.ConsoleOpen.Name}, // a restore opens no port
 	{Resource: "configmaps", Namespace: volumedata.TrashNamespace, Name: volumedata.TrashName},  // and never turns the trash off
 	{Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: nodenet.ConfigMap},        // nor encryption
+	// Without this marker, the leader would turn on a trash that an administrator has turned off.
+	{Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: safedefaults.ConfigMap},
 	// The floating IP stays where the provider has put it.
 	{Resource: "configmaps", Namespace: membership.Namespace, Name: protected.FloatingIP.Name},
 	// A restore does not change which alerts have been sent.

@@ -10,13 +10,3 @@ type Secrets struct {
 	CACert, CAKey, GossipKey []byte
 	Tokens                   []pki.Token
 }
-
-// Token returns the join token for the role.
-func (s *Secrets) Token(role string) pki.Token {
-	for _, t := range s.Tokens {
-		if t.Role == role {
-			return t
-		}
-	}
-	return pki.Token{}
-}

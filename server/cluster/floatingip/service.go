@@ -12,8 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/objects/protected"
 )
 
@@ -120,29 +119,29 @@ func (s *Service) Report() string {
 }
 
 // Problems returns this server's entries for holt status.
-func (s *Service) Problems() (problems []statusapi.OwnProblem) {
+func (s *Service) Problems() (problems []holtapi.OwnProblem) {
 	const showAssignment = "kubectl -n kube-system describe configmap holt-floating-ip"
 	showLog := "journalctl -u holt@server --grep 'floating IP'   # on " + s.cfg.Name
-	add := func(severity whyapi.Severity, command, format string, args ...any) {
-		problems = append(problems, statusapi.OwnProblem{Severity: severity, Command: command, Reason: fmt.Sprintf(format, args...)})
+	add := func(severity holtapi.Severity, command, format string, args ...any) {
+		problems = append(problems, holtapi.OwnProblem{Severity: severity, Command: command, Reason: fmt.Sprintf(format, args...)})
 	}
 	current := readAssignment(s.cfg.Store.View())
 	if current.revision != 0 && current.address != s.cfg.Address.String() {
-		add(whyapi.Warning, showAssignment, "was not started with --floating-ip %s, so that address does not fail over while this server is "+
+		add(holtapi.SeverityWarning, showAssignment, "was not started with --floating-ip %s, so that address does not fail over while this server is "+
 			"the leader: set the flag on all servers, or delete the ConfigMap holt-floating-ip if you no longer use the address", current.address)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.hasNoHolder {
-		add(whyapi.Error, "holt member list", "has found no live server that can take the floating IP %s: "+
+		add(holtapi.SeverityError, "holt member list", "has found no live server that can take the floating IP %s: "+
 			"start a server with --floating-ip and --floating-ip-hook", s.cfg.Address)
 	}
 	switch {
 	case s.failures == 0:
 	case s.isHolder(current):
-		add(whyapi.Error, showLog, "cannot take the floating IP %s, because its hook fails (%v): fix the hook", s.cfg.Address, s.lastError)
+		add(holtapi.SeverityError, showLog, "cannot take the floating IP %s, because its hook fails (%v): fix the hook", s.cfg.Address, s.lastError)
 	default:
-		add(whyapi.Warning, showLog, "could not take the floating IP %s, because its hook failed (%v): "+
+		add(holtapi.SeverityWarning, showLog, "could not take the floating IP %s, because its hook failed (%v): "+
 			"fix the hook, and restart the server", s.cfg.Address, s.lastError)
 	}
 	return problems

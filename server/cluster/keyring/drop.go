@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // Drop takes a key out of the cluster's ring. It only works on the leader. It fails with ErrNeeded if the key is the primary
@@ -18,13 +18,13 @@ func (m *Manager) Drop(ctx context.Context, id string) error {
 		return err
 	}
 	l := load(m.Store.View())
-	if err := m.checkDrop(ctx, l.Listing, id); err != nil {
+	if err := m.checkDrop(ctx, l.KeyListing, id); err != nil {
 		return err
 	}
 	if err := m.release(ctx, id); err != nil {
 		return err
 	}
-	remaining := slices.DeleteFunc(slices.Clone(l.Listing), func(key keysapi.Entry) bool { return key.ID == id })
+	remaining := slices.DeleteFunc(slices.Clone(l.KeyListing), func(key holtapi.KeyEntry) bool { return key.ID == id })
 	return m.propose(ctx, l, remaining)
 }
 
@@ -40,26 +40,8 @@ func (m *Manager) release(ctx context.Context, id string) error {
 	return fmt.Errorf("%w: %s: %w", ErrNeeded, id, err)
 }
 
-// checkBeforeForwarding checks a drop on a server that is about to forward it. The leader may run release v0.3.0, which
-// does not look at backups.
-func (m *Manager) checkBeforeForwarding(ctx context.Context, id string) error {
-	if _, _, self := m.Cluster.Leader(); self {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
-	defer cancel()
-	if err := m.Cluster.Linearize(ctx); err != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
-	}
-	listing := Listed(m.Store.View())
-	if slices.Contains(listing.Marks().Exported, id) {
-		return nil
-	}
-	return m.checkDrop(ctx, listing, id)
-}
-
 // checkDrop returns nil if nothing needs the key.
-func (m *Manager) checkDrop(ctx context.Context, listing keysapi.Listing, id string) error {
+func (m *Manager) checkDrop(ctx context.Context, listing holtapi.KeyListing, id string) error {
 	at := slices.Index(listing.IDs(), id)
 	switch {
 	case at < 0:
@@ -77,13 +59,13 @@ func (m *Manager) checkDrop(ctx context.Context, listing keysapi.Listing, id str
 	}
 	if reasons := backupsThatNeed(report, key); len(reasons) > 0 {
 		return fmt.Errorf("%w: %s has never been exported, and %s. Export the keys, keep that file for as long as you keep "+
-			"the backups, and then drop the key again: %s", ErrNeeded, id, strings.Join(reasons, "; "), keysapi.ExportCommand(id))
+			"the backups, and then drop the key again: %s", ErrNeeded, id, strings.Join(reasons, "; "), holtapi.KeyExportCommand(id))
 	}
 	return nil
 }
 
 // serversThatNeed explains which servers may need the key to read their own data.
-func serversThatNeed(report keysapi.Report, id, primary string) (reasons []string) {
+func serversThatNeed(report holtapi.KeyReport, id, primary string) (reasons []string) {
 	for _, s := range report.Servers {
 		switch {
 		case s.Error != "":
@@ -98,7 +80,7 @@ func serversThatNeed(report keysapi.Report, id, primary string) (reasons []strin
 }
 
 // backupsThatNeed explains which backups may be encrypted with the key.
-func backupsThatNeed(report keysapi.Report, key keysapi.Entry) (reasons []string) {
+func backupsThatNeed(report holtapi.KeyReport, key holtapi.KeyEntry) (reasons []string) {
 	for _, store := range report.BackupStores() {
 		switch {
 		case store.Keys[key.ID] > 0:

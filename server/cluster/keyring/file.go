@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/server/consensus"
 )
 
 // File is the name of the ring file in a server's data directory, unless it is kept elsewhere.
@@ -32,6 +33,14 @@ func Load(path string) (encryption.Ring, error) {
 		return encryption.Ring{}, fmt.Errorf("read the key ring %s: %w", path, err)
 	}
 	return ring, nil
+}
+
+// WithAdvice adds the next step to an error that says that Raft's files need a key which the ring at path lacks.
+func WithAdvice(err error, path string) error {
+	if errors.Is(err, consensus.ErrMissingKey) {
+		return fmt.Errorf("%w. The key ring is %s. %s", err, path, Advice(path))
+	}
+	return err
 }
 
 // Advice tells the user how to recover from a missing key.

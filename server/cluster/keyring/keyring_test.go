@@ -19,11 +19,10 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/transport/admin"
 )
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -44,7 +43,7 @@ type world struct {
 	refuse   error // what Propose answers
 	members  []consensus.Member
 	leader   string
-	backups  keysapi.BackupStore
+	backups  holtapi.BackupStore
 }
 
 func newWorld(t *testing.T, transport http.RoundTripper) *world {
@@ -58,8 +57,7 @@ func newWorld(t *testing.T, transport http.RoundTripper) *world {
 	w.keys = encryption.NewHolder(ring)
 	w.manager = keyring.New(keyring.Config{Name: "s1", Path: w.path, Keys: w.keys, Store: w.store, Cluster: w, Disk: w,
 		Encode: kinds.Builtin().ByStore("secrets").Encode, Transport: transport, Log: slog.New(slog.DiscardHandler),
-		Backups:   func(context.Context) []keysapi.BackupStore { return []keysapi.BackupStore{w.backups} },
-		Forwarder: admin.Forwarder{Leader: w.Leader, LeaderOverdue: func(time.Time) error { return nil }, Transport: transport}})
+		Backups: func(context.Context) []holtapi.BackupStore { return []holtapi.BackupStore{w.backups} }})
 	return w
 }
 
@@ -107,7 +105,7 @@ func (w *world) Reseal(context.Context) error {
 }
 
 // list puts a listing into the state.
-func (w *world) list(l keysapi.Listing) {
+func (w *world) list(l holtapi.KeyListing) {
 	w.t.Helper()
 	secret, err := keyring.Secret(l)
 	if err != nil {
@@ -196,10 +194,9 @@ func TestRotation(t *testing.T) {
 // peers answers for other servers.
 type peers struct {
 	ring encryption.Ring
-	use  keysapi.Use
-	// backups is the peer's only store. A released peer does not have that route.
-	backups  keysapi.BackupStore
-	released bool
+	use  holtapi.KeyUse
+	// backups is the peer's only store.
+	backups holtapi.BackupStore
 
 	mu    sync.Mutex
 	down  bool // guarded by mu
@@ -233,16 +230,14 @@ func (p *peers) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch {
 	case p.refuses():
 		return nil, errors.New("connection refused")
-	case r.URL.Path == keysapi.PathRing:
+	case r.URL.Path == holtapi.PathKeyRing:
 		v = p.ring
-	case r.URL.Path == keysapi.PathBackups && p.released:
-		rec.WriteHeader(http.StatusMethodNotAllowed)
-	case r.URL.Path == keysapi.PathBackups:
-		v = []keysapi.BackupStore{p.backups}
+	case r.URL.Path == holtapi.PathKeyBackups:
+		v = []holtapi.BackupStore{p.backups}
 	case r.URL.Path == "/holt/v1/status":
 		v = map[string]any{"keys": p.use}
 	default:
-		v = keysapi.Rotation{Primary: r.URL.Host + " " + r.Method}
+		v = holtapi.KeyRotation{Primary: r.URL.Host + " " + r.Method}
 	}
 	err := json.NewEncoder(rec).Encode(v)
 	return rec.Result(), err
@@ -265,11 +260,11 @@ func TestKeyIsFetchedFromAnotherServer(t *testing.T) {
 	}
 	p.answer(true)
 	w.run(func() bool { return w.keys.Ring().Equal(next) })
-	p.use = keysapi.Use{Primary: first.Primary(), Needed: []string{first.Primary()}}
+	p.use = holtapi.KeyUse{Primary: first.Primary(), Needed: []string{first.Primary()}}
 	if err := w.manager.Drop(t.Context(), first.Primary()); !errors.Is(err, keyring.ErrNeeded) || !strings.Contains(err.Error(), "s2") {
 		t.Errorf("while another needs it: %v", err)
 	}
-	p.use = keysapi.Use{Primary: next.Primary(), Needed: []string{next.Primary()}}
+	p.use = holtapi.KeyUse{Primary: next.Primary(), Needed: []string{next.Primary()}}
 	if err := w.manager.Drop(t.Context(), first.Primary()); err != nil {
 		t.Error(err)
 	}
@@ -291,21 +286,26 @@ func TestHandler(t *testing.T) {
 		method, path string
 		code         int
 	}{
-		{"GET", keysapi.PathKeys, 200}, {"GET", keysapi.PathRing, 200}, {"PUT", keysapi.PathKeys, 405},
-		{"DELETE", keysapi.PathKeys + "/" + own, 409}, {"DELETE", keysapi.PathKeys + "/x", 404}, {"GET", keysapi.PathKeys + "/x", 405},
-		{"POST", keysapi.PathKeys, 200},
+		{"GET", holtapi.PathKeys, 200}, {"GET", holtapi.PathKeyRing, 200}, {"PUT", holtapi.PathKeys, 405},
+		{"DELETE", holtapi.PathKeys + "/" + own, 409}, {"DELETE", holtapi.PathKeys + "/x", 404}, {"GET", holtapi.PathKeys + "/x", 405},
+		{"POST", holtapi.PathKeys, 200},
 	} {
 		if rec := ask(c.method, c.path, nil); rec.Code != c.code {
 			t.Errorf("%s %s: %d %s, want %d", c.method, c.path, rec.Code, rec.Body, c.code)
 		}
 	}
 	w.refuse = consensus.ErrUnknownOutcome
-	if rec := ask("POST", keysapi.PathKeys, nil); rec.Code != 504 {
+	if rec := ask("POST", holtapi.PathKeys, nil); rec.Code != 504 {
 		t.Errorf("an unknown outcome: %d", rec.Code)
 	}
+	w.refuse = consensus.ErrNotLeader
+	if rec := ask("POST", holtapi.PathKeys, nil); rec.Code != http.StatusMisdirectedRequest {
+		t.Errorf("a deposed leader does not have the request repeated: %d %s", rec.Code, rec.Body)
+	}
+	w.refuse = nil
 	w.leader = "s2"
-	if rec := ask("POST", keysapi.PathKeys, nil); !strings.Contains(rec.Body.String(), "192.0.2.9:6443 POST") {
-		t.Errorf("not passed on to the leader: %s", rec.Body)
+	if rec := ask("POST", holtapi.PathKeys, nil); rec.Code != http.StatusMisdirectedRequest {
+		t.Errorf("a follower does not have the request repeated: %d %s", rec.Code, rec.Body)
 	}
 }
 

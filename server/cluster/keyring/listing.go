@@ -10,7 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // The Secret that lists the keys.
@@ -25,21 +25,21 @@ const (
 var secretKey = fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}
 
 // ListingOf lists the keys of a ring.
-func ListingOf(ring encryption.Ring) keysapi.Listing {
-	var l keysapi.Listing
+func ListingOf(ring encryption.Ring) holtapi.KeyListing {
+	var l holtapi.KeyListing
 	for _, k := range ring.Keys() {
-		l = append(l, keysapi.Entry{ID: k.ID, Created: k.Created})
+		l = append(l, holtapi.KeyEntry{ID: k.ID, Created: k.Created})
 	}
 	return l
 }
 
 // Listed returns the cluster's keys as the state lists them.
-func Listed(v fsm.View) keysapi.Listing { return load(v).Listing }
+func Listed(v fsm.View) holtapi.KeyListing { return load(v).KeyListing }
 
 func (l listed) has(id string) bool { return slices.Contains(l.IDs(), id) }
 
 // Secret is the object that keeps the listing.
-func Secret(l keysapi.Listing) (*corev1.Secret, error) {
+func Secret(l holtapi.KeyListing) (*corev1.Secret, error) {
 	data, err := json.Marshal(l)
 	return &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name},
@@ -50,7 +50,7 @@ func Secret(l keysapi.Listing) (*corev1.Secret, error) {
 
 // listed is the listing as it is in the state.
 type listed struct {
-	keysapi.Listing
+	holtapi.KeyListing
 	secret   *corev1.Secret // nil if there is none yet
 	revision uint64
 }
@@ -62,14 +62,14 @@ func load(v fsm.View) listed {
 		return listed{}
 	}
 	l := listed{secret: o.Value.(*corev1.Secret), revision: o.Revision}
-	if err := json.Unmarshal(l.secret.Data[dataKeys], &l.Listing); err != nil {
-		l.Listing = nil
+	if err := json.Unmarshal(l.secret.Data[dataKeys], &l.KeyListing); err != nil {
+		l.KeyListing = nil
 	}
 	return l
 }
 
 // op returns the update that replaces the listing, unless it has changed meanwhile.
-func (l listed) op(next keysapi.Listing, encode func(fsm.Value) ([]byte, error)) (fsm.Op, error) {
+func (l listed) op(next holtapi.KeyListing, encode func(fsm.Value) ([]byte, error)) (fsm.Op, error) {
 	if l.secret == nil {
 		return fsm.Op{}, fmt.Errorf("%w: the Secret %s/%s does not exist yet", ErrUnavailable, namespace, name)
 	}

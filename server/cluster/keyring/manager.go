@@ -13,9 +13,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/consensus"
-	"github.com/holt-project/holt/server/transport/admin"
 )
 
 // stepBackoff sets the delay before a failed step is retried.
@@ -67,7 +66,7 @@ type Config struct {
 	Cluster Cluster
 	Disk    Disk
 	// Backups returns the places where this server retains backups. It must be set before Handler serves a request.
-	Backups func(context.Context) []keysapi.BackupStore
+	Backups func(context.Context) []holtapi.BackupStore
 	// Release returns nil once the backups of volumes and images open without a key. It fails with ErrPending if that is only a
 	// matter of time. It must be set before Handler serves a request, unless there are no such backups.
 	Release func(ctx context.Context, id string) error
@@ -75,8 +74,6 @@ type Config struct {
 	Encode func(fsm.Value) ([]byte, error)
 	// Transport reaches the other servers, with this server's certificate.
 	Transport http.RoundTripper
-	// Forwarder has the leader carry out changes of the ring.
-	Forwarder admin.Forwarder
 	Log       *slog.Logger
 }
 
@@ -142,7 +139,7 @@ func (m *Manager) follow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(l.Listing) == 0 || !m.Keys.Ring().Has(l.Listing[0].ID) {
+	if len(l.KeyListing) == 0 || !m.Keys.Ring().Has(l.KeyListing[0].ID) {
 		return m.relist(ctx, l, allAnswered)
 	}
 	needed, err := m.reseal(ctx)
@@ -205,7 +202,7 @@ func (m *Manager) prune(l listed, needed []string) error {
 	return m.change(func(ring encryption.Ring) (encryption.Ring, error) {
 		var keep []string
 		for _, key := range ring.Keys() {
-			if l.has(key.ID) || slices.Contains(needed, key.ID) || key.Created.After(l.Listing[0].Created) {
+			if l.has(key.ID) || slices.Contains(needed, key.ID) || key.Created.After(l.KeyListing[0].Created) {
 				keep = append(keep, key.ID)
 			}
 		}

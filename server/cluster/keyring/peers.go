@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -36,7 +36,7 @@ func (p peers) rings(ctx context.Context, others []consensus.Member, wanted []st
 			break
 		}
 		var theirs encryption.Ring
-		if err := p.get(ctx, m, keysapi.PathRing, peerTimeout, &theirs); err != nil {
+		if err := p.get(ctx, m, holtapi.PathKeyRing, peerTimeout, &theirs); err != nil {
 			allAnswered = false
 			continue
 		}
@@ -51,25 +51,25 @@ func (p peers) rings(ctx context.Context, others []consensus.Member, wanted []st
 }
 
 // use asks a server which keys it uses.
-func (p peers) use(ctx context.Context, m consensus.Member) (keysapi.Use, error) {
+func (p peers) use(ctx context.Context, m consensus.Member) (holtapi.KeyUse, error) {
 	var answer struct {
-		Keys *keysapi.Use `json:"keys"`
+		Keys *holtapi.KeyUse `json:"keys"`
 	}
 	if err := p.get(ctx, m, join.PathStatus, peerTimeout, &answer); err != nil {
-		return keysapi.Use{}, err
+		return holtapi.KeyUse{}, err
 	}
 	if answer.Keys == nil {
-		return keysapi.Use{}, errors.New("it does not report which keys it uses")
+		return holtapi.KeyUse{}, errors.New("it does not report which keys it uses")
 	}
 	return *answer.Keys, nil
 }
 
 // backups asks a server where it retains backups. If that fails, it returns one store with the reason.
-func (p peers) backups(ctx context.Context, m consensus.Member) []keysapi.BackupStore {
-	var stores []keysapi.BackupStore
-	err := p.get(ctx, m, keysapi.PathBackups, storesTimeout+peerTimeout, &stores)
+func (p peers) backups(ctx context.Context, m consensus.Member) []holtapi.BackupStore {
+	var stores []holtapi.BackupStore
+	err := p.get(ctx, m, holtapi.PathKeyBackups, storesTimeout+peerTimeout, &stores)
 	if err != nil {
-		return []keysapi.BackupStore{{Location: m.Name, Error: err.Error()}}
+		return []holtapi.BackupStore{{Location: m.Name, Error: err.Error()}}
 	}
 	return stores
 }
@@ -86,9 +86,6 @@ func (p peers) get(ctx context.Context, m consensus.Member, path string, timeout
 		return err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusMethodNotAllowed {
-		return errors.New("the server runs an older version of Holt")
-	}
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s: %s", path, resp.Status)
 	}

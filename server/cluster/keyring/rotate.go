@@ -9,7 +9,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/consensus"
 )
 
@@ -35,7 +35,7 @@ func (m *Manager) Rotate(ctx context.Context, now time.Time) (string, error) {
 	}
 	l := load(m.Store.View())
 	// If the proposal fails, the key stays in this server's ring, but it only becomes primary if the listing was committed.
-	return id, m.propose(ctx, l, slices.Concat(ListingOf(m.Keys.Ring().Only(id)), l.Listing))
+	return id, m.propose(ctx, l, slices.Concat(ListingOf(m.Keys.Ring().Only(id)), l.KeyListing))
 }
 
 // lead makes sure that this server leads, and sees everything that was written.
@@ -50,7 +50,7 @@ func (m *Manager) lead(ctx context.Context) error {
 }
 
 // propose replaces the listing.
-func (m *Manager) propose(ctx context.Context, l listed, next keysapi.Listing) error {
+func (m *Manager) propose(ctx context.Context, l listed, next holtapi.KeyListing) error {
 	op, err := l.op(next, m.Encode)
 	if err != nil {
 		return err

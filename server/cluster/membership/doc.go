@@ -11,6 +11,8 @@
 // Members adds servers to the Raft group. Group lets administrators list and remove servers and transfer leadership. A
 // ConfigMap records each server that an administrator has removed.
 //
+// A program that is too old for this build is rejected; see package compat.
+//
 // A Joiner is the other side: it asks the leader to add its own server, and asks again if that server was removed as dead.
 //
 // Any goroutine may use a Handler or a Group.

@@ -24,6 +24,10 @@ import (
 // renewExpired renews the certificate in the request's proof, whatever its dates. The answer has only the new certificate,
 // which has the same names as the old one.
 func (h *Handler) renewExpired(w http.ResponseWriter, r *http.Request, req join.Request) {
+	if req.Proof == nil { // not worth a warning, because join.Join sends such a request to check this server's release
+		writeFailure(w, rejection{http.StatusBadRequest, "the request does not contain the previous certificate"})
+		return
+	}
 	cert, err := h.signForProof(r.Context(), req)
 	if rejected, ok := errors.AsType[rejection](err); ok {
 		h.log.Warn("the renewal of an expired certificate was rejected", "from", r.RemoteAddr, "reason", rejected.text)
@@ -35,11 +39,8 @@ func (h *Handler) renewExpired(w http.ResponseWriter, r *http.Request, req join.
 	admin.WriteJSON(w, http.StatusOK, join.Renewal{Certificate: cert})
 }
 
-// signForProof never rejects with 401, because agents take that for the answer of a server that does not support renewal.
+// signForProof never rejects with 401, because agents of v0.4.0 take that for the answer of a server that is too old.
 func (h *Handler) signForProof(ctx context.Context, req join.Request) ([]byte, error) {
-	if req.Proof == nil {
-		return nil, rejection{http.StatusBadRequest, "the request does not contain the previous certificate"}
-	}
 	// A server that has just started may not know of a revocation, a rotation or a deleted Node yet.
 	if err := h.state.Linearize(ctx); err != nil {
 		return nil, err

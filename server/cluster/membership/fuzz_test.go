@@ -22,7 +22,7 @@ func FuzzJoin(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	good := join.Request{TokenID: w.agent.ID, Secret: w.agent.Secret, Role: pki.RoleAgent, Name: "n1", Address: "192.0.2.9", CSR: csr}
+	good := join.Request{TokenID: w.agent.ID, Secret: w.agent.Secret, Role: pki.RoleAgent, Name: "n1", Address: "192.0.2.9", CSR: csr, Rotates: true}
 	seed := func(change func(*join.Request)) {
 		r := good
 		change(&r)

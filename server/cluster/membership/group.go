@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,7 +10,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/memberapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/consensus"
@@ -44,7 +43,7 @@ type Changer interface {
 var errNeeded = errors.New("the cluster still needs the server")
 
 // Group lets administrators list and remove servers and transfer leadership. Any server lists the members itself, and
-// forwards changes to the leader.
+// only the leader makes changes.
 type Group struct {
 	// Needed, unless nil, fails if the cluster would lose data with the server. A removal by force ignores it.
 	Needed func(ctx context.Context, name string) error
@@ -53,17 +52,12 @@ type Group struct {
 	change  Changer
 	// remember records that a member was removed on purpose.
 	remember func(context.Context, consensus.Member) error
-	// allow authorizes a request.
-	allow     func(*http.Request) bool
-	forwarder admin.Forwarder
-	log       *slog.Logger
+	log      *slog.Logger
 }
 
-// NewGroup creates a Group. remember records that an administrator has removed a member. allow accepts administrators and
-// forwarding servers.
-func NewGroup(o Observer, c Changer, remember func(context.Context, consensus.Member) error, allow func(*http.Request) bool,
-	forwarder admin.Forwarder, log *slog.Logger) *Group {
-	return &Group{observe: o, change: c, remember: remember, allow: allow, forwarder: forwarder, log: log}
+// NewGroup creates a Group. remember records that an administrator has removed a member.
+func NewGroup(o Observer, c Changer, remember func(context.Context, consensus.Member) error, log *slog.Logger) *Group {
+	return &Group{observe: o, change: c, remember: remember, log: log}
 }
 
 // Handler serves the membership routes. It passes the requests of servers that want to become members to admit.
@@ -74,20 +68,14 @@ func (g *Group) Handler(admit http.Handler) http.Handler {
 	mux.HandleFunc("DELETE "+join.PathMembers+"/{name}", func(w http.ResponseWriter, r *http.Request) {
 		name := r.PathValue("name")
 		force := r.URL.Query().Get("force") == "true"
-		g.onLeader(w, r, nil, func(ctx context.Context) (any, error) { return struct{}{}, g.remove(ctx, name, force) })
+		serveChange(w, r, func(ctx context.Context) (any, error) { return struct{}{}, g.remove(ctx, name, force) })
 	})
 	mux.HandleFunc("POST "+join.PathMembers+"/transfer", g.transfer)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !g.allow(r) {
-			admin.WriteStatus(w, http.StatusForbidden, "only an administrator may request information about the servers")
-			return
-		}
-		mux.ServeHTTP(w, r)
-	})
+	return mux
 }
 
 func (g *Group) list(w http.ResponseWriter, r *http.Request) {
-	var l memberapi.MemberList
+	var l holtapi.MemberList
 	l.Leader = g.awaitLeader(r.Context())
 	observed := g.observe.Observe(r.Context())
 	var last uint64
@@ -97,7 +85,7 @@ func (g *Group) list(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	for _, o := range observed {
-		m := memberapi.MemberStatus{Name: o.Name, ID: o.ID, Address: o.Address, Role: "non-voter", Alive: o.Health != nil}
+		m := holtapi.MemberStatus{Name: o.Name, ID: o.ID, Address: o.Address, Role: "non-voter", Alive: o.Health != nil}
 		switch {
 		case o.Leader:
 			m.Role = "leader"
@@ -117,12 +105,9 @@ func (g *Group) list(w http.ResponseWriter, r *http.Request) {
 	admin.WriteJSON(w, http.StatusOK, l)
 }
 
-// listedCapabilities returns the form of c in a member list, or nil if c is nil.
-func listedCapabilities(c *consensus.Capabilities) *memberapi.Capabilities {
-	if c == nil {
-		return nil
-	}
-	listed := &memberapi.Capabilities{Log: memberapi.Format(c.Log), Snapshot: memberapi.Format(c.Snapshot), Resources: c.Resources}
+// listedCapabilities returns the form of c in a member list.
+func listedCapabilities(c consensus.Capabilities) *holtapi.Capabilities {
+	listed := &holtapi.Capabilities{Log: holtapi.FormatRange(c.Log), Snapshot: holtapi.FormatRange(c.Snapshot), Resources: c.Resources}
 	for _, feature := range c.Features {
 		listed.Features = append(listed.Features, string(feature))
 	}
@@ -145,7 +130,7 @@ func (g *Group) awaitLeader(ctx context.Context) string {
 
 func (g *Group) transfer(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequest))
-	var req memberapi.TransferRequest
+	var req holtapi.TransferRequest
 	if err == nil && len(body) > 0 {
 		err = json.Unmarshal(body, &req)
 	}
@@ -153,15 +138,15 @@ func (g *Group) transfer(w http.ResponseWriter, r *http.Request) {
 		admin.WriteStatus(w, http.StatusBadRequest, `the body must be empty or {"to": "NAME"}: `+err.Error())
 		return
 	}
-	g.onLeader(w, r, body, func(ctx context.Context) (any, error) {
+	serveChange(w, r, func(ctx context.Context) (any, error) {
 		if name, _, _ := g.observe.Leader(); name != "" && name == req.To {
-			return memberapi.Transferred{Leader: name}, nil // it leads already
+			return holtapi.Transferred{Leader: name}, nil // it leads already
 		}
 		if err := g.change.Transfer(ctx, req.To); err != nil {
 			return nil, err
 		}
 		name, _, _ := g.observe.Leader()
-		return memberapi.Transferred{Leader: name}, nil
+		return holtapi.Transferred{Leader: name}, nil
 	})
 }
 
@@ -203,13 +188,12 @@ func (g *Group) remove(ctx context.Context, name string, force bool) error {
 	return g.change.Remove(ctx, name)
 }
 
-// onLeader responds with the result of do on the leader.
-func (g *Group) onLeader(w http.ResponseWriter, r *http.Request, body []byte, do func(context.Context) (any, error)) {
-	g.forwarder.OnLeader(w, r, bytes.NewReader(body), groupErrors, func(ctx context.Context, _ io.Reader) (any, error) {
-		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
-		defer cancel()
-		return do(ctx)
-	})
+// serveChange responds with the result of a change to the group.
+func serveChange(w http.ResponseWriter, r *http.Request, do func(context.Context) (any, error)) {
+	ctx, cancel := context.WithTimeout(r.Context(), changeTimeout)
+	defer cancel()
+	result, err := do(ctx)
+	groupErrors.Respond(w, result, err)
 }
 
 var groupErrors = admin.Errors{

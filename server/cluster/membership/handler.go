@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"crypto/subtle"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,8 +16,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/jointoken"
-	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/compat"
+	"github.com/holt-project/holt/internal/contract/cluster/jointoken"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/join"
@@ -165,6 +165,10 @@ func (h *Handler) grant(ctx context.Context, req join.Request, from netip.Addr) 
 	if err := checkToken(v, req, now); err != nil {
 		return g, err
 	}
+	// Not every program that is too old shows it here. The others are rejected when they become a member or create their Node.
+	if !req.Rotates {
+		return g, rejection{http.StatusConflict, compat.TooOld("this machine's binary").Error()}
+	}
 	subject, err := h.subject(ctx, req)
 	if err != nil {
 		return g, err
@@ -175,11 +179,6 @@ func (h *Handler) grant(ctx context.Context, req join.Request, from netip.Addr) 
 	cluster, err := clusterkeys.Load(v)
 	if err != nil {
 		return g, err
-	}
-	serverNeedsRotation := req.Role == pki.RoleServer && cluster.NeedsRotation()
-	if !req.Rotates && (cluster.Rotating || serverNeedsRotation) {
-		return g, rejection{http.StatusConflict, "this release does not support the cluster's key rotation: install the version that " +
-			"the servers run"}
 	}
 	if req.Role == pki.RoleAgent {
 		machine, err := h.claim(v, cluster.Trust, req, from)
@@ -216,8 +215,7 @@ func checkToken(v fsm.View, req join.Request, now time.Time) error {
 		return wrong
 	}
 	s := o.Value.(*corev1.Secret)
-	hash := pki.Token{Secret: req.Secret}.SecretHash()
-	if s.Type != jointoken.SecretType || subtle.ConstantTimeCompare([]byte(hash), s.Data[jointoken.KeyHash]) != 1 {
+	if !jointoken.Matches(s, pki.Token{Secret: req.Secret}) {
 		return wrong
 	}
 	if jointoken.Expired(s, now) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/compat"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/consensus"
@@ -49,7 +50,7 @@ type Joiner struct {
 	// UpdateCertificate gives the certificate the configured names.
 	UpdateCertificate func(context.Context) error
 	// WriteFiles writes the kubeconfig and the join tokens.
-	WriteFiles func() error
+	WriteFiles func(context.Context) error
 	// Ready is called once, when the server is ready. It may be nil.
 	Ready func()
 	Log   *slog.Logger
@@ -58,7 +59,7 @@ type Joiner struct {
 func (j *Joiner) url() string { return "https://" + j.Address }
 
 // Run makes the server ready, then runs the services and keeps the server a member until ctx ends. It fails if the
-// cluster rejects the server.
+// cluster rejects the server, or if another member turns out to be too old while this server starts.
 func (j *Joiner) Run(ctx context.Context, services ...func(context.Context)) error {
 	if err := j.becomeReady(ctx); err != nil || ctx.Err() != nil {
 		return err
@@ -83,10 +84,11 @@ func (j *Joiner) becomeReady(ctx context.Context) error {
 	}{
 		{"becoming a member", j.ensureMember},
 		{"catching up", j.catchUp},
+		{"checking the other servers' releases", j.Raft.Group().CheckReleases},
 		{"reporting its address to the cluster", j.ensureMember},
 		{"becoming a voter", func(context.Context) error { return j.awaitVote(&voteDeadline) }},
 		{"updating the certificate", j.UpdateCertificate},
-		{"writing the administrator's files", func(context.Context) error { return j.WriteFiles() }},
+		{"writing the administrator's files", j.WriteFiles},
 	}
 	for _, step := range steps {
 		for failures := 0; ; failures++ {
@@ -94,8 +96,9 @@ func (j *Joiner) becomeReady(ctx context.Context) error {
 			if err == nil {
 				break
 			}
-			// A rejection by the cluster and an unusable certificate are final. Otherwise the step is retried until ctx ends.
-			if errors.Is(err, join.ErrRefused) {
+			// A rejection by the cluster, a member that is too old and an unusable certificate are final. Otherwise the step
+			// is retried until ctx ends.
+			if errors.Is(err, join.ErrRefused) || errors.Is(err, compat.ErrTooOld) {
 				return err
 			}
 			if j.CheckCertificate != nil {

@@ -6,7 +6,8 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/compat"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/transport/admin"
@@ -88,6 +89,8 @@ func Members(m Membership, removed func(ctx context.Context, id string) (reason 
 				"old directory, because it may contain writes that are missing from the cluster"})
 		case errors.Is(err, consensus.ErrNameTaken):
 			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: err.Error() + ": stop one of the two servers permanently"})
+		case errors.Is(err, compat.ErrTooOld):
+			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: err.Error()})
 		case errors.Is(err, consensus.ErrIncompatible):
 			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: err.Error() + ": install the version that the other servers run"})
 		default:

@@ -18,7 +18,8 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/jointoken"
+	"github.com/holt-project/holt/internal/compat"
+	"github.com/holt-project/holt/internal/contract/cluster/jointoken"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
@@ -249,7 +250,8 @@ func TestGarbage(t *testing.T) {
 		return resp.StatusCode
 	}
 	request := func(csr string) string {
-		data, err := json.Marshal(join.Request{TokenID: w.agent.ID, Secret: w.agent.Secret, Role: pki.RoleAgent, Name: "n1", Address: "192.0.2.9", CSR: []byte(csr)})
+		data, err := json.Marshal(join.Request{TokenID: w.agent.ID, Secret: w.agent.Secret, Role: pki.RoleAgent, Name: "n1", Address: "192.0.2.9",
+			CSR: []byte(csr), Rotates: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -418,6 +420,10 @@ func TestMembers(t *testing.T) {
 	g.err = consensus.ErrIncompatible
 	if code, body := ask(&s2, "s2"); code != http.StatusForbidden || !strings.Contains(body, "install the version") {
 		t.Errorf("a server that lacks a kind: %d %s", code, body)
+	}
+	g.err = compat.TooOld("it")
+	if code, body := ask(&s2, "s2"); code != http.StatusForbidden || !strings.Contains(body, compat.Advice) {
+		t.Errorf("a server that is too old: %d %s", code, body)
 	}
 	g.err = consensus.ErrLeftBehind
 	if code, body := ask(&s2, "s2"); code != http.StatusForbidden || !strings.Contains(body, "move its data directory aside") {

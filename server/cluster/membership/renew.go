@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/objects/clusterkeys"

@@ -74,10 +74,6 @@ func (f *Follower) follow(ctx context.Context) error {
 
 // ServeHTTP serves join.PathProgress. It needs no revision, because it reads the newest state.
 func (f *Follower) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !admin.Allowed(r) {
-		admin.WriteStatus(w, http.StatusForbidden, "only a server may ask for the progress of a rotation")
-		return
-	}
 	// A failure is not an HTTP error. The response reports it as the reason why this server is behind.
 	err := f.Linearize(r.Context())
 	if err == nil {

@@ -15,8 +15,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/jointoken"
-	"github.com/holt-project/holt/internal/holtapi/rotateapi"
+	"github.com/holt-project/holt/internal/contract/cluster/jointoken"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
@@ -29,14 +29,14 @@ import (
 // maxWaits bounds Status.Waits.
 const maxWaits = 20
 
-// Handler serves rotateapi.Path.
+// Handler serves holtapi.PathRotation.
 type Handler struct {
 	Store     *fsm.Store
 	Secrets   *kinds.Kind
 	Linearize func(context.Context) error
 	Propose   func(context.Context, []fsm.Op) ([]fsm.Result, error)
 	Members   func() []consensus.Member
-	Forwarder admin.Forwarder
+	Servers   http.RoundTripper
 	Agents    *peers.Agents
 	// Controllers publish the CA bundle and tokens. They watch the Secret of package clusterkeys.
 	Controllers []controllers.Controller
@@ -47,45 +47,54 @@ type Handler struct {
 	clock   phaseClock
 }
 
+// ServeHTTP reports the status of the rotation. A POST also begins the next phase if it can.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	switch {
-	case !admin.Allowed(r):
-		admin.WriteStatus(w, http.StatusForbidden, "only an administrator with a certificate may rotate keys")
-	case r.URL.Path != rotateapi.Path:
-		admin.WriteStatus(w, http.StatusNotFound, "there is no such route")
-	case r.Method == http.MethodGet:
-		h.Forwarder.OnLeader(w, r, http.NoBody, nil, func(ctx context.Context, _ io.Reader) (any, error) { return h.step(ctx, nil) })
-	case r.Method == http.MethodPost:
-		h.post(w, r)
-	default:
-		admin.WriteStatus(w, http.StatusMethodNotAllowed, "use GET or POST")
+	step, ok := readStep(w, r)
+	if !ok {
+		return
 	}
+	status, err := h.step(r.Context(), step)
+	admin.Errors{}.Respond(w, status, err)
 }
 
-func (h *Handler) post(w http.ResponseWriter, r *http.Request) {
-	var step rotateapi.Step
+// Admit rejects a step that would lock its caller out. It must run before the request is forwarded, because the leader does
+// not see the caller's certificate. If it returns false, it has responded with an error.
+func (h *Handler) Admit(w http.ResponseWriter, r *http.Request) bool {
+	step, ok := readStep(w, r)
+	if !ok {
+		return false
+	}
+	dropsOldKeys := step != nil && step.From == holtapi.PhaseUse
+	return !dropsOldKeys || h.survivesDrop(w, r)
+}
+
+// readStep returns the step of a POST, and nil for a GET. It leaves the body in place for the next reader. If it returns
+// false, it has responded with an error.
+func readStep(w http.ResponseWriter, r *http.Request) (*holtapi.RotationStep, bool) {
+	if r.Method != http.MethodPost {
+		return nil, true
+	}
+	var step holtapi.RotationStep
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
 	if err == nil {
 		err = json.Unmarshal(body, &step)
 	}
-	if err == nil && step.From == rotateapi.None {
+	if err == nil && step.From == holtapi.PhaseNone {
 		err = checkKeys(step.Keys)
 	}
 	if err != nil {
 		admin.WriteStatus(w, http.StatusBadRequest, err.Error())
-		return
+		return nil, false
 	}
-	if step.From == rotateapi.Use && !h.survivesDrop(w, r) {
-		return
-	}
-	h.Forwarder.OnLeader(w, r, bytes.NewReader(body), nil, func(ctx context.Context, _ io.Reader) (any, error) { return h.step(ctx, &step) })
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return &step, true
 }
 
 // checkKeys validates the keys with which a rotation is to begin.
 func checkKeys(keys []string) error {
-	unknown := func(key string) bool { return !slices.Contains(rotateapi.Keys, key) }
+	unknown := func(key string) bool { return !slices.Contains(holtapi.RotatableKeys, key) }
 	if len(keys) == 0 || slices.ContainsFunc(keys, unknown) {
-		return fmt.Errorf("the keys to rotate must be one or more of %q", rotateapi.Keys)
+		return fmt.Errorf("the keys to rotate must be one or more of %q", holtapi.RotatableKeys)
 	}
 	return nil
 }
@@ -111,41 +120,41 @@ func (h *Handler) survivesDrop(w http.ResponseWriter, r *http.Request) bool {
 }
 
 // step reports the status. Unless step is nil, it begins the next phase if it can.
-func (h *Handler) step(ctx context.Context, step *rotateapi.Step) (rotateapi.Status, error) {
+func (h *Handler) step(ctx context.Context, step *holtapi.RotationStep) (holtapi.RotationStatus, error) {
 	if err := h.Linearize(ctx); err != nil {
-		return rotateapi.Status{}, err
+		return holtapi.RotationStatus{}, err
 	}
 	v := h.Store.View()
 	state, err := Load(v)
 	if err != nil {
-		return rotateapi.Status{State: state}, err
+		return holtapi.RotationStatus{RotationState: state}, err
 	}
-	idle := step == nil && state.Phase == rotateapi.None
+	idle := step == nil && state.Phase == holtapi.PhaseNone
 	staleStep := step != nil && step.From != state.Phase
 	if idle || staleStep {
-		return rotateapi.Status{State: state}, nil
+		return holtapi.RotationStatus{RotationState: state}, nil
 	}
 
 	// A server or node that cannot be reached is listed as a wait, with the error as its reason.
 	waits := h.waits(ctx, v, state)
 	if step == nil || blocks(waits, step.Force) {
-		return rotateapi.Status{State: state, Waits: waits[:min(len(waits), maxWaits)], Waiting: len(waits)}, nil
+		return holtapi.RotationStatus{RotationState: state, Waits: waits[:min(len(waits), maxWaits)], Waiting: len(waits)}, nil
 	}
 
-	next := rotateapi.State{Phase: state.Phase.Next(), Keys: state.Keys}
-	if state.Phase == rotateapi.None {
+	next := holtapi.RotationState{Phase: state.Phase.Next(), Keys: state.Keys}
+	if state.Phase == holtapi.PhaseNone {
 		next.Keys = slices.Compact(slices.Sorted(slices.Values(step.Keys)))
 	}
 	if err := h.begin(ctx, v, next); err != nil {
-		return rotateapi.Status{}, err
+		return holtapi.RotationStatus{}, err
 	}
 	h.Log.Warn("the key rotation is entering its next phase", "keys", next.Keys, "phase", next.Phase, "skipped", len(waits))
 	state, err = Load(h.Store.View())
-	return rotateapi.Status{State: state}, err
+	return holtapi.RotationStatus{RotationState: state}, err
 }
 
 // blocks reports whether the waits hold up the next phase. Force skips optional waits. Required waits are sorted first.
-func blocks(waits []rotateapi.Wait, force bool) bool {
+func blocks(waits []holtapi.RotationWait, force bool) bool {
 	if len(waits) == 0 {
 		return false
 	}
@@ -156,7 +165,7 @@ var errChanged = errors.New("the keys have changed in the meantime: run holt rot
 
 // begin writes the phase, if the keys are still those of the view that was checked. It writes one Secret at a time, so
 // after an error the earlier ones stay changed.
-func (h *Handler) begin(ctx context.Context, checked fsm.View, next rotateapi.State) error {
+func (h *Handler) begin(ctx context.Context, checked fsm.View, next holtapi.RotationState) error {
 	h.writing.Lock()
 	defer h.writing.Unlock()
 	v := h.Store.View()
@@ -178,7 +187,8 @@ func (h *Handler) begin(ctx context.Context, checked fsm.View, next rotateapi.St
 			return err
 		}
 		ops := []fsm.Op{op}
-		if e.secret == clusterkeys.Key && next.Phase == rotateapi.Drop && next.Has(rotateapi.CA) {
+		locksOutMachines := next.Has(holtapi.KeyCA) || next.Has(holtapi.KeyGossip)
+		if e.secret == clusterkeys.Key && next.Phase == holtapi.PhaseDrop && locksOutMachines {
 			ops = append(joinTokenDeletions(h.Store.View()), op)
 		}
 		if err := h.write(ctx, ops); err != nil {
@@ -188,7 +198,8 @@ func (h *Handler) begin(ctx context.Context, checked fsm.View, next rotateapi.St
 	return nil
 }
 
-// joinTokenDeletions revokes all join tokens. They pin the old CA, and anyone who stole its key could have created them.
+// joinTokenDeletions revokes all join tokens. A stolen machine has the token that it joined with, and would get the new keys
+// by joining again under another name. The tokens also pin the old CA, and anyone who stole its key could have created them.
 func joinTokenDeletions(v fsm.View) (ops []fsm.Op) {
 	for o := range v.List("secrets", jointoken.Namespace) {
 		if jointoken.IsToken(o.Value.(*corev1.Secret)) {

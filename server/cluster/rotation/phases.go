@@ -12,7 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/gossip"
-	"github.com/holt-project/holt/internal/holtapi/rotateapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/api/aggregator"
 	"github.com/holt-project/holt/server/auth/tokens"
@@ -20,7 +20,7 @@ import (
 )
 
 // Load reads the rotation that is under way.
-func Load(v fsm.View) (s rotateapi.State, err error) {
+func Load(v fsm.View) (s holtapi.RotationState, err error) {
 	o, ok := v.Get(clusterkeys.Key)
 	if !ok {
 		return s, clusterkeys.ErrNoCluster
@@ -40,16 +40,16 @@ type edit struct {
 }
 
 // edits returns the changes that begin the phase of s. The last edit records the phase, so an interrupted step is repeated.
-func edits(s rotateapi.State) (all []edit) {
-	if s.Has(rotateapi.Token) && s.Phase != rotateapi.None {
-		change := map[rotateapi.Phase]func(map[string][]byte) error{
-			rotateapi.Add:  tokens.AddKey,
-			rotateapi.Use:  tokens.UseNewKey,
-			rotateapi.Drop: tokens.DropOldKeys,
+func edits(s holtapi.RotationState) (all []edit) {
+	if s.Has(holtapi.KeyToken) && s.Phase != holtapi.PhaseNone {
+		change := map[holtapi.RotationPhase]func(map[string][]byte) error{
+			holtapi.PhaseAdd:  tokens.AddKey,
+			holtapi.PhaseUse:  tokens.UseNewKey,
+			holtapi.PhaseDrop: tokens.DropOldKeys,
 		}
 		all = append(all, edit{tokens.SecretKey, change[s.Phase]})
 	}
-	if s.Has(rotateapi.CA) && s.Phase != rotateapi.None {
+	if s.Has(holtapi.KeyCA) && s.Phase != holtapi.PhaseNone {
 		all = append(all, edit{aggregator.AuthorityKey, func(data map[string][]byte) error { return advanceFields(s.Phase, data, addCA) }})
 	}
 	return append(all, edit{clusterkeys.Key, func(data map[string][]byte) error { return changeCluster(s, data) }})
@@ -57,8 +57,8 @@ func edits(s rotateapi.State) (all []edit) {
 
 // changeCluster applies the phase to the data of the cluster's Secret. After an error, data may be partly changed, and the
 // caller must discard it.
-func changeCluster(s rotateapi.State, data map[string][]byte) error {
-	if s.Phase == rotateapi.None {
+func changeCluster(s holtapi.RotationState, data map[string][]byte) error {
+	if s.Phase == holtapi.PhaseNone {
 		delete(data, clusterkeys.Rotation)
 		return nil
 	}
@@ -68,10 +68,10 @@ func changeCluster(s rotateapi.State, data map[string][]byte) error {
 	}
 	data[clusterkeys.Rotation] = encoded
 	return advanceFields(s.Phase, data, func(data map[string][]byte) error {
-		if s.Has(rotateapi.Gossip) {
+		if s.Has(holtapi.KeyGossip) {
 			data[clusterkeys.Next+clusterkeys.Gossip] = gossip.NewKey()
 		}
-		if !s.Has(rotateapi.CA) {
+		if !s.Has(holtapi.KeyCA) {
 			return nil
 		}
 		if err := addCA(data); err != nil {
@@ -83,17 +83,17 @@ func changeCluster(s rotateapi.State, data map[string][]byte) error {
 
 // advanceFields moves the fields of a Secret to phase p. In Add, it calls add to create the next keys. In Use, the next
 // keys become current and the current ones become old. In Drop, it deletes the old keys.
-func advanceFields(p rotateapi.Phase, data map[string][]byte, add func(map[string][]byte) error) error {
-	if p == rotateapi.Add {
+func advanceFields(p holtapi.RotationPhase, data map[string][]byte, add func(map[string][]byte) error) error {
+	if p == holtapi.PhaseAdd {
 		return add(data)
 	}
 	for _, field := range slices.Collect(maps.Keys(data)) {
 		name, isNext := strings.CutPrefix(field, clusterkeys.Next)
-		if isNext && p == rotateapi.Use {
+		if isNext && p == holtapi.PhaseUse {
 			data[clusterkeys.Old+name] = data[name]
 			data[name] = data[field]
 			delete(data, field)
-		} else if p == rotateapi.Drop && strings.HasPrefix(field, clusterkeys.Old) {
+		} else if p == holtapi.PhaseDrop && strings.HasPrefix(field, clusterkeys.Old) {
 			delete(data, field)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/rotateapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
@@ -36,8 +36,6 @@ const (
 	maxBody = 1 << 20
 )
 
-var errTooOld = errors.New("its version does not support key rotation: upgrade it with holt upgrade --to FILE")
-
 // answers remembers each node's last answer in a phase, because one round may be too short for a large cluster.
 type answers struct {
 	mu       sync.Mutex
@@ -47,7 +45,7 @@ type answers struct {
 
 type answer struct {
 	asked time.Time // zero if the node was never asked
-	waits []rotateapi.Wait
+	waits []holtapi.RotationWait
 	final bool // the node and its pods have the keys
 }
 
@@ -90,26 +88,26 @@ func (c *phaseClock) elapsed(revision uint64) time.Duration {
 
 // waits asks all machines to switch to the keys of v, and lists everything that is lagging. The required waits, which
 // Step.Force cannot skip, come first.
-func (h *Handler) waits(ctx context.Context, v fsm.View, s rotateapi.State) []rotateapi.Wait {
+func (h *Handler) waits(ctx context.Context, v fsm.View, s holtapi.RotationState) []holtapi.RotationWait {
 	secret, _ := v.Get(clusterkeys.Key) // s was read from it
 	all := h.controllerWaits(v, secret)
 	published := len(all) == 0 // before that, pods would read the old bundle again
-	affectsPods := s.Has(rotateapi.CA) || s.Has(rotateapi.Token)
+	affectsPods := s.Has(holtapi.KeyCA) || s.Has(holtapi.KeyToken)
 	req := join.ProgressRequest{Revision: secret.Revision, Pods: published && affectsPods}
 
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	members := h.Members()
-	ofServers := make([][]rotateapi.Wait, len(members))
+	ofServers := make([][]holtapi.RotationWait, len(members))
 	for i, m := range members {
 		wg.Go(func() { ofServers[i] = h.serverWaits(ctx, m.Name, m.Address, req) })
 	}
 	// Before a rotation no answer is final, because the node may be downgraded.
-	ofNodes := h.askNodes(ctx, v, req, published && s.Phase != rotateapi.None)
+	ofNodes := h.askNodes(ctx, v, req, published && s.Phase != holtapi.PhaseNone)
 	wg.Wait()
 	all = slices.Concat(all, slices.Concat(ofServers...), ofNodes)
-	slices.SortFunc(all, func(a, b rotateapi.Wait) int {
+	slices.SortFunc(all, func(a, b holtapi.RotationWait) int {
 		switch {
 		case a.Optional == b.Optional:
 			return strings.Compare(a.For, b.For)
@@ -122,7 +120,7 @@ func (h *Handler) waits(ctx context.Context, v fsm.View, s rotateapi.State) []ro
 }
 
 // askNodes asks until ctx ends, beginning with the nodes whose answers are oldest. It returns the last answers of all nodes.
-func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressRequest, final bool) (all []rotateapi.Wait) {
+func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressRequest, final bool) (all []holtapi.RotationWait) {
 	last := func(o *fsm.Object) answer { return h.answers.get(req.Revision, o.Value.GetUID()) }
 	nodes := slices.SortedFunc(v.List("nodes", ""), func(a, b *fsm.Object) int { return last(a).asked.Compare(last(b).asked) })
 	var asks errgroup.Group
@@ -141,7 +139,7 @@ func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressReq
 	_ = asks.Wait() // no function fails
 	for _, o := range nodes {
 		if a := last(o); a.asked.IsZero() {
-			all = append(all, rotateapi.Wait{For: "node/" + o.Name, Why: "its progress has not been checked yet"})
+			all = append(all, holtapi.RotationWait{For: "node/" + o.Name, Why: "its progress has not been checked yet"})
 		} else {
 			all = append(all, a.waits...)
 		}
@@ -150,7 +148,7 @@ func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressReq
 }
 
 // controllerWaits lists the objects that a controller has yet to update since the Secret changed.
-func (h *Handler) controllerWaits(v fsm.View, secret *fsm.Object) (all []rotateapi.Wait) {
+func (h *Handler) controllerWaits(v fsm.View, secret *fsm.Object) (all []holtapi.RotationWait) {
 	why := "it still has an old CA bundle or token"
 	if h.clock.elapsed(secret.Revision) >= slowUpdate {
 		why += "; the update is taking unusually long, so check whether a webhook is rejecting it"
@@ -159,7 +157,7 @@ func (h *Handler) controllerWaits(v fsm.View, secret *fsm.Object) (all []rotatea
 		for _, key := range c.Watches[secret.Resource](v, secret) {
 			for _, change := range c.Plan(v, key, time.Now()).Changes {
 				name := change.Resource + "/" + change.Object.GetNamespace() + "/" + change.Object.GetName()
-				all = append(all, rotateapi.Wait{For: name, Why: why, Optional: true})
+				all = append(all, holtapi.RotationWait{For: name, Why: why, Optional: true})
 			}
 		}
 	}
@@ -168,22 +166,20 @@ func (h *Handler) controllerWaits(v fsm.View, secret *fsm.Object) (all []rotatea
 
 // serverWaits asks a server for its progress. If the request fails, the rotation waits for that server, with the error as
 // the reason.
-func (h *Handler) serverWaits(ctx context.Context, name, address string, req join.ProgressRequest) []rotateapi.Wait {
-	progress, err := ask(ctx, h.Forwarder.Transport, "https://"+address, req)
+func (h *Handler) serverWaits(ctx context.Context, name, address string, req join.ProgressRequest) []holtapi.RotationWait {
+	progress, err := ask(ctx, h.Servers, "https://"+address, req)
 	why := progress.Behind
-	if errors.Is(err, errTooOld) {
-		why = err.Error()
-	} else if err != nil {
+	if err != nil {
 		why = fmt.Sprintf("it is not responding (%v): start it or wait for it; only if it is gone for good, run: holt member remove %s", err, name)
 	}
 	if why == "" {
 		return nil
 	}
-	return []rotateapi.Wait{{For: "server/" + name, Why: why}}
+	return []holtapi.RotationWait{{For: "server/" + name, Why: why}}
 }
 
 // nodeWaits asks a node's agent for its progress. If the request fails, it returns a wait with the error as the reason.
-func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.ProgressRequest) (all []rotateapi.Wait) {
+func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.ProgressRequest) (all []holtapi.RotationWait) {
 	var progress join.Progress
 	req.Node = node.Name
 	base, transport, err := h.Agents.Agent(node)
@@ -192,17 +188,15 @@ func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.Pro
 	}
 	name := "node/" + node.Name
 	switch {
-	case errors.Is(err, errTooOld):
-		return []rotateapi.Wait{{For: name, Why: err.Error()}}
 	case err != nil:
-		return []rotateapi.Wait{{For: name, Why: fmt.Sprintf("it is not responding (%s): start it, or run: kubectl delete node %s",
+		return []holtapi.RotationWait{{For: name, Why: fmt.Sprintf("it is not responding (%s): start it, or run: kubectl delete node %s",
 			printable(err.Error()), node.Name), Optional: true}}
 	case progress.Behind != "":
-		return []rotateapi.Wait{{For: name,
+		return []holtapi.RotationWait{{For: name,
 			Why: fmt.Sprintf("%s; if the machine is gone for good, run: kubectl delete node %s", printable(progress.Behind), node.Name), Optional: true}}
 	}
 	for _, pod := range progress.Pods {
-		all = append(all, rotateapi.Wait{For: "pod/" + printable(pod),
+		all = append(all, holtapi.RotationWait{For: "pod/" + printable(pod),
 			Why: "its volumes may have an old CA bundle or token; if this persists, check the log of " + name, Optional: true})
 	}
 	return all
@@ -227,12 +221,9 @@ func ask(ctx context.Context, transport http.RoundTripper, base string, req join
 		return p, err
 	}
 	defer resp.Body.Close()
-	switch resp.StatusCode {
-	case http.StatusOK:
-		err = json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(&p)
-		return p, err
-	case http.StatusNotFound, http.StatusMethodNotAllowed:
-		return p, errTooOld
+	if resp.StatusCode != http.StatusOK {
+		return p, errors.New(resp.Status)
 	}
-	return p, errors.New(resp.Status)
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(&p)
+	return p, err
 }

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/rotateapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/consensus"
@@ -40,7 +40,7 @@ func (a agents) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // round returns a function that lists the waits of the first phase. Each node's address is its name.
-func round(t *testing.T, a agents, nodes ...string) func() []rotateapi.Wait {
+func round(t *testing.T, a agents, nodes ...string) func() []holtapi.RotationWait {
 	c := controllertest.New(t)
 	ca, err := pki.NewAuthority(time.Now())
 	testkit.Must(t, err)
@@ -50,17 +50,17 @@ func round(t *testing.T, a agents, nodes ...string) func() []rotateapi.Wait {
 			Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: name}}}})
 	}
 	h := &Handler{Members: func() []consensus.Member { return nil }, Agents: &peers.Agents{Transport: a}}
-	return func() []rotateapi.Wait {
-		return h.waits(t.Context(), c.Store.View(), rotateapi.State{Phase: rotateapi.Add, Keys: rotateapi.Keys})
+	return func() []holtapi.RotationWait {
+		return h.waits(t.Context(), c.Store.View(), holtapi.RotationState{Phase: holtapi.PhaseAdd, Keys: holtapi.RotatableKeys})
 	}
 }
 
 func TestWaitsForNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		waits := round(t, func(node string) (int, string) {
-			return map[string]int{"done": 200, "busy": 200, "stuck": 200, "released": 404}[node], map[string]string{
+			return map[string]int{"done": 200, "busy": 200, "stuck": 200}[node], map[string]string{
 				"done": `{}`, "busy": `{"pods": ["shop/web"]}`, "stuck": `{"behind": "\u001b[2Jfull disk"}`}[node]
-		}, "done", "busy", "stuck", "released", "silent")()
+		}, "done", "busy", "stuck", "silent")()
 		var got []string
 		for _, w := range waits {
 			got = append(got, fmt.Sprint(w.For, " ", w.Optional))
@@ -68,7 +68,7 @@ func TestWaitsForNodes(t *testing.T) {
 				t.Errorf("%s controls the terminal", w.For)
 			}
 		}
-		if want := "[node/released false node/silent true node/stuck true pod/shop/web true]"; fmt.Sprint(got) != want {
+		if want := "[node/silent true node/stuck true pod/shop/web true]"; fmt.Sprint(got) != want {
 			t.Errorf("got %v, want %s", got, want)
 		}
 	})

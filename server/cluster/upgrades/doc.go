@@ -1,5 +1,5 @@
 // Package upgrades serves the routes of holt upgrade on a server. It checks a binary that is to replace this server, and
-// forwards the requests for any other server or node. Package internal/upgrade replaces the binary.
+// locates any other server or node for package forward. Package internal/upgrade replaces the binary.
 //
 // Before a binary is staged or run, the server asks all servers for their public keys, so a key that is configured on
 // one server applies to every machine.

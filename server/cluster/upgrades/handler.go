@@ -1,27 +1,27 @@
 package upgrades
 
 import (
-	"context"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/internal/upgrade"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
 	"github.com/holt-project/holt/server/transport/admin"
+	"github.com/holt-project/holt/server/transport/forward"
 	"github.com/holt-project/holt/server/transport/peers"
 )
 
@@ -47,63 +47,85 @@ type Config struct {
 	Log *slog.Logger
 }
 
-// Handler serves the upgrade of this server, and forwards the requests for any named server or node.
-func Handler(cfg Config) http.Handler {
+// Handler serves the upgrade of this server, and locates any other server or node that a request names.
+func Handler(cfg Config) forward.Handler {
 	// Uploads have their own connections, because a ping may have to wait behind a lot of data.
 	transport := client.Follow(cfg.TLS, func(c *tls.Config) *http.Transport {
 		t := client.NewTransport(c, peerTimeout)
 		t.IdleConnTimeout = peerTimeout
 		return t
 	})
-	mux := http.NewServeMux()
-	if cfg.Process != nil {
-		own := cfg.Process.Handler(func(d upgrade.Description) error {
-			var c consensus.Capabilities
-			if err := json.Unmarshal(d.Capabilities, &c); err != nil {
-				return err
-			}
-			if err := cfg.Raft.Group().CheckReplacement(&c); err != nil {
-				return fmt.Errorf("holt %s cannot replace version %s: %w; choose an adjacent release", d.Version, cfg.Version, err)
-			}
-			return nil
-		})
-		mux.HandleFunc(upgrade.Path, func(w http.ResponseWriter, r *http.Request) {
-			if _, ok := requireKeys(w, r, transport, cfg.Raft.Members()); ok {
-				own.ServeHTTP(w, r)
-			}
-		})
+	h := &handler{Config: cfg, transport: transport}
+	return forward.Handler{Serve: h.serveOwn, Locate: h.target}
+}
+
+type handler struct {
+	Config
+	transport http.RoundTripper
+}
+
+func (h *handler) serveOwn(w http.ResponseWriter, r *http.Request, user auth.User) {
+	h.logStep(r, user)
+	if h.Process == nil {
+		http.NotFound(w, r)
+		return
 	}
-	mux.HandleFunc(upgrade.Path+"/{role}/{name}", func(w http.ResponseWriter, r *http.Request) {
-		required, ok := requireKeys(w, r, transport, cfg.Raft.Members())
-		if !ok {
-			return
-		}
-		// If either lookup fails, nothing is forwarded, and the response below has the errors.
-		address, route, err := cfg.locate(r.PathValue("role"), r.PathValue("name"), transport)
-		cluster, keysErr := clusterkeys.Load(cfg.Store.View())
-		err = errors.Join(err, keysErr)
-		if err == nil {
-			err = forward(w, r, route, address, upgrade.Proof(cluster.Gossip[0]), required)
-		}
-		if errors.Is(err, upgrade.ErrRefused) {
-			admin.WriteStatus(w, http.StatusConflict, err.Error())
-		} else if err != nil {
-			admin.WriteStatus(w, http.StatusBadGateway, err.Error())
-		}
-	})
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !admin.Allowed(r) {
-			admin.WriteStatus(w, http.StatusForbidden, "only an administrator with a certificate may upgrade the cluster")
-			return
-		}
-		if r.Method != http.MethodGet { // leave a trace even if there is no audit log
-			query := r.URL.Query()
-			query.Del("signature") // it is long, and the checksum identifies the binary
-			cfg.Log.Info("an upgrade step was requested", "user", auth.FromCertificate(r.TLS.VerifiedChains[0][0]).Name,
-				"method", r.Method, "url", (&url.URL{Path: r.URL.Path, RawQuery: query.Encode()}).String())
-		}
-		mux.ServeHTTP(w, r)
-	})
+	if requireKeys(w, r, h.transport, h.Raft.Members()) {
+		h.Process.Handler(h.checkReplacement).ServeHTTP(w, r)
+	}
+}
+
+// checkReplacement fails unless the binary can take this server's place in the cluster.
+func (h *handler) checkReplacement(d upgrade.Description) error {
+	var c consensus.Capabilities
+	if err := json.Unmarshal(d.Capabilities, &c); err != nil {
+		return err
+	}
+	if err := h.Raft.Group().CheckReplacement(&c); err != nil {
+		return fmt.Errorf("holt %s cannot replace version %s: %w; choose an adjacent release", d.Version, h.Version, err)
+	}
+	return nil
+}
+
+// target returns the machine that a request for upgrade.Path/ROLE/NAME names. The machine verifies a binary itself, with the
+// keys that the request carries.
+func (h *handler) target(w http.ResponseWriter, r *http.Request, user auth.User) (*forward.Target, bool) {
+	h.logStep(r, user)
+	if !requireKeys(w, r, h.transport, h.Raft.Members()) {
+		return nil, false
+	}
+	role, name, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, upgrade.Path+"/"), "/")
+	address, transport, err := h.locate(role, name, h.transport)
+	cluster, keysErr := clusterkeys.Load(h.Store.View())
+	if err := errors.Join(err, keysErr); err != nil {
+		admin.WriteStatus(w, http.StatusBadGateway, err.Error())
+		return nil, false
+	}
+	header := http.Header{}
+	header.Set(upgrade.ProofHeader, upgrade.Proof(cluster.Gossip[0]))
+	header.Set(upgrade.RequiredHeader, r.Header.Get(upgrade.RequiredHeader))
+	return &forward.Target{
+		Name:        name,
+		Advice:      "check it with holt status",
+		Address:     address,
+		Transport:   transport,
+		Path:        upgrade.Path,
+		Header:      header,
+		Timeout:     uploadTimeout,
+		MaxResponse: maxAnswer,
+		Unsupported: address + " does not accept upgrades over the network",
+	}, true
+}
+
+// logStep leaves a trace of each change, even if there is no audit log.
+func (h *handler) logStep(r *http.Request, user auth.User) {
+	if r.Method == http.MethodGet {
+		return
+	}
+	query := r.URL.Query()
+	query.Del("signature") // it is long, and the checksum identifies the binary
+	step := url.URL{Path: r.URL.Path, RawQuery: query.Encode()}
+	h.Log.Info("an upgrade step was requested", "user", user.Name, "method", r.Method, "url", step.String())
 }
 
 // locate returns the address of a process, and the transport that reaches it. That is direct, except for an outside node.
@@ -125,49 +147,4 @@ func (cfg Config) locate(role, name string, direct http.RoundTripper) (string, h
 		return agent.Host, transport, nil
 	}
 	return agent.Host, direct, nil
-}
-
-// upload is a verified binary whose Close interrupts the read from the client. After an early rejection the client stops
-// sending and waits for the end of the response, so the transport would otherwise wait for that read until uploadTimeout.
-type upload struct {
-	io.Reader
-	io.Closer
-}
-
-// forward streams the request to a process. It writes no response if it fails. It verifies a binary on its way, because a
-// process of v0.2.0 verifies nothing.
-func forward(w http.ResponseWriter, r *http.Request, transport http.RoundTripper, address, proof string, required upgrade.Required) error {
-	ctx, cancel := context.WithTimeout(r.Context(), uploadTimeout)
-	defer cancel()
-	var body io.ReadCloser
-	if r.Method == http.MethodPut {
-		size, err := upgrade.Size(r.URL.Query())
-		if err != nil {
-			return fmt.Errorf("%w: %w", upgrade.ErrRefused, err)
-		}
-		verified, err := required.Verifying(http.MaxBytesReader(nil, r.Body, upgrade.MaxSize), size, r.URL.Query().Get("signature"))
-		if err != nil {
-			return err
-		}
-		body = upload{Reader: verified, Closer: r.Body}
-	}
-	req, err := http.NewRequestWithContext(ctx, r.Method, "https://"+address+upgrade.Path+"?"+r.URL.RawQuery, body)
-	if err != nil {
-		return err
-	}
-	req.Header.Set(upgrade.ProofHeader, proof)
-	req.Header.Set(upgrade.RequiredHeader, r.Header.Get(upgrade.RequiredHeader))
-	resp, err := transport.RoundTrip(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusNotFound {
-		admin.WriteStatus(w, http.StatusNotImplemented, address+" does not accept upgrades over the network")
-		return nil
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(resp.StatusCode)
-	_, _ = io.Copy(w, io.LimitReader(resp.Body, maxAnswer)) // the client notices a short answer
-	return nil
 }

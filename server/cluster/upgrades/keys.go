@@ -23,21 +23,21 @@ const keysTimeout = 45 * time.Second
 
 // requireKeys asks all servers for their keys if the request stages or runs a binary, and puts the keys into the request's
 // header. It responds with an error if a server does not report its keys, because that server may be the only one with keys.
-func requireKeys(w http.ResponseWriter, r *http.Request, transport http.RoundTripper, servers []consensus.Member) (upgrade.Required, bool) {
+func requireKeys(w http.ResponseWriter, r *http.Request, transport http.RoundTripper, servers []consensus.Member) bool {
 	required := upgrade.Required{}
 	if r.Method == http.MethodPut || r.Method == http.MethodPost {
 		answers := askForKeys(r.Context(), transport, servers)
 		for i, s := range servers {
 			if err := answers[i].err; err != nil {
 				admin.WriteStatus(w, http.StatusBadGateway, fmt.Sprintf("cannot find out which signature is required by server %s: %v", s.Name, err))
-				return nil, false
+				return false
 			}
 			required.Add("server "+s.Name, answers[i].keys)
 		}
 	}
 	header, _ := json.Marshal(required) // it has only strings
 	r.Header.Set(upgrade.RequiredHeader, string(header))
-	return required, true
+	return true
 }
 
 type keysAnswer struct {
@@ -78,9 +78,6 @@ func keysOf(ctx context.Context, transport http.RoundTripper, address string) (u
 		return nil, withAdvice(err)
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusNotFound { // v0.1.0 has no such route, and no keys
-		return nil, nil
-	}
 	var answer struct {
 		upgrade.Status
 		Message string `json:"message"`

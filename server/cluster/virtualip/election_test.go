@@ -131,16 +131,6 @@ func TestElection(t *testing.T) {
 	for name, faults := range neighbortest.Networks {
 		t.Run(name, func(t *testing.T) { inNetwork(t, faults, testElection) })
 	}
-	for _, released := range [][3]bool{{true, false, false}, {false, true, false}, {false, true, true}} {
-		t.Run("upgrade", func(t *testing.T) {
-			inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
-				for i := range n.peers {
-					n.peers[i].Released = released[i]
-				}
-				testElection(t, n)
-			})
-		})
-	}
 }
 
 func testElection(t *testing.T, n *network) {

@@ -95,7 +95,7 @@ func plainMeta(m *raft.SnapshotMeta) *raft.SnapshotMeta {
 }
 
 // Open implements raft.SnapshotStore. It fails with ErrMissingKey or ErrDamaged if it cannot decrypt the snapshot, and so
-// does the reader. The underlying store's errors are returned unchanged.
+// does the reader.
 func (s *sealedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	for {
 		ring := s.keys.Ring()

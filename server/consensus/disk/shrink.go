@@ -141,8 +141,7 @@ func (f *logFile) finish(ctx context.Context, to *raftboltdb.BoltStore) error {
 	return nil
 }
 
-// copyEntries copies the entries that the copy lacks, and returns their size. After an error the copy may have some of
-// them, and the size is meaningless.
+// copyEntries copies the entries that the copy lacks, and returns their size. After an error the copy may have some of them.
 func (f *logFile) copyEntries(ctx context.Context, to *raftboltdb.BoltStore) (copied int, err error) {
 	first, err := f.FirstIndex()
 	if err != nil {

@@ -15,11 +15,6 @@ func (l Restore) ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result,
 	return l.Raft.ProposeCommand(ctx, c)
 }
 
-// TakesLarge fails unless all servers can stage the objects of a large backup.
-func (l Restore) TakesLarge(ctx context.Context) error {
-	return l.Raft.AllKnow(ctx, consensus.ObjectStaging)
-}
-
 // Stores fails unless all servers can store the resource.
 func (l Restore) Stores(ctx context.Context, resource string) error {
 	return l.Raft.Group().AllStore(ctx, resource)

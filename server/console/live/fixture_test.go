@@ -19,8 +19,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/console/consoletest"
@@ -48,7 +48,7 @@ func newFixture(t testing.TB) *fixture {
 		Listeners: f.Sites.Gateways.Reader.Listeners, Sites: f.Sites.FeedSources(),
 		Diagnoses: diagnosis.Config{Listens: func(context.Context, *corev1.Pod, uint16) (bool, error) { return true, nil }},
 		Members:   func() []live.Member { return *f.members.Load() },
-		Servers: func(ctx context.Context) []statusapi.Server {
+		Servers: func(ctx context.Context) []holtapi.ServerStatus {
 			<-ctx.Done()
 			return nil
 		},
@@ -58,8 +58,8 @@ func newFixture(t testing.TB) *fixture {
 
 // answer lets agents and servers answer. Each pod uses 1,000 bytes.
 func (f *fixture) answer() {
-	f.cfg.Servers = func(context.Context) []statusapi.Server {
-		return []statusapi.Server{{Name: "s1", Alive: true, BackupError: "disk full"}, {Name: "s2", Alive: true}}
+	f.cfg.Servers = func(context.Context) []holtapi.ServerStatus {
+		return []holtapi.ServerStatus{{Name: "s1", Alive: true, BackupError: "disk full"}, {Name: "s2", Alive: true}}
 	}
 	f.cfg.Measure = func(_ context.Context, nodes []*corev1.Node, visit func(string, *nodestats.Summary)) {
 		for _, n := range nodes {

@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
@@ -44,7 +44,7 @@ type Config struct {
 	Listeners func(fsm.View) []routing.Listener
 	// Members must answer at once, in a stable order. Servers and Measure ask other machines.
 	Members func() []Member
-	Servers func(context.Context) []statusapi.Server
+	Servers func(context.Context) []holtapi.ServerStatus
 	Measure func(context.Context, []*corev1.Node, func(node string, s *nodestats.Summary))
 	// Sites, Diagnoses and Webhooks are as in overview.Input.
 	Sites     []sitefeed.Source

@@ -11,8 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/diagnosis/overview"
@@ -23,7 +22,7 @@ import (
 type machines struct {
 	*run
 	members []Member
-	servers []statusapi.Server // in the order of members
+	servers []holtapi.ServerStatus // in the order of members
 	// lostAt is zero for a server that was lost before the hub began.
 	lostAt map[string]time.Time
 }
@@ -116,7 +115,7 @@ func nodeProblems(p *pass, node *fsm.Object) {
 	}
 }
 
-func (m *machines) withServer(out summary.Machine, member Member, s statusapi.Server) *summary.Machine {
+func (m *machines) withServer(out summary.Machine, member Member, s holtapi.ServerStatus) *summary.Machine {
 	out.Server = member.Role
 	out.Address = cmp.Or(out.Address, member.Address)
 	out.Version = cmp.Or(s.Version, out.Version)
@@ -145,10 +144,10 @@ func (m *machines) cluster(p *pass) {
 	problems := overview.ServerProblems(in)
 	if last := m.report.Load(); last != nil {
 		problems = append(problems, last.Remaining()...)
-		report := last.Report
+		report := last.Overview
 		report.Leader = in.Leader
 		report.Servers = in.Servers
-		report.Problems = []statusapi.Problem{}
+		report.Problems = []holtapi.Problem{}
 		add(p, itemID{section: ofReport}, "", false, only(everything, &report))
 	}
 	counts := map[[2]string]int{}
@@ -156,7 +155,7 @@ func (m *machines) cluster(p *pass) {
 		needs := everything
 		object := [2]string{problem.Namespace, problem.Object}
 		word, _, _ := strings.Cut(problem.Object, "/")
-		if kind, ok := whyapi.KindNamed(word); ok && problem.Namespace != "" { // an overdue deletion
+		if kind, ok := holtapi.DiagnosedKindNamed(word); ok && problem.Namespace != "" { // an overdue deletion
 			needs = fsm.Key{Resource: kind.Resource, Namespace: problem.Namespace}
 		}
 		counts[object]++

@@ -9,9 +9,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/internal/contract/fence"
-	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -56,7 +56,7 @@ func (r *run) measure(ctx context.Context) {
 // answers has what the servers have answered, and the members as they were before the request.
 type answers struct {
 	members []Member
-	servers []statusapi.Server
+	servers []holtapi.ServerStatus
 }
 
 func (r *run) askServers(ctx context.Context) {
@@ -66,11 +66,11 @@ func (r *run) askServers(ctx context.Context) {
 }
 
 // describe returns a server for each member. Gossip overrules an answer if it has changed its verdict since the request.
-func (a answers) describe(members []Member) []statusapi.Server {
-	all := make([]statusapi.Server, len(members))
+func (a answers) describe(members []Member) []holtapi.ServerStatus {
+	all := make([]holtapi.ServerStatus, len(members))
 	for i, m := range members {
-		all[i] = statusapi.Server{Name: m.Name, Alive: m.Alive}
-		at := slices.IndexFunc(a.servers, func(s statusapi.Server) bool { return s.Name == m.Name })
+		all[i] = holtapi.ServerStatus{Name: m.Name, Alive: m.Alive}
+		at := slices.IndexFunc(a.servers, func(s holtapi.ServerStatus) bool { return s.Name == m.Name })
 		if at >= 0 && slices.ContainsFunc(a.members, func(was Member) bool { return was.Name == m.Name && was.Alive == m.Alive }) {
 			all[i] = a.servers[at]
 		}
@@ -96,7 +96,7 @@ func (r *run) buildReport(ctx context.Context) {
 		refused[podPort{pod.UID, port}] = err == nil && !listens && podutil.Available(pod, int32(pollInterval.Seconds()), time.Now())
 		return listens, err
 	}
-	// Build never fails. Whatever its checks find wrong, such as an unreachable webhook, is part of the report.
+	// Whatever its checks find wrong, such as an unreachable webhook, is part of the report.
 	report := overview.Build(ctx, overview.Input{
 		Server:    r.Cluster.Server,
 		Leader:    leaderOf(members),

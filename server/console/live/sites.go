@@ -10,7 +10,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/auth/rights"
@@ -137,7 +137,7 @@ func (t *siteTable) publishHosts() {
 }
 
 // diagnoses has the objects with findings.
-type diagnoses map[fsm.Key]variants[*whyapi.Diagnosis]
+type diagnoses map[fsm.Key]variants[*holtapi.Diagnosis]
 
 func (t *siteTable) compute(p *pass, key fsm.Key) (again time.Time) {
 	n := t.namespaces[key.Namespace]
@@ -188,7 +188,7 @@ type appCause struct {
 }
 
 // problem adds an object's first finding that is not listed for its app already.
-func (t *siteTable) problem(p *pass, o *fsm.Object, found variants[*whyapi.Diagnosis], listed map[appCause]bool) {
+func (t *siteTable) problem(p *pass, o *fsm.Object, found variants[*holtapi.Diagnosis], listed map[appCause]bool) {
 	for _, f := range found[0].value.Findings {
 		if f.Related {
 			continue
@@ -208,11 +208,11 @@ func (t *siteTable) problem(p *pass, o *fsm.Object, found variants[*whyapi.Diagn
 			if d == nil {
 				return nil
 			}
-			same := slices.IndexFunc(d.Findings, func(visible whyapi.Finding) bool { return visible.Reason() == f.Reason() })
+			same := slices.IndexFunc(d.Findings, func(visible holtapi.Finding) bool { return visible.Reason() == f.Reason() })
 			problem := summary.ProblemOf(d, d.Findings[max(same, 0)], summary.VisibleID(key, may))
 			if f.OfPods || p.Now.Sub(o.Value.GetCreationTimestamp().Time) < newSiteGrace {
-				problem.Severity = whyapi.Warning
-				problem.Level = whyapi.Progressing
+				problem.Severity = holtapi.SeverityWarning
+				problem.Level = holtapi.LevelProgressing
 			}
 			return problem
 		}))
@@ -221,7 +221,7 @@ func (t *siteTable) problem(p *pass, o *fsm.Object, found variants[*whyapi.Diagn
 }
 
 // appOf returns the only app that a finding concerns, or the zero key.
-func (t *siteTable) appOf(object fsm.Key, f whyapi.Finding) fsm.Key {
+func (t *siteTable) appOf(object fsm.Key, f holtapi.Finding) fsm.Key {
 	var all []fsm.Key
 	for _, path := range t.namespaces[object.Namespace].paths[object] {
 		if path.Concerns(f) {

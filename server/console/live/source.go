@@ -11,7 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -76,8 +76,8 @@ func (p *pass) markLater(key fsm.Key) {
 }
 
 // examine returns no variant for an object without findings.
-func (p *pass) examine(o *fsm.Object) variants[*whyapi.Diagnosis] {
-	return byTier(o.Key, func(may rights.May) *whyapi.Diagnosis {
+func (p *pass) examine(o *fsm.Object) variants[*holtapi.Diagnosis] {
+	return byTier(o.Key, func(may rights.May) *holtapi.Diagnosis {
 		p.May = may
 		if d := p.Examine(p.ctx, o); len(d.Findings) > 0 {
 			return &d
@@ -108,7 +108,7 @@ func add[T any](p *pass, id itemID, namespace string, minor bool, all variants[*
 func (p *pass) addProblem(suffix string, all variants[*summary.Problem]) bool {
 	if len(all) > 0 {
 		first := all[0].value
-		add(p, itemID{ofProblems, first.Namespace + "/" + first.Object + suffix}, first.Namespace, first.Severity != whyapi.Error, all)
+		add(p, itemID{ofProblems, first.Namespace + "/" + first.Object + suffix}, first.Namespace, first.Severity != holtapi.SeverityError, all)
 	}
 	return len(all) > 0
 }

@@ -9,8 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/fence"
-	"github.com/holt-project/holt/internal/holtapi/appid"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/diagnosis/summary"
@@ -25,7 +25,7 @@ const (
 )
 
 func appResources() (all []string) {
-	for _, k := range appid.Kinds {
+	for _, k := range holtapi.AppKinds {
 		all = append(all, k.Resource)
 	}
 	return all
@@ -77,7 +77,7 @@ func (r *run) appSource() *source {
 		newUsage := measured()
 		newHosts := routed()
 		if p.complete || newUsage || newHosts {
-			for _, k := range appid.Kinds {
+			for _, k := range holtapi.AppKinds {
 				for o := range p.View.List(k.Resource, "") {
 					if apps.Is(o) {
 						p.dirty[o.Key] = true

@@ -47,7 +47,7 @@ func (l *Logins) CatchUp(ctx context.Context) error {
 func (l *Logins) NewCode(ctx context.Context, c Credential, challenge string) (code string, err error) {
 	for range maxLoginsPerUser {
 		code, err = l.tryNewCode(ctx, record{c, c.expiry(gate.CodeLifetime), challenge})
-		// Only a race with another login for the same slot is retried. Success or any other error is returned.
+		// Only a race with another login for the same slot is retried.
 		if !lostRace(err) {
 			return code, err
 		}

@@ -115,7 +115,7 @@ func (p *Port) reconcile() (err error) {
 	return err
 }
 
-// listen opens the port and serves it until stop is called. If it fails, it leaves nothing open.
+// listen opens the port and serves it until stop is called.
 func (p *Port) listen() (stop func(), err error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{"h2", "http/1.1"},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {

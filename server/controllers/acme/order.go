@@ -31,7 +31,6 @@ func (a *attempt) obtain(ctx context.Context) (err error) {
 	if a.account, err = a.issuer.account(ctx, &a.reply); err != nil {
 		return err
 	}
-	// The first error, from openOrder or from any step in the loop, ends the loop and is returned.
 	order, err := a.openOrder(ctx)
 	var open openChallenges
 	var answered, finalized bool

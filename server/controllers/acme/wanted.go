@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/acmestate"

@@ -5,7 +5,7 @@
 // A volume without the ReadWriteMany or ReadOnlyMany mode has at most one VolumeAttachment. The next node has to wait
 // until the attacher has released the old one.
 //
-// An attachment that no pod needs is first annotated, and deleted by a later plan (internal/contract/attachment). That
+// An attachment that no pod needs is first annotated, and deleted by a later plan (internal/contract/volumes/attachment). That
 // plan deletes it only in these cases:
 //
 //   - The volume was never attached, or the Node does not list it in status.volumesInUse. A Node that was deleted

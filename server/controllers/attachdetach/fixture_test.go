@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/internal/contract/volumes/attachment"
 	"github.com/holt-project/holt/server/controllers/attachdetach"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 )

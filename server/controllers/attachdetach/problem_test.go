@@ -3,7 +3,7 @@ package attachdetach_test
 import (
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 )
 

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/internal/contract/volumes/attachment"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/objects/volumeutil"

@@ -3,25 +3,30 @@ package cronjob
 import (
 	"time"
 
+	"github.com/robfig/cron/v3"
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/server/kinds/cron"
+	"github.com/holt-project/holt/server/kinds"
 )
 
 // manyMissed is the number of missed runs above which the user is warned, because the clock may be wrong.
 const manyMissed = 100
 
+// earliestSearch limits how far back a lastScheduleTime reaches. The cron library loops forever at a day that a time zone
+// has skipped, and the last such day was December 30, 2011, in Samoa.
+var earliestSearch = time.Date(2012, time.January, 1, 0, 0, 0, 0, time.UTC)
+
 // calendar is a CronJob's schedule, together with the period in which runs may be due.
 type calendar struct {
-	*cron.Schedule
+	cron.Schedule
 	zone  *time.Location
 	since time.Time // the last start, or the CronJob's creation
 	now   time.Time
 }
 
 func calendarOf(c *batchv1.CronJob, now time.Time) (*calendar, error) {
-	s, err := cron.Parse(c.Spec.Schedule)
+	s, err := kinds.ParseSchedule(c.Spec.Schedule)
 	if err != nil {
 		return nil, err
 	}
@@ -32,6 +37,9 @@ func calendarOf(c *batchv1.CronJob, now time.Time) (*calendar, error) {
 	since := c.CreationTimestamp.Time
 	if c.Status.LastScheduleTime != nil {
 		since = c.Status.LastScheduleTime.Time
+	}
+	if since.Before(earliestSearch) && now.After(earliestSearch) {
+		since = earliestSearch
 	}
 	return &calendar{Schedule: s, zone: zone, since: since, now: now}, nil
 }

@@ -17,8 +17,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/guard"
-	"github.com/holt-project/holt/internal/contract/revisions"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/contract/workloads/revisions"
 	"github.com/holt-project/holt/server/controllers"
 )
 
@@ -50,7 +50,6 @@ func templateHash(t *corev1.PodTemplateSpec, collisions int32) string {
 	if err != nil {
 		data = []byte(t.String()) // unreachable, because the template was decoded from JSON
 	}
-	// Writing to a hash cannot fail.
 	h.Write(data)
 	fmt.Fprint(h, collisions)
 	return rand.SafeEncodeString(strconv.FormatUint(uint64(h.Sum32()), 10))

@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/internal/contract/guard"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
 )
 
 const reasonAsleep = "Asleep"

@@ -17,7 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -232,7 +232,7 @@ func hints(s *corev1.Service, e *discoveryv1.Endpoint) *discoveryv1.EndpointHint
 func (g *group) newSlice(s *corev1.Service, n int) *discoveryv1.EndpointSlice {
 	h := fnv.New32a()
 	fmt.Fprintf(h, "%s %s %d", s.UID, g.key, n)
-	if g.family != corev1.IPv4Protocol { // IPv4 slices have the names that older servers give them
+	if g.family != corev1.IPv4Protocol { // IPv4 slices keep the names under which they are stored
 		fmt.Fprint(h, g.family)
 	}
 	sliceLabels := maps.Clone(s.Labels)

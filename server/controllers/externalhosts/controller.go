@@ -112,8 +112,7 @@ func stillKept(v fsm.View, r *external.Record) map[external.Target][]netip.Addr 
 	return kept
 }
 
-// completeAnswers merges the addresses of each target that every serving node has looked up. An older agent reports no
-// lookups.
+// completeAnswers merges the addresses of each target that every serving node has looked up.
 func completeAnswers(v fsm.View) map[external.Target][]netip.Addr {
 	nodes := sitefeed.Serving(v)
 	addrs := map[external.Target][]netip.Addr{}

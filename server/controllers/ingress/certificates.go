@@ -11,8 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/objects/acmestate"
 	"github.com/holt-project/holt/server/transport/sitefeed"
@@ -20,10 +20,10 @@ import (
 
 // checkCertificates adds a finding for each certificate that has not been issued, or that a client would reject.
 func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, now time.Time) {
-	ofSite := Finding{Topic: whyapi.TopicCertificate}
-	ofSecret := Finding{Topic: whyapi.TopicCertificate, OfSecret: true}
-	notIssued := Finding{Topic: whyapi.TopicCertificate, OfSecret: true, Problem: problem.CertificatePending}
-	acmeOff := Finding{Topic: whyapi.TopicCertificate, OfSecret: true, Problem: problem.ACMEOff}
+	ofSite := Finding{Topic: holtapi.TopicCertificate}
+	ofSecret := Finding{Topic: holtapi.TopicCertificate, OfSecret: true}
+	notIssued := Finding{Topic: holtapi.TopicCertificate, OfSecret: true, Problem: problem.CertificatePending}
+	acmeOff := Finding{Topic: holtapi.TopicCertificate, OfSecret: true, Problem: problem.ACMEOff}
 	conditions := acmestate.IngressConditions(in)
 	optOut := acmestate.OptOut(in.Annotations)
 	for _, entry := range in.Spec.TLS {
@@ -48,7 +48,7 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 				e.add(ofSite, cause, "replace it")
 			}
 		case entry.SecretName == "":
-			e.add(Finding{Topic: whyapi.TopicCertificate, Partial: true}, "an entry in spec.tls is using a self-signed certificate", "give it a secretName")
+			e.add(Finding{Topic: holtapi.TopicCertificate, Partial: true}, "an entry in spec.tls is using a self-signed certificate", "give it a secretName")
 		case optOut != "":
 			cause := fmt.Sprintf("the Secret %s does not exist, and the annotation %s says that another issuer creates it", entry.SecretName, optOut)
 			e.add(notIssued, cause, "check that issuer, or remove the annotation to use Holt's ACME")

@@ -11,9 +11,9 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/ports"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/network/ports"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
@@ -36,7 +36,7 @@ type Finding struct {
 	// Partial is set if the site still answers. OfSecret is set if the cause is a missing or unusable certificate.
 	Partial  bool
 	OfSecret bool
-	// Problem and ResolvesItself have the same meaning as in whyapi.Finding.
+	// Problem and ResolvesItself have the same meaning as in holtapi.Finding.
 	Problem        problem.Reason
 	ResolvesItself bool
 }
@@ -118,7 +118,7 @@ func (x *Examiner) Explain(in *networkingv1.Ingress, now time.Time) Explanation 
 	e.Hosts = ingress.Hosts(in)
 	e.Port = portOf(in)
 	for _, p := range x.problems[in] {
-		e.add(Finding{Topic: whyapi.TopicRoutes, Rival: p.Rival, Partial: p.IsWarning()}, p.Cause, cmp.Or(p.Next, "correct the Ingress"))
+		e.add(Finding{Topic: holtapi.TopicRoutes, Rival: p.Rival, Partial: p.IsWarning()}, p.Cause, cmp.Or(p.Next, "correct the Ingress"))
 	}
 	for _, t := range x.unresolved[fsm.Key{Namespace: in.Namespace, Name: in.Name}] {
 		next := "correct the name, or add it to the DNS that the nodes use"
@@ -172,14 +172,14 @@ func (e *Explanation) checkRule(v fsm.View, rule *routing.Rule) {
 	if pages := rule.ErrorPages; pages != nil {
 		key := pages.Backend.Endpoints
 		if sitefeed.Lookup(v).Service(key.Namespace, key.Service) == nil {
-			e.add(Finding{Topic: whyapi.TopicRoutes, Partial: true}, "the Service "+key.Service+", which serves the error pages, does not exist",
+			e.add(Finding{Topic: holtapi.TopicRoutes, Partial: true}, "the Service "+key.Service+", which serves the error pages, does not exist",
 				"create it, or correct the annotation default-backend")
 		}
 	}
 	if a := rule.BasicAuth; a != nil {
 		name, file := ingress.Users(a.Users, func(namespace, name string) *corev1.Secret { return sitefeed.Secret(v, namespace, name) })
 		if len(file) == 0 {
-			e.add(Finding{Topic: whyapi.TopicRoutes},
+			e.add(Finding{Topic: holtapi.TopicRoutes},
 				"the Secret "+name+" has no users", "create it with an htpasswd file under the key "+ingress.UsersKey)
 		} else {
 			e.UserFiles[name] = file
@@ -192,7 +192,7 @@ func explainNodes(v fsm.View, sitePort uint16) *Explanation {
 	e := &Explanation{}
 	nodes := sitefeed.Selected(v)
 	if len(nodes) == 0 {
-		e.add(Finding{Topic: whyapi.TopicNodes}, "no ready node serves sites",
+		e.add(Finding{Topic: holtapi.TopicNodes}, "no ready node serves sites",
 			"run kubectl get nodes, and check that a ready node matches the node-selector setting in the ConfigMap "+feed.SettingsNamespace+"/"+feed.SettingsName)
 	}
 	for _, n := range nodes {
@@ -201,7 +201,7 @@ func explainNodes(v fsm.View, sitePort uint16) *Explanation {
 			e.Addresses = append(e.Addresses, sitefeed.NodeAddresses(n)...)
 		} else if report.Blocked[sitePort] == "" && len(e.Findings) < maxNodeFindings {
 			cause := fmt.Sprintf("the node %s has not reported that it listens on port %d", n.Name, sitePort)
-			e.add(Finding{Topic: whyapi.TopicNodes, ResolvesItself: true}, cause, "wait a moment; if this persists, check the logs of the node's agent, or upgrade the agent")
+			e.add(Finding{Topic: holtapi.TopicNodes, ResolvesItself: true}, cause, "wait a moment; if this persists, check the logs of the node's agent")
 		}
 		for _, port := range slices.Sorted(maps.Keys(report.Blocked)) {
 			if (port == ports.HTTP || port == sitePort) && len(e.Findings) < maxNodeFindings {

@@ -12,7 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	lb "github.com/holt-project/holt/internal/contract/loadbalancer"
+	lb "github.com/holt-project/holt/internal/contract/network/loadbalancer"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/kinds"
 )

@@ -12,7 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/fsm"
-	lb "github.com/holt-project/holt/internal/contract/loadbalancer"
+	lb "github.com/holt-project/holt/internal/contract/network/loadbalancer"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/loadbalancer"
 	"github.com/holt-project/holt/server/controllers/portclaim"

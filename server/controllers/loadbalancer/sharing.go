@@ -8,8 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	lb "github.com/holt-project/holt/internal/contract/loadbalancer"
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	lb "github.com/holt-project/holt/internal/contract/network/loadbalancer"
 )
 
 // holders are the Services that use one address. Services can share an address only if they have the same sharing key and

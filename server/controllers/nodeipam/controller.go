@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
@@ -34,7 +34,7 @@ func New(first ...netip.Prefix) controllers.Controller {
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 			resource: func(fsm.View, *fsm.Object) []fsm.Key { return all },
 			kinds.PodRangesKey.Resource: func(_ fsm.View, o *fsm.Object) []fsm.Key {
-				if o.Key != kinds.PodRangesKey && o.Key != kinds.NetworkKey {
+				if o.Key != kinds.PodRangesKey && o.Key != kinds.NetworkKey && o.Key != kinds.SafeDefaultsKey {
 					return nil
 				}
 				return all
@@ -46,8 +46,11 @@ func New(first ...netip.Prefix) controllers.Controller {
 
 func plan(v fsm.View, first dualstack.Prefixes) (p controllers.Plan) {
 	ranges := kinds.PodRanges(v, first)
-	added := ranges[len(first):].String()
-	settings := map[string]string{podranges.Annotation: added, nodenet.EncryptionAnnotation: string(kinds.PodEncryption(v))}
+	settings := map[string]string{
+		podranges.Annotation:         ranges[len(first):].String(),
+		nodenet.EncryptionAnnotation: string(kinds.PodEncryption(v)),
+		nodenet.TrialAnnotation:      kinds.EncryptionTrial(v),
+	}
 	var unassigned []*corev1.Node
 	for o := range v.List(resource, "") {
 		if node := o.Value.(*corev1.Node); node.Spec.PodCIDR == "" {
@@ -60,25 +63,15 @@ func plan(v fsm.View, first dualstack.Prefixes) (p controllers.Plan) {
 		return p
 	}
 
-	older := OlderAgent(v)
-	advice := podranges.Advice
-	if added != "" && older != "" {
-		ranges = first
-		advice = "additional pod ranges cannot be used until the agent of node " + older + " is upgraded"
-	}
 	pools := make([]*pool, len(first))
 	for i, r := range first {
 		pools[i] = newPool(v, ranges.AllFor(r.Addr()))
 	}
 	warn := newWarner(v, &p)
 	for _, node := range unassigned {
-		if added != "" && podranges.Unsupported(node) {
-			warn(node, "The node has no pod subnet because its agent does not support additional pod ranges: upgrade the agent")
-			continue
-		}
 		subnets, err := takeEach(pools)
 		if err != nil {
-			warn(node, fmt.Sprintf("The node has no pod subnet because %v: %s", err, advice))
+			warn(node, fmt.Sprintf("The node has no pod subnet because %v: %s", err, podranges.Advice))
 			continue
 		}
 		next := withSettings(node, settings)
@@ -87,16 +80,6 @@ func plan(v fsm.View, first dualstack.Prefixes) (p controllers.Plan) {
 		p.Update(resource, next)
 	}
 	return p
-}
-
-// OlderAgent returns the name of a node whose agent is too old for added ranges, or "" if there is none.
-func OlderAgent(v fsm.View) string {
-	for o := range v.List(resource, "") {
-		if node := o.Value.(*corev1.Node); node.Spec.PodCIDR != "" && podranges.Unsupported(node) {
-			return node.Name
-		}
-	}
-	return ""
 }
 
 // hasSettings reports whether a Node has these annotations. An empty value stands for none.

@@ -3,15 +3,13 @@ package nodeipam_test
 import (
 	"fmt"
 	"net/netip"
-	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"pgregory.net/rapid"
 
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/contract/network/podranges"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/nodeipam"
 )
@@ -107,18 +105,9 @@ func TestNodeGetsBothFamiliesOrNothing(t *testing.T) {
 	}
 }
 
-func TestAddedRangesWaitForOlderAgents(t *testing.T) {
+func TestAddedRanges(t *testing.T) {
 	c := ct.New(t)
 	loop := c.Loop(nodeipam.New(netip.MustParsePrefix("10.42.0.0/24"), netip.MustParsePrefix("fd00:42::/63")))
-	agent := func(name, support, running string) *corev1.Node {
-		n := ct.Node(name, 10, c.Time())
-		n.Annotations = map[string]string{localvolume.PathAnnotation: "/v"}
-		n.Status.NodeInfo.ContainerRuntimeVersion = running
-		if support != "" {
-			n.Annotations[podranges.SupportAnnotation] = support
-		}
-		return n
-	}
 	want := func(wanted map[string]string) {
 		t.Helper()
 		c.Settle(nil, loop)
@@ -130,23 +119,19 @@ func TestAddedRangesWaitForOlderAgents(t *testing.T) {
 			}
 		}
 	}
-	c.Create(agent("a-rolled-back", "v3", "holt://v2"), agent("b", "v3", ""), agent("c-older", "", ""), agent("d", "v3", ""))
-	want(map[string]string{"a-rolled-back": "[10.42.0.0/24 fd00:42::/64]", "b": "[]"})
+	c.Create(ct.Node("a", 10, c.Time()), ct.Node("b", 10, c.Time()), ct.Node("d", 10, c.Time()))
+	want(map[string]string{"a": "[10.42.0.0/24 fd00:42::/64]", "b": "[]"})
 
 	const added = "10.45.0.0/24,fd00:44::/48,10.44.0.0/24"
 	ranges := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: podranges.ConfigMap},
 		Data: map[string]string{podranges.Key: added}}
 	c.Put(ranges)
-	want(map[string]string{"a-rolled-back": "[10.42.0.0/24 fd00:42::/64]" + added, "b": "[]"})
-	if events := fmt.Sprint(ct.List[*corev1.Event](c)); !strings.Contains(events, "until the agent of node a-rolled-back is upgraded") {
-		t.Errorf("no Event names the older agent: %s", events)
-	}
-
-	upgraded := ct.Get[*corev1.Node](c, "a-rolled-back").DeepCopy()
-	upgraded.Status.NodeInfo.ContainerRuntimeVersion = "holt://v3"
-	c.Put(upgraded)
-	want(map[string]string{"b": "[10.45.0.0/24 fd00:42:0:1::/64]" + added, "c-older": "[]", "d": "[10.44.0.0/24 fd00:44::/64]" + added})
+	want(map[string]string{
+		"a": "[10.42.0.0/24 fd00:42::/64]" + added,
+		"b": "[10.45.0.0/24 fd00:42:0:1::/64]" + added,
+		"d": "[10.44.0.0/24 fd00:44::/64]" + added,
+	})
 
 	c.Delete(ranges)
-	want(map[string]string{"a-rolled-back": "[10.42.0.0/24 fd00:42::/64]"})
+	want(map[string]string{"a": "[10.42.0.0/24 fd00:42::/64]"})
 }

@@ -5,7 +5,7 @@
 // during and after an outage; see outage.go. Package podgc deletes the pods of nodes that no longer exist.
 //
 // A StatefulSet's pod must not run twice, so a fenced pod stays until its lost node must have killed it (see
-// internal/contract/fence). Its CSI volumes are then marked, so that package attachdetach detaches them at once. A pod
+// internal/contract/nodes/fence). Its CSI volumes are then marked, so that package attachdetach detaches them at once. A pod
 // that could not be replaced is marked as unfenced, and stays until its node confirms that it has stopped (see
 // server/objects/failover).
 package nodelifecycle

@@ -13,11 +13,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/attachment"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
+	"github.com/holt-project/holt/internal/contract/volumes/attachment"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/server/admission"
-	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
 )
@@ -331,27 +330,18 @@ func TestAFinalizerHoldsAReplacedPodQuietly(t *testing.T) {
 	}
 }
 
-func TestAgreement(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := with(t, twoNodes)
-		a := controllers.NewAgreement()
-		agreed := func(a *controllers.Agreement, node string) bool {
-			w.Settle(nil, w.Loop(nodelifecycle.NewFencing(a)))
-			return fence.Agreed(ct.Get[*corev1.Node](w.Cluster, node))
+// An agent of v0.4.0 fences more pods unless its Node has this annotation.
+func TestTheLeaderTellsAgentsThatFencingIsAgreed(t *testing.T) {
+	c := ct.New(t)
+	agent := ct.Node("agent", 10, c.Time())
+	agent.Annotations = map[string]string{"holt.dev/fences-pods": "2"}
+	c.Create(agent, ct.Node("virtual", 10, c.Time()))
+	loop := c.Loop(nodelifecycle.NewFencing())
+	c.Settle(nil, loop)
+	c.Idle(loop)
+	for name, want := range map[string]string{"agent": "2", "virtual": ""} {
+		if got := ct.Get[*corev1.Node](c, name).Annotations["holt.dev/fencing-agreed"]; got != want {
+			t.Errorf("%s has %q, want %q", name, got, want)
 		}
-		for i, step := range []struct {
-			support controllers.Support
-			agreed  bool
-		}{{controllers.Undecided, false}, {controllers.OlderServer, false}, {controllers.AllKnow, true}, {controllers.Undecided, true},
-			{controllers.OlderServer, false}, {controllers.Undecided, false}, {controllers.AllKnow, true}} {
-			a.Set(step.support)
-			if agreed(a, "n1") != step.agreed {
-				t.Fatalf("step %d: agreed is %t", i, !step.agreed)
-			}
-		}
-		ct.Edit(w.Cluster, "n2", func(n *corev1.Node) { delete(n.Annotations, fence.AgreedAnnotation) })
-		if !agreed(controllers.NewAgreement(), "n2") {
-			t.Error("a new leader that misses a server does not tell a new node what the others know")
-		}
-	})
+	}
 }

@@ -16,7 +16,7 @@ import (
 
 	agent "github.com/holt-project/holt/agent/fence"
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
@@ -63,7 +63,7 @@ func withNetwork(t *testing.T, nodes int, test func(*network)) {
 		for i := range nodes {
 			node := ct.Node(fmt.Sprint(i), 10, time.Now())
 			pod := ct.Pod(fmt.Sprint(i), nil)
-			node.Annotations = map[string]string{fence.Annotation: fence.Version, fence.AgreedAnnotation: fence.Version}
+			node.Annotations = map[string]string{fence.Annotation: fence.Version}
 			pod.Spec.NodeName = node.Name
 			pod.OwnerReferences = controlledBy("apps/v1", "StatefulSet")
 			n.Create(node, pod)
@@ -158,8 +158,7 @@ func (n *network) fence(i int) *agent.Fence {
 			}
 			return errors.Join(n.Try(controllers.Update, node, false), n.travel(ctx))
 		},
-		Pods:   func() []*corev1.Pod { return pods },
-		Cached: func(name string) *corev1.Node { return nodeIn(n.cache(i))(name) },
+		Pods: func() []*corev1.Pod { return pods },
 		Nodes: func() (nodes []*corev1.Node) {
 			for o := range n.cache(i).List("nodes", "") {
 				nodes = append(nodes, o.Value.(*corev1.Node))

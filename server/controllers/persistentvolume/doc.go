@@ -9,9 +9,9 @@
 // two claims never get one volume.
 //
 // A WaitForFirstConsumer claim waits until the scheduler reserves a volume or selects a node
-// (volume.kubernetes.io/selected-node). The agent's part is in internal/contract/localvolume.
+// (volume.kubernetes.io/selected-node). The agent's part is in internal/contract/volumes/localvolume.
 //
-// A disk image has a record (internal/contract/copies). These are the steps, each of which a new leader can continue:
+// A disk image has a record (internal/contract/volumes/copies). These are the steps, each of which a new leader can continue:
 //
 //	create   the record, marked with its claim -> the copy of a data source, if any -> the volume -> the mark is removed
 //	grow     the record's Request -> the volume's capacity, after the disk images -> the claim's, after the file system

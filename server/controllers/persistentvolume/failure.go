@@ -3,7 +3,7 @@ package persistentvolume
 import (
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/problem"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/volumeevents"
 	"github.com/holt-project/holt/server/objects/volumeutil"

@@ -8,10 +8,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/ports"
-	"github.com/holt-project/holt/internal/contract/selectednode"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/network/ports"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/selectednode"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -43,7 +43,7 @@ func (p provisioner) reserve() {
 		p.createRecord(room, &free, c) // a claim that cannot be placed gets an Event and keeps waiting
 	}
 	// This runs later, if one of the planned writes is rejected, and warns each claim that still has no record.
-	p.plan.Refused = func(v fsm.View, err error) (after controllers.Plan) { // such as while a server is too old for the kind
+	p.plan.Refused = func(v fsm.View, err error) (after controllers.Plan) {
 		for _, c := range waiting {
 			if volumeutil.Record(v, volumeutil.VolumeName(c)) == nil {
 				recorder{&after, v}.recordOnClaim(c, corev1.EventTypeWarning, "ProvisioningFailed", err.Error())
@@ -97,6 +97,7 @@ func (p provisioner) createRecord(room *volumeutil.Room, free *mirrorPorts, c *c
 		},
 		Spec: *spec,
 	}
+	volumeutil.ChooseEncryption(p.view, record)
 	record.Annotations[volumedata.LabelAnnotation] = volumedata.LabelOf(p.imageFor(c, class, record)).Encode()
 	p.plan.Create(copies.Store, record)
 }

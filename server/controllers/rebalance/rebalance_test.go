@@ -19,7 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
@@ -458,7 +458,7 @@ func TestTheBudgetIsChargedBeforeThePodStops(t *testing.T) {
 	})
 }
 
-// Once the replacement has expired, the ReplicaSet treats it as surplus, just as a leader of v0.3.0 does from the start.
+// Once the replacement has expired, the ReplicaSet treats it as surplus.
 func TestTheReplicaSetEndsAnAbandonedMove(t *testing.T) {
 	for spread, isSick := range map[string]bool{"a=3": true, "a=2 b=1": false} {
 		scenario(t, spread, func(w *world) {

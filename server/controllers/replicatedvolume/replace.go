@@ -8,8 +8,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // failureDelay is the minimum time between replacements of failed copies, because a new copy on a broken disk fails at
@@ -56,6 +57,9 @@ func (v volume) replaceStale() bool {
 	// A Retired copy on the target node starts from scratch. The server generates a secret to replace the empty one.
 	s.Copies = slices.DeleteFunc(s.Copies, func(c copies.Copy) bool { return c.Node == to && c.State == copies.Retired })
 	s.Replace(from, to, "")
+	if to != from {
+		volumeutil.ChooseEncryption(v.view, v.record)
+	}
 	v.room.Take(v.record.Name, s)
 	v.replaced = v.now
 	v.write(corev1.EventTypeNormal, "CopyReplaced", "A new copy on node %s replaces the copy on node %s because %s", to, from, why)

@@ -22,7 +22,7 @@ const (
 )
 
 // NewTrustBundle returns the controller that publishes the CA as the ClusterTrustBundle of the API's serving certificates.
-// It waits until the cluster uses trust bundles, because storing one locks out servers of release v0.1.0.
+// It waits until the cluster uses trust bundles.
 func NewTrustBundle() controllers.Controller {
 	dirty := func(fsm.View, *fsm.Object) []fsm.Key { return []fsm.Key{{Resource: bundles}} }
 	return controllers.Controller{

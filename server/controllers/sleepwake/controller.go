@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/controllers"
@@ -26,9 +26,8 @@ const (
 
 // controller holds the state of one term. Only the loop's goroutine uses it.
 type controller struct {
-	waker   *Waker
-	support support
-	survey  *survey
+	waker  *Waker
+	survey *survey
 	// nextPodCouldStart is asked when an app begins to fall asleep, and again before its pods stop.
 	nextPodCouldStart NextPodCheck
 	// checkAt is the earliest time at which an app can have been idle for long enough, by the nodes' last answers.
@@ -39,22 +38,20 @@ type controller struct {
 type NextPodCheck func(v fsm.View, workload *fsm.Object) bool
 
 // New returns the controller. ctx bounds its questions to the nodes.
-func New(ctx context.Context, waker *Waker, servers *controllers.Agreement, ask AskNode, nextPodCouldStart NextPodCheck) controllers.Controller {
-	c := &controller{waker: waker, support: support{servers: servers}, survey: newSurvey(ctx, ask), nextPodCouldStart: nextPodCouldStart,
-		checkAt: map[fsm.Key]idleCheck{}}
+func New(ctx context.Context, waker *Waker, ask AskNode, nextPodCouldStart NextPodCheck) controllers.Controller {
+	c := &controller{waker: waker, survey: newSurvey(ctx, ask), nextPodCouldStart: nextPodCouldStart, checkAt: map[fsm.Key]idleCheck{}}
 	watches := map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 		sleeping.Deployments:  selfIfSleeper,
 		sleeping.StatefulSets: selfIfSleeper,
 		replicaSets:           ownerIfAsleep,
 		"services":            appsOfService,
-		"nodes":               allIfOlderNode,
 		ingress.Resource:      appsInNamespace,
 		ingress.ClassResource: allApps,
 	}
 	for _, resource := range callerResources {
 		watches[resource] = appsCalledByServers
 	}
-	return controllers.Controller{Name: name, Watches: watches, Wake: servers.Changed, Plan: c.plan}
+	return controllers.Controller{Name: name, Watches: watches, Plan: c.plan}
 }
 
 // step is one plan for one app.
@@ -123,10 +120,8 @@ func (s *step) whileAwake() {
 	switch {
 	case err != nil:
 		s.enter(appsleep.CannotSleep, err.Error())
-	case s.app.Status.Phase == appsleep.Awake: // this or an earlier leader has heard from all servers
+	case s.app.Status.Phase == appsleep.Awake:
 		s.sleepIfIdle(after)
-	case s.support.servers.Support() == controllers.Undecided:
-		s.enter(appsleep.CannotSleep, errSilentServer.Error())
 	default:
 		s.enter(appsleep.Awake, "")
 	}
@@ -178,9 +173,6 @@ func (s *step) checkSleep() (time.Duration, error) {
 	after, err := appsleep.ParseAfter(s.app.Value.GetAnnotations()[appsleep.Annotation])
 	if err != nil {
 		return 0, fmt.Errorf("the annotation %s is invalid: %w", appsleep.Annotation, err)
-	}
-	if err := s.support.check(&s.plan, s.view, s.app.Status.Phase, s.now); err != nil {
-		return 0, err
 	}
 	if err := checkRestart(s.app); err != nil {
 		return 0, err

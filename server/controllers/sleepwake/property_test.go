@@ -12,8 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 )
 
@@ -87,7 +86,7 @@ func race(w *world, random *rand.Rand) {
 			r.connected = r.connected[1:]
 			r.lastUsed = time.Now()
 		case n == 99:
-			w.elect(controllers.Undecided)
+			w.elect()
 		}
 		synctest.Wait()
 		r.route()

@@ -13,14 +13,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/internal/contract/serviceproxy"
+	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
-	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/objects/podmove"
-	"github.com/holt-project/holt/server/transport/admin"
 )
 
 func TestOnlyAWakeThatOutlastsItsClientsIsTooSlow(t *testing.T) {
@@ -279,13 +277,13 @@ func TestALostNodeDoesNotBlockAWake(t *testing.T) {
 func TestANewLeaderContinuesInEachPhase(t *testing.T) {
 	forBothKinds(t, func(w *world) {
 		for _, phase := range []appsleep.Phase{appsleep.FallingAsleep, appsleep.Asleep} {
-			w.elect(controllers.Undecided)
+			w.elect()
 			w.reach(phase)
 		}
-		w.elect(controllers.Undecided)
+		w.elect()
 		w.Idle(w.loops...)
 		w.requestWake()
-		w.elect(controllers.Undecided)
+		w.elect()
 		w.reach(appsleep.Awake)
 		w.wantPods("v1 v1")
 	})
@@ -354,7 +352,6 @@ func TestAnObstacleWakesAnApp(t *testing.T) {
 				meta.Annotations[appsleep.Annotation] = "soon"
 			})
 		},
-		"a server runs a release that cannot wake it": func(w *world) { w.elect(controllers.OlderServer) },
 	} {
 		t.Run(reason, func(t *testing.T) {
 			inWorld(t, newDeployment(), func(w *world) {
@@ -417,43 +414,6 @@ func TestAnAppSleepsOnceHoltServesItsIngress(t *testing.T) {
 	})
 }
 
-func TestANewAppWaitsUntilAllServersHaveAnswered(t *testing.T) {
-	inWorld(t, newDeployment(), func(w *world) {
-		w.scale(0)
-		w.settle()
-		w.elect(controllers.Undecided)
-		w.scale(2)
-		w.staysUp()
-		w.wantPhase(appsleep.CannotSleep, "a server does not answer")
-		w.servers.Set(controllers.AllKnow)
-		w.loops[0].MarkAll()
-		w.reach(appsleep.Asleep)
-	})
-}
-
-func TestAnOlderNodeWakesAnAppButAnUpgradeDoesNot(t *testing.T) {
-	inWorld(t, newDeployment(), func(w *world) {
-		report := func(version string) {
-			ct.EditStatus(w.Cluster, "n2", func(n *corev1.Node) { n.Status.NodeInfo.ContainerRuntimeVersion = "holt://" + version })
-		}
-		w.reach(appsleep.Asleep)
-		report("v1")
-		w.runUntil(appsleep.CannotSleep, time.Second)
-		report("v2")
-		w.runUntil(appsleep.CannotSleep, time.Hour)
-		if status := w.app().Status; status.LastWake != "" {
-			t.Fatalf("it was %s", status.LastWake)
-		}
-		report("v1")
-		w.reach(appsleep.CannotSleep)
-		w.wantPhase(appsleep.CannotSleep, "node n2 runs a release that cannot wake it")
-		w.elect(controllers.AllKnow)
-		w.Idle(w.loops...)
-		report("v2")
-		w.reach(appsleep.Asleep)
-	})
-}
-
 func TestTheWakeRoute(t *testing.T) {
 	const web = `{"namespace": "default", "service": "web"`
 	inWorld(t, newDeployment(), func(w *world) {
@@ -462,28 +422,26 @@ func TestTheWakeRoute(t *testing.T) {
 		client.Spec.NodeName = "n1"
 		client.Status = corev1.PodStatus{PodIP: "10.9.0.1", PodIPs: []corev1.PodIP{{IP: "10.9.0.1"}}}
 		w.Put(client)
-		handler := w.waker.Handler(admin.Forwarder{Leader: func() (string, string, bool) { return "s1", "", true }})
 		for _, c := range []struct {
-			method, body string
-			code         int
-			cause        string
+			body  string
+			code  int
+			cause string
 		}{
-			{"GET", web + "}", http.StatusMethodNotAllowed, ""},
-			{"POST", "", http.StatusBadRequest, ""},
-			{"POST", web + `, "client": "nobody"}`, http.StatusBadRequest, ""},
-			{"POST", web + `, "site": "` + strings.Repeat("a", 5000) + `"}`, http.StatusBadRequest, ""},
-			{"POST", "null", http.StatusOK, ""},
-			{"POST", `{"namespace": "other", "service": "web"}`, http.StatusOK, ""},
-			{"POST", web + `, "client": "10.9.0.1"}`, http.StatusOK, "woken by a connection from pod/client to service/web"},
-			{"POST", web + `, "client": "192.0.2.1", "site": "ingress/wiki"}`, http.StatusOK, "woken by a request from 192.0.2.1 to ingress/wiki"},
-			{"POST", web + `, "client": "fe80::1%\n", "site": "ingress/\u001b[2J"}`, http.StatusOK,
+			{"", http.StatusBadRequest, ""},
+			{web + `, "client": "nobody"}`, http.StatusBadRequest, ""},
+			{web + `, "site": "` + strings.Repeat("a", 5000) + `"}`, http.StatusBadRequest, ""},
+			{"null", http.StatusOK, ""},
+			{`{"namespace": "other", "service": "web"}`, http.StatusOK, ""},
+			{web + `, "client": "10.9.0.1"}`, http.StatusOK, "woken by a connection from pod/client to service/web"},
+			{web + `, "client": "192.0.2.1", "site": "ingress/wiki"}`, http.StatusOK, "woken by a request from 192.0.2.1 to ingress/wiki"},
+			{web + `, "client": "fe80::1%\n", "site": "ingress/\u001b[2J"}`, http.StatusOK,
 				"woken by a connection from fe80::1 to service/web"},
 		} {
 			w.reach(appsleep.Asleep)
 			answer := httptest.NewRecorder()
-			handler.ServeHTTP(answer, httptest.NewRequest(c.method, appsleep.WakePath, strings.NewReader(c.body)))
+			w.waker.ServeHTTP(answer, httptest.NewRequest("POST", appsleep.WakePath, strings.NewReader(c.body)))
 			if cause := w.app().Status.LastWake; answer.Code != c.code || cause != c.cause {
-				t.Errorf("%s %.80s: got %d and %q, want %d and %q", c.method, c.body, answer.Code, cause, c.code, c.cause)
+				t.Errorf("%.80s: got %d and %q, want %d and %q", c.body, answer.Code, cause, c.code, c.cause)
 			}
 		}
 	})

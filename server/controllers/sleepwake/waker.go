@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -17,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
@@ -46,23 +44,15 @@ func NewWaker(view func() fsm.View, w controllers.Writer) *Waker {
 	return &Waker{Writer: w, view: view, starts: map[fsm.Key]time.Time{}}
 }
 
-// Handler serves appsleep.WakePath.
-func (w *Waker) Handler(leader admin.Forwarder) http.Handler {
-	errInvalid := errors.New("the body is not a request to wake a Service")
-	wake := func(ctx context.Context, body io.Reader) (any, error) {
-		var request appsleep.WakeRequest
-		if err := json.NewDecoder(body).Decode(&request); err != nil {
-			return nil, fmt.Errorf("%w: %w", errInvalid, err)
-		}
-		return struct{}{}, w.Wake(ctx, request, time.Now())
+// ServeHTTP serves appsleep.WakePath.
+func (w *Waker) ServeHTTP(out http.ResponseWriter, r *http.Request) {
+	var request appsleep.WakeRequest
+	if err := json.NewDecoder(http.MaxBytesReader(out, r.Body, maxRequestSize)).Decode(&request); err != nil {
+		admin.WriteStatus(out, http.StatusBadRequest, "the body is not a request to wake a Service: "+err.Error())
+		return
 	}
-	return http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodPost {
-			admin.WriteStatus(out, http.StatusMethodNotAllowed, "use POST")
-			return
-		}
-		leader.OnLeader(out, r, http.MaxBytesReader(out, r.Body, maxRequestSize), admin.Errors{{Err: errInvalid, Code: http.StatusBadRequest}}, wake)
-	})
+	err := w.Wake(r.Context(), request, time.Now())
+	admin.Errors{}.Respond(out, struct{}{}, err)
 }
 
 // Wake wakes the sleeping apps behind a Service. It returns when that is committed.

@@ -4,7 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/sleeping"
 )
@@ -46,13 +46,6 @@ func appsCalledByServers(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
 		keys = append(keys, keysOf(sleeping.InNamespace(v, service.Namespace))...)
 	}
 	return keys
-}
-
-func allIfOlderNode(v fsm.View, o *fsm.Object) []fsm.Key {
-	if !isOlder(o.Value.(*corev1.Node)) {
-		return nil
-	}
-	return allApps(v, o)
 }
 
 func allApps(v fsm.View, _ *fsm.Object) (keys []fsm.Key) {

@@ -17,11 +17,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/endpointslice"
@@ -41,7 +40,6 @@ type world struct {
 	t       *testing.T
 	key     fsm.Key
 	kubelet *ct.Kubelet
-	servers *controllers.Agreement
 	waker   *sleepwake.Waker
 	// loops begins with the sleep controller.
 	loops []*ct.Loop
@@ -77,7 +75,7 @@ func inWorld(t *testing.T, app fsm.Value, test func(*world)) {
 		w.addNode("n1")
 		w.addNode("n2")
 		c.Create(app, newService("web", "10.0.0.1"))
-		w.elect(controllers.AllKnow)
+		w.elect()
 		w.settle()
 		test(w)
 	})
@@ -116,19 +114,17 @@ func newService(name, clusterIP string) *corev1.Service {
 
 func (w *world) addNode(name string) *proxy {
 	node := ct.Node(name, 100, time.Now())
-	node.Annotations = map[string]string{localvolume.PathAnnotation: "/data", appsleep.SupportAnnotation: "v2"}
+	node.Annotations = map[string]string{localvolume.PathAnnotation: "/data"}
 	w.Create(node)
 	w.proxies[name] = &proxy{lastUsed: time.Now()}
 	return w.proxies[name]
 }
 
 // elect replaces all controllers, as a new leader does.
-func (w *world) elect(support controllers.Support) {
-	w.servers = controllers.NewAgreement()
-	w.servers.Set(support)
+func (w *world) elect() {
 	w.waker = sleepwake.NewWaker(w.Store.View, w.Writer)
 	nextPodCouldStart := func(fsm.View, *fsm.Object) bool { return !w.lacksSecret }
-	sleep := sleepwake.New(w.t.Context(), w.waker, w.servers, w.ask, nextPodCouldStart)
+	sleep := sleepwake.New(w.t.Context(), w.waker, w.ask, nextPodCouldStart)
 	w.loops = w.Loops(sleep, deployment.New(), replicaset.New(), statefulset.New(), endpointslice.New())
 }
 

@@ -13,8 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -113,7 +113,7 @@ func (p *planner) createContent(s *snapshot) error {
 	if err != nil {
 		return err
 	}
-	// addFinalizer cannot fail. It returns true if it has planned an update, and the next plan then continues from here.
+	// It returns true if it has planned an update, and the next plan then continues from here.
 	if p.addFinalizer(p.key, ownFinalizer) {
 		return nil
 	}

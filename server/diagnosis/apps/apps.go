@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/appid"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 const (
@@ -46,8 +46,8 @@ func Is(o *fsm.Object) bool {
 
 // controller returns the workload that controls the object. The API does not validate an owner's name.
 func controller(o *fsm.Object) (fsm.Key, bool) {
-	if ref := metav1.GetControllerOfNoCopy(o.Value); ref != nil && appid.ValidName(ref.Name) {
-		for _, k := range appid.Kinds[1:] {
+	if ref := metav1.GetControllerOfNoCopy(o.Value); ref != nil && holtapi.ValidAppName(ref.Name) {
+		for _, k := range holtapi.AppKinds[1:] {
 			if k.APIVersion == ref.APIVersion && strings.EqualFold(k.Name, ref.Kind) {
 				return fsm.Key{Resource: k.Resource, Namespace: o.Namespace, Name: ref.Name}, true
 			}
@@ -56,11 +56,11 @@ func controller(o *fsm.Object) (fsm.Key, bool) {
 	return fsm.Key{}, false
 }
 
-// ID returns NAMESPACE/KIND/NAME, or "" if the key is of no appid.Kind.
+// ID returns NAMESPACE/KIND/NAME, or "" if the key is of no holtapi.AppKind.
 func ID(app fsm.Key) string {
-	for _, k := range appid.Kinds {
+	for _, k := range holtapi.AppKinds {
 		if k.Resource == app.Resource {
-			return appid.ID{Namespace: app.Namespace, Kind: k, Name: app.Name}.String()
+			return holtapi.AppID{Namespace: app.Namespace, Kind: k, Name: app.Name}.String()
 		}
 	}
 	return ""
@@ -68,6 +68,6 @@ func ID(app fsm.Key) string {
 
 // Parse is the inverse of ID.
 func Parse(id string) (fsm.Key, bool) {
-	app, ok := appid.Parse(id)
+	app, ok := holtapi.ParseAppID(id)
 	return fsm.Key{Resource: app.Kind.Resource, Namespace: app.Namespace, Name: app.Name}, ok
 }

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -49,14 +49,14 @@ func (b *builder) build() Detail {
 	b.addVolumes(pods)
 	b.addUses(pods)
 	b.addRuns()
-	b.out.HelmRelease = plaintext.ShortLine(b.app.Value.GetAnnotations()[helmRelease], whyapi.MaxText)
+	b.out.HelmRelease = plaintext.ShortLine(b.app.Value.GetAnnotations()[helmRelease], holtapi.MaxDiagnosisText)
 	return b.out
 }
 
 // lists reports whether the user may list a resource in the app's namespace, and records it as omitted if not.
 func (b *builder) lists(resource string) bool {
 	allowed := b.May("list", b.key(resource, ""))
-	if name := whyapi.GroupResource(resource).Resource; !allowed && !slices.Contains(b.out.Omitted, name) {
+	if name := holtapi.GroupResource(resource).Resource; !allowed && !slices.Contains(b.out.Omitted, name) {
 		b.out.Omitted = append(b.out.Omitted, name)
 	}
 	return allowed

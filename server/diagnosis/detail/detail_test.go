@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/console/consoletest"
@@ -104,7 +104,7 @@ func undo[T fsm.Value](t *testing.T, c *consoletest.Cluster, id string) (patched
 	})
 	c.Run()
 	r := get(t, c, consoletest.Admin, id, 200).Revisions[1]
-	consoletest.Equal(t, "fields", r.Fields, []fielddiff.Field{{Path: "spec.template.spec.containers[main].env[A].name", From: "A"}})
+	consoletest.Equal(t, "fields", r.Fields, []holtapi.ChangedField{{Path: "spec.template.spec.containers[main].env[A].name", From: "A"}})
 	must := func(data []byte, err error) []byte {
 		testkit.Must(t, err)
 		return data

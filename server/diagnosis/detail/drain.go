@@ -15,7 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/auth"
@@ -50,7 +50,7 @@ func (h *Handler) ServeDrain(w http.ResponseWriter, r *http.Request, user auth.U
 func previewDrain(v fsm.View, node string, may rights.May, now time.Time) Drain {
 	out := Drain{Obstacles: []Obstacle{}}
 	add := func(pod *corev1.Pod, kind ObstacleKind, reason string) {
-		reason = plaintext.ShortLine(reason, whyapi.MaxText)
+		reason = plaintext.ShortLine(reason, holtapi.MaxDiagnosisText)
 		out.Obstacles = append(out.Obstacles, Obstacle{Namespace: pod.Namespace, Pod: pod.Name, Kind: kind, Reason: reason})
 	}
 	var replaced []*corev1.Pod

@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -24,7 +24,7 @@ func (b *builder) addHop(list *[]Hop, hop Hop, what string) bool {
 		b.out.Diagnosis.Unchecked = append(b.out.Diagnosis.Unchecked, fmt.Sprintf("more than %d %s", maxHops, what))
 		return false
 	}
-	hop.Detail = plaintext.ShortLine(hop.Detail, whyapi.MaxText)
+	hop.Detail = plaintext.ShortLine(hop.Detail, holtapi.MaxDiagnosisText)
 	if !slices.Contains(*list, hop) {
 		*list = append(*list, hop)
 	}
@@ -33,20 +33,20 @@ func (b *builder) addHop(list *[]Hop, hop Hop, what string) bool {
 
 // follow adds the findings of a hop that keep accepts. It leaves out the findings about pods, which the workload has.
 // It returns the hop's first error.
-func (b *builder) follow(d whyapi.Diagnosis, keep func(whyapi.Finding) bool) string {
-	d.Findings = slices.DeleteFunc(slices.Clone(d.Findings), func(f whyapi.Finding) bool {
+func (b *builder) follow(d holtapi.Diagnosis, keep func(holtapi.Finding) bool) string {
+	d.Findings = slices.DeleteFunc(slices.Clone(d.Findings), func(f holtapi.Finding) bool {
 		onlyLacksPods := f.OfPods && !b.health.Faulty()
 		aboutPod := slices.ContainsFunc(f.Chain, func(link string) bool { return strings.HasPrefix(link, "pod/") })
 		return !keep(f) || onlyLacksPods || aboutPod
 	})
 	summary.Follow(&b.out.Diagnosis, d)
 	// A host leaves the errors of its Service to the next hop.
-	return summary.FirstError(&d, func(f whyapi.Finding) bool {
+	return summary.FirstError(&d, func(f holtapi.Finding) bool {
 		return !slices.ContainsFunc(b.out.Services, func(s Hop) bool { return s.Object == cmp.Or(f.Chain...) && s.Problem != "" })
 	})
 }
 
-func anyFinding(whyapi.Finding) bool { return true }
+func anyFinding(holtapi.Finding) bool { return true }
 
 // addServices returns the app's Services, even if the user may not list them.
 func (b *builder) addServices() map[fsm.Key]bool {
@@ -84,7 +84,7 @@ func (b *builder) addHosts(services map[fsm.Key]bool) {
 	if len(services) == 0 {
 		return
 	}
-	examined := map[fsm.Key]*whyapi.Diagnosis{}
+	examined := map[fsm.Key]*holtapi.Diagnosis{}
 	for _, h := range summary.Hosts(b.cfg.Listeners(b.View)) {
 		for _, p := range h.Paths {
 			if !services[p.Service] || !b.readsRoute(p.Object) {

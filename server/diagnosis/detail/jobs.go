@@ -8,7 +8,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/controllers/cronjob"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -66,7 +66,7 @@ func runOf(job *batchv1.Job) Run {
 	switch {
 	case end != nil && end.Type == batchv1.JobFailed:
 		run.Result = Failed
-		run.Reason = plaintext.ShortLine(cmp.Or(end.Message, end.Reason), whyapi.MaxText)
+		run.Reason = plaintext.ShortLine(cmp.Or(end.Message, end.Reason), holtapi.MaxDiagnosisText)
 	case end != nil:
 		run.Result = Succeeded
 	case ptr.Deref(job.Spec.Suspend, false):

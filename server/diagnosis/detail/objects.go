@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -56,11 +56,11 @@ func survey(v fsm.View, namespace, search string, may rights.May) Objects {
 	}
 	out := Objects{Counts: map[string]int{}}
 	for resource, count := range counts {
-		out.Counts[whyapi.GroupResource(resource).String()] = count
+		out.Counts[holtapi.GroupResource(resource).String()] = count
 	}
 	slices.SortStableFunc(found, func(a, b fsm.Key) int { return cmp.Compare(len(a.Name), len(b.Name)) })
 	for _, key := range found[:min(len(found), maxFound)] {
-		out.Found = append(out.Found, key.Namespace+"/"+whyapi.GroupResource(key.Resource).String()+"/"+key.Name)
+		out.Found = append(out.Found, key.Namespace+"/"+holtapi.GroupResource(key.Resource).String()+"/"+key.Name)
 	}
 	return out
 }

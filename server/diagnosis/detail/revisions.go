@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/revisions"
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
+	"github.com/holt-project/holt/internal/contract/workloads/revisions"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/controllers/history"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -114,7 +114,7 @@ func undo(d *appsv1.Deployment, to *appsv1.ReplicaSet, template *corev1.PodTempl
 	}
 }
 
-func templateChanges(from, to *corev1.PodTemplateSpec) ([]fielddiff.Field, error) {
+func templateChanges(from, to *corev1.PodTemplateSpec) ([]holtapi.ChangedField, error) {
 	before, err := json.Marshal(map[string]any{"spec": map[string]any{"template": from}})
 	if err != nil {
 		return nil, err

@@ -17,8 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/appid"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
@@ -36,7 +35,7 @@ const (
 	secrets         = "secrets"
 	configMaps      = "configmaps"
 	serviceAccounts = "serviceaccounts"
-	autoscalers     = whyapi.Autoscalers
+	autoscalers     = holtapi.Autoscalers
 	// rootCA is the ConfigMap that admission mounts in every pod.
 	rootCA = "kube-root-ca.crt"
 	// helmRelease is the annotation with which Helm marks the objects of a release.
@@ -139,7 +138,7 @@ var UsedResources = []string{configMaps, secrets, volumeutil.Claims, serviceAcco
 
 func usedBy(v fsm.View, key fsm.Key, may rights.May) UsedBy {
 	out := UsedBy{Apps: []string{}}
-	for _, kind := range appid.Kinds {
+	for _, kind := range holtapi.AppKinds {
 		if !may.List(kind.Resource, key.Namespace) {
 			out.Partial = true
 			continue

@@ -3,18 +3,17 @@ package detail
 import (
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/summary"
 )
 
 // Detail describes an app.
 type Detail struct {
 	// Diagnosis is that of the workload, with the findings of its Services and routes.
-	Diagnosis whyapi.Diagnosis `json:"diagnosis"`
-	Hosts     []Hop            `json:"hosts"`
-	Services  []Hop            `json:"services"`
-	Volumes   []Hop            `json:"volumes"`
+	Diagnosis holtapi.Diagnosis `json:"diagnosis"`
+	Hosts     []Hop             `json:"hosts"`
+	Services  []Hop             `json:"services"`
+	Volumes   []Hop             `json:"volumes"`
 	// Pods has the unhealthy pods first, and Revisions the newest revision.
 	Pods       []PodDetail `json:"pods"`
 	Revisions  []Revision  `json:"revisions"`
@@ -51,7 +50,7 @@ type Revision struct {
 	Current bool      `json:"current,omitempty"`
 	Images  []string  `json:"images"`
 	// Fields are the changes of the template that an undo to this revision makes.
-	Fields []fielddiff.Field `json:"fields,omitempty"`
+	Fields []holtapi.ChangedField `json:"fields,omitempty"`
 	// Patch and PatchType are what kubectl rollout undo sends. The current revision and a paused Deployment have no patch.
 	Patch     any    `json:"patch,omitempty"`
 	PatchType string `json:"patchType,omitempty"`

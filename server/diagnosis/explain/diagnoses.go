@@ -10,7 +10,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
@@ -32,7 +32,7 @@ const (
 // limits bound the examinations of one server. A share is that of one user.
 var limits = fairness.Limits{Seats: 8, Share: 4, Reserve: 2, Queue: 256, QueueShare: 64, Wait: 15 * time.Second}
 
-// Diagnoses serves whyapi.Path.
+// Diagnoses serves holtapi.PathDiagnosis.
 type Diagnoses struct {
 	state raftlog.State
 	cfg   diagnosis.Config
@@ -68,7 +68,7 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 	}
 	stale := h.catchUp(ctx)
 	may := rights.Of(ctx, h.authz, user)
-	resource := whyapi.GroupResource(key.Resource)
+	resource := holtapi.GroupResource(key.Resource)
 	if !may("get", key) {
 		return failure(apierrors.NewForbidden(resource, key.Name, fmt.Errorf("holt why needs permission to read this object, and user %q does not have it", user.Name)))
 	}
@@ -91,6 +91,14 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 		d.Notes = slices.Insert(d.Notes, 0, "this answer may be out of date: "+stale.Error())
 	}
 	return http.StatusOK, d
+}
+
+func failure(err *apierrors.StatusError) (int, any) {
+	status := err.Status()
+	// Without these two fields, clients show the raw JSON instead of the message.
+	status.APIVersion = "v1"
+	status.Kind = "Status"
+	return int(status.Code), status
 }
 
 var errNoLeader = errors.New("this server cannot reach a leader; an administrator can run holt status to see which servers are down")

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -29,9 +29,9 @@ func keyOf(query url.Values, registry *kinds.Registry) (key fsm.Key, err error) 
 	return key, nil
 }
 
-// resourceNamed looks up one of whyapi.Kinds or a custom resource by any of the spellings that kubectl accepts.
+// resourceNamed looks up one of holtapi.DiagnosedKinds or a custom resource by any of the spellings that kubectl accepts.
 func resourceNamed(word string, registry *kinds.Registry) (resource string, namespaced bool, err error) {
-	if kind, ok := whyapi.KindNamed(word); ok {
+	if kind, ok := holtapi.DiagnosedKindNamed(word); ok {
 		return kind.Resource, kind.Namespaced(), nil
 	}
 	name, group, qualified := strings.Cut(strings.ToLower(word), ".")

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 )
 
 const (
@@ -55,7 +55,7 @@ type Verdict struct {
 	Total, Failed uint64
 	// Outage is set if nearly all traffic of the object fails.
 	Outage bool
-	// Outcome is the commonest one among the latest failed requests. It is empty for connections, and for agents of v0.3.0.
+	// Outcome is the commonest one among the latest failed requests. It is empty for connections.
 	Outcome nodestats.Outcome
 	// Mixed is set if some of the counted requests had another outcome.
 	Mixed bool

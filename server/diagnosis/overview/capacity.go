@@ -4,8 +4,7 @@ import (
 	"fmt"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 const (
@@ -20,14 +19,14 @@ const (
 )
 
 // StateProblems reports whether the cluster's state is near its limit.
-func StateProblems(st fsm.Stats) []statusapi.OwnProblem {
+func StateProblems(st fsm.Stats) []holtapi.OwnProblem {
 	switch percent := 100 * st.ObjectBytes / st.LimitBytes; {
 	case percent >= stateFullPercent:
-		return []statusapi.OwnProblem{{Severity: whyapi.Error,
+		return []holtapi.OwnProblem{{Severity: holtapi.SeverityError,
 			Reason: fmt.Sprintf("the cluster's state is full (%d%% of its limit): most writes fail, but pods on "+
 				"lost nodes are still replaced; delete objects that you do not need", percent), Command: largestKinds}}
 	case percent >= stateWarnPercent:
-		return []statusapi.OwnProblem{{Severity: whyapi.Warning,
+		return []holtapi.OwnProblem{{Severity: holtapi.SeverityWarning,
 			Reason: fmt.Sprintf("the cluster's state has reached %d%% of its limit; delete objects that you "+
 				"do not need, such as old Helm revisions", percent), Command: largestKinds}}
 	}
@@ -35,11 +34,11 @@ func StateProblems(st fsm.Stats) []statusapi.OwnProblem {
 }
 
 // MemoryProblems reports whether the state is too large for a server that may use memory bytes. 0 stands for unknown.
-func MemoryProblems(st fsm.Stats, memory int64) []statusapi.OwnProblem {
+func MemoryProblems(st fsm.Stats, memory int64) []holtapi.OwnProblem {
 	if memory <= 0 || 100*st.ObjectBytes/memory < memoryPercent {
 		return nil
 	}
-	return []statusapi.OwnProblem{{Severity: whyapi.Warning,
+	return []holtapi.OwnProblem{{Severity: holtapi.SeverityWarning,
 		Reason: fmt.Sprintf("the cluster's state takes about %d MiB of the %d MiB of memory that this server "+
 			"may use; add memory, or delete objects that you do not need", st.ObjectBytes>>20, memory>>20), Command: largestKinds}}
 }

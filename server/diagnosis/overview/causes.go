@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -36,16 +36,16 @@ type linker struct {
 func linkCauses(all []*problem, in Input) {
 	l := linker{Input: in, errors: map[string]*problem{}, lost: map[string]time.Time{}}
 	for _, p := range all {
-		if p.Severity == whyapi.Error {
+		if p.Severity == holtapi.SeverityError {
 			l.errors[p.ID] = p
 		}
-		if p.object != nil && p.object.Resource == "nodes" && p.Level == whyapi.Down {
+		if p.object != nil && p.object.Resource == "nodes" && p.Level == holtapi.LevelDown {
 			l.lost[p.object.Name] = p.Since
 		}
 	}
 	owners := map[string]string{} // the failing app of each custom resource
 	for _, p := range all {
-		if p.object != nil && apps.ID(p.object.Key) != "" && p.Severity == whyapi.Error {
+		if p.object != nil && apps.ID(p.object.Key) != "" && p.Severity == holtapi.SeverityError {
 			if owner := in.examiner.CustomOwner(p.object.Value); owner != nil {
 				owners[idOf(owner.Namespace, diagnosis.Label(owner.Key))] = p.ID
 			}
@@ -59,7 +59,7 @@ func linkCauses(all []*problem, in Input) {
 		}
 		// A site that waits for its first pod is not starting normally if that pod is stuck.
 		if cause := l.errors[p.CausedBy]; cause != nil && p.finding.OfPods && p.finding.Transient() {
-			p.Severity = whyapi.Error
+			p.Severity = holtapi.SeverityError
 			p.Level = cause.Level
 			p.Next = "fix the problem of " + cause.Object
 		}
@@ -85,7 +85,7 @@ func (l linker) lostNodeOf(p *problem) string {
 	if name, isServer := strings.CutPrefix(p.Object, "server/"); isServer {
 		return l.firstLost(name)
 	}
-	if p.finding.Topic == whyapi.TopicNodes { // no node serves the site
+	if p.finding.Topic == holtapi.TopicNodes { // no node serves the site
 		return slices.Min(slices.Collect(maps.Keys(l.lost)))
 	}
 	if p.object == nil || p.object.Resource == "nodes" {

@@ -14,8 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
@@ -37,11 +36,11 @@ type cause struct {
 	ordering bool
 }
 
-func (c cause) severity() whyapi.Severity {
+func (c cause) severity() holtapi.Severity {
 	if c.stuck {
-		return whyapi.Error
+		return holtapi.SeverityError
 	}
-	return whyapi.Warning
+	return holtapi.SeverityWarning
 }
 
 // CertificateSecrets returns the TLS Secrets of sites, sorted. Some may be missing.
@@ -78,7 +77,7 @@ func CertificateSecrets(in Input) []fsm.Key {
 func checkCertificates(r *Result, in Input) {
 	if _, _, err := acmestate.LoadSettings(in.View); err != nil {
 		object := "secret/" + acmestate.SettingsName
-		r.add(whyapi.Error, metav1.NamespaceSystem, object, "ACME is off: "+err.Error(), "kubectl edit "+object)
+		r.add(holtapi.SeverityError, metav1.NamespaceSystem, object, "ACME is off: "+err.Error(), "kubectl edit "+object)
 	}
 	for _, key := range CertificateSecrets(in) {
 		c := CheckCertificate(in, key)
@@ -95,7 +94,7 @@ func checkCertificates(r *Result, in Input) {
 // Certificate is the state of a TLS Secret. Expires is zero unless the certificate is valid.
 type Certificate struct {
 	Expires time.Time
-	Problem *statusapi.Problem
+	Problem *holtapi.Problem
 }
 
 // CheckCertificate examines one of CertificateSecrets.
@@ -119,7 +118,7 @@ func CheckCertificate(in Input, key fsm.Key) (out Certificate) {
 			c.command = "holt why ingress/" + record.Owners[0].Name
 		}
 		if condition := record.Condition; condition.Status != metav1.ConditionTrue {
-			c.reason = whyapi.Joined(c.reason, condition.Message)
+			c.reason = holtapi.Joined(c.reason, condition.Message)
 			c.ordering = c.stuck && condition.Reason == acmestate.ReasonOrdering
 			c.stuck = c.stuck && condition.Reason != acmestate.ReasonOrdering
 		}
@@ -128,8 +127,8 @@ func CheckCertificate(in Input, key fsm.Key) (out Certificate) {
 		c.reason += neededBy(in.View, key)
 	}
 	if c.reason != "" {
-		out.Problem = &statusapi.Problem{Severity: c.severity(), Object: "secret/" + name, Namespace: key.Namespace,
-			Level: whyapi.Finding{Severity: c.severity(), ResolvesItself: c.ordering}.Level(), Reason: plaintext.ShortLine(c.reason, maxReason), Command: whyapi.InNamespace(c.command, key.Namespace)}
+		out.Problem = &holtapi.Problem{Severity: c.severity(), Object: "secret/" + name, Namespace: key.Namespace,
+			Level: holtapi.Finding{Severity: c.severity(), ResolvesItself: c.ordering}.Level(), Reason: plaintext.ShortLine(c.reason, maxReason), Command: holtapi.InNamespace(c.command, key.Namespace)}
 	}
 	return out
 }

@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -42,7 +42,7 @@ func (r *Result) addStuckDeletion(o *fsm.Object, overdue time.Duration) {
 	if namespace, ok := o.Value.(*corev1.Namespace); ok {
 		for _, c := range namespace.Status.Conditions {
 			if c.Status == corev1.ConditionTrue {
-				reason = whyapi.Joined(reason, c.Message)
+				reason = holtapi.Joined(reason, c.Message)
 			}
 		}
 	}
@@ -50,7 +50,7 @@ func (r *Result) addStuckDeletion(o *fsm.Object, overdue time.Duration) {
 	if diagnosis.IsKnownKind(o.Resource) {
 		command = "holt why " + object
 	}
-	p := r.add(whyapi.Warning, o.Namespace, object, reason, command)
+	p := r.add(holtapi.SeverityWarning, o.Namespace, object, reason, command)
 	p.object = o
 	if !diagnosis.IsKnownKind(o.Resource) {
 		p.Next = "start the controller that removes the finalizers; remove them yourself only if that controller is gone for good"

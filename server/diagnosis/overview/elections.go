@@ -4,16 +4,15 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // manyElections is more elections than a rolling upgrade causes.
 const manyElections = 5
 
 // checkElections reports the worst figures once, because all servers see roughly the same elections.
-func checkElections(r *Result, servers []statusapi.Server) {
-	var frequent, grown statusapi.Server
+func checkElections(r *Result, servers []holtapi.ServerStatus) {
+	var frequent, grown holtapi.ServerStatus
 	for _, s := range servers {
 		if s.Elections.Count > frequent.Elections.Count {
 			frequent = s
@@ -23,7 +22,7 @@ func checkElections(r *Result, servers []statusapi.Server) {
 		}
 	}
 	if e := frequent.Elections; e.Count >= manyElections {
-		p := r.add(whyapi.Warning, "", "cluster", fmt.Sprintf("%d elections in the last %d minutes: servers are restarting, stalling or losing contact",
+		p := r.add(holtapi.SeverityWarning, "", "cluster", fmt.Sprintf("%d elections in the last %d minutes: servers are restarting, stalling or losing contact",
 			e.Count, e.WindowSeconds/60), onMachine(frequent.Name, "holt@server"))
 		p.ID = topicID("", "cluster", "elections") // the command may name another server next time
 	}

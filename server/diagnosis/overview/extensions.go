@@ -13,7 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/transport/serviceclient"
 )
@@ -29,7 +29,7 @@ type Webhooks interface {
 // webhook is an admission webhook or a conversion webhook.
 type webhook struct {
 	object, name, effect string
-	severity             whyapi.Severity
+	severity             holtapi.Severity
 	server               webhookServer
 }
 
@@ -52,14 +52,14 @@ func admissionWebhooks(v fsm.View) (all []webhook) {
 		for o := range v.List(kind+"s."+registrationv1.GroupName, "") {
 			for _, h := range kinds.AdmissionWebhooks(o.Value) {
 				c := h.ClientConfig
-				w := webhook{kind + "/" + o.Name, "the webhook " + h.Name, "writes that match its rules will fail", whyapi.Error,
+				w := webhook{kind + "/" + o.Name, "the webhook " + h.Name, "writes that match its rules will fail", holtapi.SeverityError,
 					webhookServer{url: ptr.Deref(c.URL, ""), caBundle: string(c.CABundle)}}
 				if s := c.Service; s != nil {
 					w.server.service = serviceclient.Service{Namespace: s.Namespace, Name: s.Name, Port: ptr.Deref(s.Port, 0)}
 				}
 				if ptr.Deref(h.FailurePolicy, registrationv1.Fail) == registrationv1.Ignore {
 					w.effect = "writes skip it"
-					w.severity = whyapi.Warning
+					w.severity = holtapi.SeverityWarning
 				}
 				if len(h.Rules) > 0 {
 					all = append(all, w)
@@ -77,7 +77,7 @@ func conversionWebhooks(v fsm.View) (all []webhook) {
 			continue
 		}
 		c := conversion.Webhook.ClientConfig
-		w := webhook{"customresourcedefinition/" + d.Name, "its conversion webhook", "requests fail unless they use the stored version", whyapi.Error,
+		w := webhook{"customresourcedefinition/" + d.Name, "its conversion webhook", "requests fail unless they use the stored version", holtapi.SeverityError,
 			webhookServer{url: ptr.Deref(c.URL, ""), caBundle: string(c.CABundle)}}
 		if s := c.Service; s != nil {
 			w.server.service = serviceclient.Service{Namespace: s.Namespace, Name: s.Name, Port: ptr.Deref(s.Port, 0)}
@@ -120,7 +120,7 @@ func checkWebhooks(r *Result, in Input) {
 		}
 		command := serverCommand(in.View, w.object, w.server.service.Namespace, w.server.service.Name)
 		if res.late {
-			r.add(whyapi.Warning, "", w.object, fmt.Sprintf("%s did not respond within %s; if this persists, %s", w.name, connectTimeout, w.effect), command)
+			r.add(holtapi.SeverityWarning, "", w.object, fmt.Sprintf("%s did not respond within %s; if this persists, %s", w.name, connectTimeout, w.effect), command)
 		} else {
 			r.add(w.severity, "", w.object, fmt.Sprintf("%s cannot be reached, so %s: %v", w.name, w.effect, res.err), command)
 		}
@@ -142,7 +142,7 @@ func checkAPIServices(r *Result, in Input) {
 		r.Extensions.Add(available.Status == apiregistrationv1.ConditionTrue)
 		if available.Status != apiregistrationv1.ConditionTrue {
 			object := "apiservice/" + s.Name
-			r.add(whyapi.Error, "", object, whyapi.Joined("is not available, so requests for its group fail", available.Message),
+			r.add(holtapi.SeverityError, "", object, holtapi.Joined("is not available, so requests for its group fail", available.Message),
 				serverCommand(in.View, object, s.Spec.Service.Namespace, s.Spec.Service.Name))
 		}
 	}
@@ -151,7 +151,7 @@ func checkAPIServices(r *Result, in Input) {
 // serverCommand leads to an extension's Service, or else to the object that names the missing server.
 func serverCommand(v fsm.View, object, namespace, service string) string {
 	if get[*corev1.Service](v, "services", namespace, service) != nil {
-		return whyapi.InNamespace("holt why service/"+service, namespace)
+		return holtapi.InNamespace("holt why service/"+service, namespace)
 	}
 	if strings.HasPrefix(object, "customresourcedefinition/") {
 		return "kubectl describe " + object + "   # start its server, or fix spec.conversion; deleting the CRD would delete all of its objects"

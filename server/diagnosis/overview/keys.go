@@ -5,7 +5,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
@@ -22,8 +22,8 @@ func checkKeys(r *Result, in Input) {
 	ca, _ := pki.ParseCertificate(cluster.Authority.CertPEM) // Load has parsed it
 	switch left := ca.NotAfter.Sub(in.Now); {
 	case cluster.Rotating:
-		r.add(whyapi.Warning, "", "cluster/keys", "a key rotation has not finished, so the old keys may still be accepted", "holt rotate")
+		r.add(holtapi.SeverityWarning, "", "cluster/keys", "a key rotation has not finished, so the old keys may still be accepted", "holt rotate")
 	case left < authorityWarning:
-		r.add(whyapi.Warning, "", "cluster/keys", "the CA expires in "+duration.HumanDuration(left), "holt rotate ca")
+		r.add(holtapi.SeverityWarning, "", "cluster/keys", "the CA expires in "+duration.HumanDuration(left), "holt rotate ca")
 	}
 }

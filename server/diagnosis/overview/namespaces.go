@@ -5,8 +5,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/limits"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/cluster/limits"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // checkNamespaces warns before a limit starts to reject writes. After an upgrade, a namespace may already be over a limit.
@@ -19,7 +19,7 @@ func checkNamespaces(r *Result, in Input) {
 			used := in.View.Sum(ns.Name, l.Name)
 			limit := l.In(ns.Annotations)
 			if used > 0 && used >= limit-limit/10 {
-				p := r.add(whyapi.Warning, "", "namespace/"+ns.Name, fmt.Sprintf("is using %d of the %d allowed by its %q limit: %s", used, limit, l.Name, l.Advice),
+				p := r.add(holtapi.SeverityWarning, "", "namespace/"+ns.Name, fmt.Sprintf("is using %d of the %d allowed by its %q limit: %s", used, limit, l.Name, l.Advice),
 					fmt.Sprintf("kubectl annotate --overwrite namespace %s %s%s=%d", ns.Name, limits.Prefix, l.Name, 2*max(used, limit)))
 				p.ID = topicID("", p.Object, l.Name) // the command changes with the usage
 			}

@@ -4,7 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -21,7 +21,7 @@ func checkServices(r *Result, in Input) {
 
 // checkOthers examines autoscalers, the custom resources of operators, and any other object that keeps getting a warning.
 func checkOthers(r *Result, in Input) {
-	for o := range in.objects(whyapi.Autoscalers) {
+	for o := range in.objects(holtapi.Autoscalers) {
 		r.examineOther(in, o)
 	}
 	examined := map[fsm.Key]bool{}

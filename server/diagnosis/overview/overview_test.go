@@ -21,7 +21,7 @@ import (
 
 	"github.com/holt-project/holt/cli/clusterstatus"
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/controllers/controllertest"
@@ -73,7 +73,7 @@ func ownedBy(kind, name string) string {
 }
 
 func input(c *controllertest.Cluster) Input {
-	return Input{Server: "s1", Leader: "s1", View: c.Store.View(), Now: now, Servers: []statusapi.Server{
+	return Input{Server: "s1", Leader: "s1", View: c.Store.View(), Now: now, Servers: []holtapi.ServerStatus{
 		{Name: "s1", Voter: true, Alive: true, Version: "v1", LastBackup: now.Add(-3 * time.Hour)},
 		{Name: "s2", Voter: true, Alive: true, Version: "v1", Lag: 3}, {Name: "s3", Voter: true, Alive: true, Version: "v1"}}}
 }
@@ -127,7 +127,7 @@ Last backup     3h ago
 Versions        servers: v1 (3); nodes: v1 (1)
 Reported by     s1 at 2030-01-01 00:00:00 UTC
 `
-	if diff := cmp.Diff(want, clusterstatus.Text(&Build(t.Context(), input(c)).Report, false)); diff != "" {
+	if diff := cmp.Diff(want, clusterstatus.Text(&Build(t.Context(), input(c)).Overview, false)); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -164,6 +164,15 @@ func TestProblemsOfObjects(t *testing.T) {
 	} {
 		wantProblems(t, input(cluster(t, c[1:]...)), c[0])
 	}
+}
+
+func TestAnAgentThatIsTooOldIsAProblem(t *testing.T) {
+	const otherVersion = "warning cluster: some nodes run a different version than the servers"
+	const status = `status: {nodeInfo: {containerRuntimeVersion: "holt://v0"}, ` + isReady + `}`
+	tooOld := `nodes n2 metadata: {annotations: {holt.dev/local-volumes: /v}}, ` + status
+	wantProblems(t, input(cluster(t, tooOld)), "warning node/n2: its agent is older than v0.4.0")
+	supported := `nodes n2 metadata: {annotations: {holt.dev/local-volumes: /v, holt.dev/sleep-support: v0}}, ` + status
+	wantProblems(t, input(cluster(t, supported)), otherVersion)
 }
 
 func TestWhatIsNoProblem(t *testing.T) {
@@ -252,7 +261,7 @@ func TestManyProblemsFitOnAScreen(t *testing.T) {
 	r := Build(t.Context(), input(c))
 	data, err := json.Marshal(r)
 	testkit.Must(t, err)
-	if text := clusterstatus.Text(&r.Report, false); strings.Count(text, "\n") > 24 || !strings.Contains(text, "ingress/web") || !strings.Contains(text, "and 2996 more") || len(data) > 16<<10 {
+	if text := clusterstatus.Text(&r.Overview, false); strings.Count(text, "\n") > 24 || !strings.Contains(text, "ingress/web") || !strings.Contains(text, "and 2996 more") || len(data) > 16<<10 {
 		t.Errorf("%d bytes of JSON, and the text:\n%s", len(data), text)
 	}
 }

@@ -3,20 +3,19 @@ package overview
 import (
 	"testing"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 func TestProblemsThatAServerReportsAboutItself(t *testing.T) {
 	in := input(cluster(t))
-	in.Servers[1].Problems = []statusapi.OwnProblem{{Severity: "notice", Reason: "is\nslow", Command: "holt check"}, {Severity: whyapi.Error, Reason: "is full", Command: "df"}}
+	in.Servers[1].Problems = []holtapi.OwnProblem{{Severity: "notice", Reason: "is\nslow", Command: "holt check"}, {Severity: holtapi.SeverityError, Reason: "is full", Command: "df"}}
 	wantProblems(t, in, "error server/s2: is full $ df", "warning server/s2: is slow $ holt check")
 }
 
 func TestUnsteadyLeadershipIsReportedOnce(t *testing.T) {
 	in := input(cluster(t))
 	for i := range in.Servers {
-		in.Servers[i].Elections = statusapi.Elections{Count: 2 + i, WindowSeconds: 600, HeartbeatMillis: 400, ConfiguredMillis: 400}
+		in.Servers[i].Elections = holtapi.Elections{Count: 2 + i, WindowSeconds: 600, HeartbeatMillis: 400, ConfiguredMillis: 400}
 	}
 	wantProblems(t, in)
 	for i := range in.Servers {

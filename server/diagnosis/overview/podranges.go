@@ -7,10 +7,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/contract/network/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
-	"github.com/holt-project/holt/server/controllers/nodeipam"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -20,12 +19,6 @@ const subnetsWarnPercent = 80
 func checkPodRanges(r *Result, in Input) {
 	first := in.Diagnoses.PodRanges
 	ranges := kinds.PodRanges(in.View, first)
-	if len(ranges) > len(first) {
-		if older := nodeipam.OlderAgent(in.View); older != "" {
-			r.add(whyapi.Warning, "", "node/"+older, "its agent is too old for the added pod ranges: this node cannot reach pods in those ranges, "+
-				"and Holt assigns no more subnets from them until the agent is upgraded", upgradeCommand)
-		}
-	}
 	for _, family := range first {
 		var used, all float64
 		for _, p := range ranges.AllFor(family.Addr()) {
@@ -37,7 +30,7 @@ func checkPodRanges(r *Result, in Input) {
 			}
 		}
 		if 100*used >= subnetsWarnPercent*all {
-			r.add(whyapi.Warning, "", "cluster", fmt.Sprintf("nodes use %.0f of the %.0f %s pod subnets: %s", used, all,
+			r.add(holtapi.SeverityWarning, "", "cluster", fmt.Sprintf("nodes use %.0f of the %.0f %s pod subnets: %s", used, all,
 				dualstack.Family(family.Addr()), podranges.Advice), "kubectl get nodes -o custom-columns=NAME:metadata.name,SUBNETS:spec.podCIDRs")
 		}
 	}

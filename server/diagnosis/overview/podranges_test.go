@@ -6,8 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/contract/network/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 )
@@ -22,16 +21,14 @@ func TestPodRangesThatFillUp(t *testing.T) {
 	wantProblems(t, report(), "error node/n1: has no pod subnet")
 	n1 := controllertest.Get[*corev1.Node](c, "n1").DeepCopy()
 	n1.Spec.PodCIDR = "10.42.3.0/24"
-	n1.Annotations[localvolume.PathAnnotation] = "/volumes"
 	c.Put(n1)
 	wantProblems(t, report(), "warning cluster: nodes use 4 of the 4 IPv4 pod subnets: add a range")
 	add := func(ranges string) {
 		c.Put(&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: podranges.ConfigMap},
 			Data: map[string]string{podranges.Key: ranges}})
 	}
-	const older = "warning node/n1: its agent is too old for the added pod ranges"
 	add("10.44.0.0/24")
-	wantProblems(t, report(), older, "warning cluster: nodes use 4 of the 5 IPv4 pod subnets")
+	wantProblems(t, report(), "warning cluster: nodes use 4 of the 5 IPv4 pod subnets")
 	add("10.44.0.0/23")
-	wantProblems(t, report(), older)
+	wantProblems(t, report())
 }

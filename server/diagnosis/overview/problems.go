@@ -10,8 +10,7 @@ import (
 	"sync"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/diagnosis"
 )
@@ -19,17 +18,17 @@ import (
 const (
 	// maxProblems bounds the listed problems of one area and severity.
 	maxProblems = 50
-	maxReason   = whyapi.MaxText
+	maxReason   = holtapi.MaxDiagnosisText
 	// maxLogs bounds the logs that a report reads.
 	maxLogs = 10
 )
 
 // problem is a problem, and what is needed to sort it and to find its cause.
 type problem struct {
-	statusapi.Problem
+	holtapi.Problem
 
-	object   *fsm.Object    // nil unless the problem comes from a diagnosis
-	finding  whyapi.Finding // zero unless the problem comes from a diagnosis
+	object   *fsm.Object     // nil unless the problem comes from a diagnosis
+	finding  holtapi.Finding // zero unless the problem comes from a diagnosis
 	area     int
 	position int  // among the problems of its area and severity
 	separate bool // see Remaining
@@ -44,19 +43,19 @@ func topicID(namespace, object, topic string) string {
 }
 
 // add notes a problem, and returns it for further changes. It appends the namespace to the command.
-func (r *Result) add(s whyapi.Severity, namespace, object, reason, command string) *problem {
-	return r.addProblem(problem{Problem: statusapi.Problem{Severity: s, Object: object, Namespace: namespace, Reason: reason,
-		Command: whyapi.InNamespace(command, namespace), ID: topicID(namespace, object, command)}})
+func (r *Result) add(s holtapi.Severity, namespace, object, reason, command string) *problem {
+	return r.addProblem(problem{Problem: holtapi.Problem{Severity: s, Object: object, Namespace: namespace, Reason: reason,
+		Command: holtapi.InNamespace(command, namespace), ID: topicID(namespace, object, command)}})
 }
 
 // advise notes a warning about a situation that the operator may well intend.
 func (r *Result) advise(namespace, object, reason, command string) {
-	r.add(whyapi.Warning, namespace, object, reason, command).Advisory = true
+	r.add(holtapi.SeverityWarning, namespace, object, reason, command).Advisory = true
 }
 
 func (r *Result) addProblem(p problem) *problem {
 	p.ID = cmp.Or(p.ID, idOf(p.Namespace, p.Object))
-	p.Level = cmp.Or(p.Level, whyapi.Finding{Severity: p.Severity}.Level())
+	p.Level = cmp.Or(p.Level, holtapi.Finding{Severity: p.Severity}.Level())
 	p.Reason = plaintext.ShortLine(p.Reason, maxReason)
 	p.area = r.area
 	r.found = append(r.found, &p)
@@ -66,23 +65,23 @@ func (r *Result) addProblem(p problem) *problem {
 // examine lists an object's main finding. It reports whether the object is healthy.
 func (r *Result) examine(in Input, o *fsm.Object) bool {
 	d := r.examined(in, o)
-	return !slices.ContainsFunc(d.Findings, func(f whyapi.Finding) bool { return !f.Advisory })
+	return !slices.ContainsFunc(d.Findings, func(f holtapi.Finding) bool { return !f.Advisory })
 }
 
 // examined lists an object's main finding, and returns its diagnosis.
-func (r *Result) examined(in Input, o *fsm.Object) whyapi.Diagnosis {
+func (r *Result) examined(in Input, o *fsm.Object) holtapi.Diagnosis {
 	d := in.examiner.Examine(in.ctx, o)
 	if f, found := d.Main(); found {
 		p := r.addFinding(o, &d, f)
 		if symptom := diagnosis.Symptom(&d, o); !strings.HasPrefix(p.Reason, symptom) {
-			p.Reason = plaintext.ShortLine(whyapi.Joined(symptom, p.Reason), maxReason)
+			p.Reason = plaintext.ShortLine(holtapi.Joined(symptom, p.Reason), maxReason)
 		}
 	}
 	return d
 }
 
-func (r *Result) addFinding(o *fsm.Object, d *whyapi.Diagnosis, f whyapi.Finding) *problem {
-	return r.addProblem(problem{object: o, finding: f, separate: true, Problem: statusapi.Problem{
+func (r *Result) addFinding(o *fsm.Object, d *holtapi.Diagnosis, f holtapi.Finding) *problem {
+	return r.addProblem(problem{object: o, finding: f, separate: true, Problem: holtapi.Problem{
 		Severity:  f.Severity,
 		Object:    d.Object,
 		Namespace: d.Namespace,
@@ -94,6 +93,7 @@ func (r *Result) addFinding(o *fsm.Object, d *whyapi.Diagnosis, f whyapi.Finding
 		Advisory:  f.Advisory,
 		Changes:   d.Changes,
 		Log:       f.Log,
+		Output:    f.Output,
 		Observed:  d.HasSymptom,
 
 		FailingSite: f.FailingSite,
@@ -107,11 +107,11 @@ func (r *Result) finish(in Input) {
 	slices.SortStableFunc(r.found, byHarm)
 	type group struct {
 		area     int
-		severity whyapi.Severity
+		severity holtapi.Severity
 	}
 	counts := map[group]int{}
 	for _, p := range r.found {
-		if p.Severity == whyapi.Error {
+		if p.Severity == holtapi.SeverityError {
 			r.Errors++
 		} else {
 			r.Warnings++
@@ -157,8 +157,8 @@ func numberDuplicates(all []*problem) {
 }
 
 // withoutDetails never returns nil, so that the JSON has an empty list.
-func withoutDetails(found []*problem) []statusapi.Problem {
-	problems := []statusapi.Problem{}
+func withoutDetails(found []*problem) []holtapi.Problem {
+	problems := []holtapi.Problem{}
 	for _, p := range found {
 		problems = append(problems, p.Problem)
 	}
@@ -190,6 +190,6 @@ func (p *problem) quoteLog(ctx context.Context, in Input) {
 
 // Remaining returns the listed problems that only Build finds. The other problems come from package diagnosis,
 // CheckCertificate and ServerProblems, which a caller can repeat more often.
-func (r *Result) Remaining() []statusapi.Problem {
+func (r *Result) Remaining() []holtapi.Problem {
 	return withoutDetails(slices.DeleteFunc(slices.Clone(r.found), func(p *problem) bool { return p.separate }))
 }

@@ -6,9 +6,10 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/transport/sitefeed"
@@ -19,7 +20,7 @@ const connectTimeout = 3 * time.Second
 
 // Result is a report, and what Build knows about its problems.
 type Result struct {
-	statusapi.Report
+	holtapi.Overview
 
 	// Others has the objects with a problem that are neither apps nor sites, volumes or nodes.
 	Others []fsm.Key
@@ -31,7 +32,7 @@ type Result struct {
 // Input is what a report is made from.
 type Input struct {
 	Server, Leader string
-	Servers        []statusapi.Server
+	Servers        []holtapi.ServerStatus
 	View           fsm.View
 	// Starting means that the server has not caught up since it started. View is then empty, or as old as the last snapshot.
 	Starting bool
@@ -44,6 +45,8 @@ type Input struct {
 	Complete bool
 	// WithLogs fills in the log lines of the most harmful problems.
 	WithLogs bool
+	// BackupOutput, unless nil, returns the error output of a claim's backup command. It does not authorize.
+	BackupOutput func(*corev1.PersistentVolumeClaim) string
 	// Namespace, unless empty, limits the report to the objects in that namespace that May allows listing.
 	Namespace string
 	May       rights.May
@@ -72,7 +75,7 @@ func (in Input) checks() []check {
 // Build makes the report.
 func Build(ctx context.Context, in Input) *Result {
 	in.examiner = &diagnosis.Examiner{Config: in.Diagnoses, View: in.View, Now: in.Now, May: in.May, Survey: true, OneNamespace: in.Namespace != ""}
-	r := &Result{Report: statusapi.Report{Namespace: in.Namespace, Server: in.Server, Time: in.Now, Leader: in.Leader, Servers: in.Servers,
+	r := &Result{Overview: holtapi.Overview{Namespace: in.Namespace, Server: in.Server, Time: in.Now, Leader: in.Leader, Servers: in.Servers,
 		Requested: map[string]int{}, NodeVersions: map[string]int{}}}
 	for area, check := range in.checks() {
 		r.area = area
@@ -91,7 +94,7 @@ func Build(ctx context.Context, in Input) *Result {
 // reportUnchecked stands in for the checks of objects on a starting server. It is an error, so that a script cannot
 // mistake the cluster for healthy.
 func reportUnchecked(r *Result, in Input) {
-	r.add(whyapi.Error, "", "cluster", "nodes and workloads were not checked, because "+in.Server+" has not caught up since it started",
+	r.add(holtapi.SeverityError, "", "cluster", "nodes and workloads were not checked, because "+in.Server+" has not caught up since it started",
 		"holt member list")
 }
 

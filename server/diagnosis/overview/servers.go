@@ -6,8 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // maxLag is more entries than a healthy follower is behind under load.
@@ -20,7 +19,7 @@ func onMachine(name, unit string) string {
 }
 
 func checkServers(r *Result, in Input) {
-	var voters statusapi.Count
+	var voters holtapi.HealthCount
 	for _, s := range in.Servers {
 		if s.Voter {
 			voters.Add(s.Alive)
@@ -33,30 +32,30 @@ func checkServers(r *Result, in Input) {
 	for _, s := range in.Servers {
 		switch object := "server/" + s.Name; {
 		case !s.Alive:
-			p := r.add(whyapi.Error, "", object, "is not responding to "+in.Server, onMachine(s.Name, "holt@server"))
+			p := r.add(holtapi.SeverityError, "", object, "is not responding to "+in.Server, onMachine(s.Name, "holt@server"))
 			p.ID = idOf("", object)
-			p.Level = whyapi.Down
+			p.Level = holtapi.LevelDown
 			p.Next = "start the machine and its server, and check the server's logs"
 			p.CausedBy = noLeader
 		case s.Lag > maxLag:
-			r.add(whyapi.Warning, "", object, fmt.Sprintf("is %d entries behind", s.Lag), onMachine(s.Name, "holt@server"))
+			r.add(holtapi.SeverityWarning, "", object, fmt.Sprintf("is %d entries behind", s.Lag), onMachine(s.Name, "holt@server"))
 		case !s.Voter:
-			r.add(whyapi.Warning, "", object, "is not a voter yet", "holt member list")
+			r.add(holtapi.SeverityWarning, "", object, "is not a voter yet", "holt member list")
 		}
 		for _, p := range s.Problems {
-			if p.Severity != whyapi.Error { // a newer server may know more severities
-				p.Severity = whyapi.Warning
+			if p.Severity != holtapi.SeverityError { // a newer server may know more severities
+				p.Severity = holtapi.SeverityWarning
 			}
 			r.add(p.Severity, "", "server/"+s.Name, p.Reason, p.Command).Advisory = p.Advisory
 		}
 	}
 	checkElections(r, in.Servers)
-	if versions := statusapi.ServerVersions(in.Servers); len(versions) > 1 {
-		r.advise("", "cluster", "the servers run different versions: "+statusapi.Tally(versions), upgradeCommand)
+	if versions := holtapi.ServerVersions(in.Servers); len(versions) > 1 {
+		r.advise("", "cluster", "the servers run different versions: "+holtapi.Tally(versions), upgradeCommand)
 	}
 }
 
-func (r *Result) addNoLeader(in Input, voters statusapi.Count) *problem {
+func (r *Result) addNoLeader(in Input, voters holtapi.HealthCount) *problem {
 	reason := fmt.Sprintf("no leader known to %s, although a majority of voters is reachable; "+
 		"either an election is in progress, or the leader is too slow to stay in touch", in.Server)
 	command := "holt member list"
@@ -66,17 +65,17 @@ func (r *Result) addNoLeader(in Input, voters statusapi.Count) *problem {
 			in.Server, voters.Healthy, voters.Total, majority)
 		command = "holt server recover --help   # only if their disks are lost"
 	}
-	p := r.add(whyapi.Error, "", "cluster", reason, command)
+	p := r.add(holtapi.SeverityError, "", "cluster", reason, command)
 	p.ID = idOf("", "cluster")
-	p.Level = whyapi.Down
+	p.Level = holtapi.LevelDown
 	return p
 }
 
 // checkLeader stands in for checkServers in the report of a namespace.
 func checkLeader(r *Result, in Input) {
 	if in.Leader == "" {
-		p := r.add(whyapi.Error, "", "cluster", "has no leader, so nothing can be changed, and this report may be out of date", "holt status   # as an administrator")
-		p.Level = whyapi.Down
+		p := r.add(holtapi.SeverityError, "", "cluster", "has no leader, so nothing can be changed, and this report may be out of date", "holt status   # as an administrator")
+		p.Level = holtapi.LevelDown
 	}
 }
 
@@ -97,14 +96,14 @@ func checkBackups(r *Result, in Input) {
 	}
 }
 
-func (r *Result) addFailedBackup(s statusapi.Server, reason, command string) {
-	p := r.add(whyapi.Warning, "", "server/"+s.Name, reason, command)
-	p.Level = whyapi.Failed
+func (r *Result) addFailedBackup(s holtapi.ServerStatus, reason, command string) {
+	p := r.add(holtapi.SeverityWarning, "", "server/"+s.Name, reason, command)
+	p.Level = holtapi.LevelFailed
 	p.Next = "fix the cause on that server, which tries again by itself; until then, save backups by hand"
 }
 
 // ServerProblems returns the problems of the servers and their backups. It reads no object.
-func ServerProblems(in Input) []statusapi.Problem {
+func ServerProblems(in Input) []holtapi.Problem {
 	r := &Result{}
 	checkServers(r, in)
 	checkBackups(r, in)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/dualstack"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/gateway"
@@ -40,8 +40,8 @@ func checkSites(r *Result, in Input) {
 
 // affectsServing reports whether a finding keeps a site from counting as served. An Ingress without a good certificate is still
 // served, if need be with a self-signed one.
-func affectsServing(f whyapi.Finding) bool {
-	return !f.Advisory && f.Topic != whyapi.TopicCertificate
+func affectsServing(f holtapi.Finding) bool {
+	return !f.Advisory && f.Topic != holtapi.TopicCertificate
 }
 
 // Sites returns the Ingresses, Gateways and routes that a report examines. It leaves out the Ingresses of other controllers.
@@ -74,7 +74,7 @@ func checkKeptHosts(r *Result, in Input) {
 			t.Kind, t.Address(), t.Namespace, dualstack.Addrs(record.Kept[t]), feed.PrivateBackendsKey, feed.SettingsName)
 		if record.Pending(t) {
 			reason = fmt.Sprintf("the %s %s in %s may resolve to any private address until all nodes have looked it up: "+
-				"upgrade the nodes, or delete the host's line from this ConfigMap", t.Kind, t.Address(), t.Namespace)
+				"start the nodes that are down, or delete the host's line from this ConfigMap", t.Kind, t.Address(), t.Namespace)
 		}
 		r.advise(external.RecordNamespace, object, reason, "kubectl edit "+object)
 	}

@@ -34,7 +34,7 @@ func TestASiteWithoutItsCertificateIsServed(t *testing.T) {
 		in := input(c)
 		in.Namespace = namespace
 		in.May = func(string, fsm.Key) bool { return true }
-		report := Build(t.Context(), in).Report
+		report := Build(t.Context(), in).Overview
 		if report.Sites.Healthy != 1 || len(report.Problems) != 1 {
 			t.Errorf("for the namespace %q: got %+v and the problems %+v", namespace, report.Sites, report.Problems)
 		}

@@ -20,12 +20,12 @@ func TestSleepingAppsAndTheirSitesAreHealthy(t *testing.T) {
 		`services web spec: {type: LoadBalancer, clusterIP: 10.0.0.1, selector: {app: web}, ports: [{port: 80}]}, `+hasAddress,
 		site+", "+hasAddress))
 	wantProblems(t, in)
-	screen := clusterstatus.Text(&Build(t.Context(), in).Report, false)
+	screen := clusterstatus.Text(&Build(t.Context(), in).Overview, false)
 	if !strings.Contains(screen, "3/3 healthy; 2 asleep") {
 		t.Error(screen)
 	}
 	in.Leader = ""
-	screen = clusterstatus.Text(&Build(t.Context(), in).Report, false)
+	screen = clusterstatus.Text(&Build(t.Context(), in).Overview, false)
 	if !strings.Contains(screen, "1/3 healthy; 2 asleep") || !strings.Contains(screen, "cannot wake until") {
 		t.Error(screen)
 	}

@@ -9,9 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/protection"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -30,7 +29,7 @@ const (
 func checkVolumeBackups(r *Result, in Input) {
 	cluster := protection.Read(in.View)
 	if cluster.Enabled {
-		r.VolumeBackups = statusapi.VolumeBackups{Enabled: true, Location: cluster.Settings.Location,
+		r.VolumeBackups = holtapi.BackupSummary{Enabled: true, Location: cluster.Settings.Location,
 			IntervalSeconds: int64(cluster.Settings.Interval.Seconds()), States: map[volumebackup.State]int{}}
 	} else {
 		r.VolumeBackups.NotBackedUp = countEligibleClaims(in)
@@ -69,11 +68,16 @@ func checkVolumeBackups(r *Result, in Input) {
 				reason += "; as a result, " + concern.Summary + " for " + countClaims(len(affected[concern]))
 			}
 		}
-		r.add(whyapi.Warning, "", volumeBackupsObject, reason, listVolumeBackups+" -A")
+		r.add(holtapi.SeverityWarning, "", volumeBackupsObject, reason, listVolumeBackups+" -A")
 	}
 	for _, concern := range concerns {
-		if cluster.Settings.Problem == "" || concern.Reason != cluster.Settings.Problem {
-			r.addConcern(concern, affected[concern])
+		if cluster.Settings.Problem != "" && concern.Reason == cluster.Settings.Problem {
+			continue
+		}
+		first := affected[concern][0]
+		p := r.addConcern(concern, affected[concern])
+		if in.BackupOutput != nil && concern.Reason == cluster.Judge(first, in.Now).Reason {
+			p.Output = in.BackupOutput(first)
 		}
 	}
 }
@@ -93,18 +97,18 @@ func addBytes(sum, more int64) int64 { return sum + min(more, math.MaxInt64-sum)
 
 // addConcern adds one warning for the claims, which are sorted by namespace. If they share a namespace, the warning belongs to
 // the first claim, so that the console shows it to the namespace's users.
-func (r *Result) addConcern(concern protection.Concern, claims []*corev1.PersistentVolumeClaim) {
+func (r *Result) addConcern(concern protection.Concern, claims []*corev1.PersistentVolumeClaim) *problem {
 	first := claims[0]
 	object := "persistentvolumeclaim/" + first.Name
 	switch {
 	case len(claims) == 1:
-		r.add(whyapi.Warning, first.Namespace, object, whyapi.Joined(concern.Summary, concern.Reason), "holt why "+object)
+		return r.add(holtapi.SeverityWarning, first.Namespace, object, holtapi.Joined(concern.Summary, concern.Reason), "holt why "+object)
 	case claims[len(claims)-1].Namespace == first.Namespace:
 		reason := fmt.Sprintf("%s for this PVC and %d more: %s", concern.Summary, len(claims)-1, concern.Reason)
-		r.add(whyapi.Warning, first.Namespace, object, reason, listVolumeBackups)
+		return r.add(holtapi.SeverityWarning, first.Namespace, object, reason, listVolumeBackups)
 	default:
 		reason := fmt.Sprintf("%s for %d PVCs: %s (%s)", concern.Summary, len(claims), concern.Reason, nameClaims(claims))
-		r.add(whyapi.Warning, "", volumeBackupsObject, reason, listVolumeBackups+" -A")
+		return r.add(holtapi.SeverityWarning, "", volumeBackupsObject, reason, listVolumeBackups+" -A")
 	}
 }
 
@@ -161,10 +165,10 @@ type worstClaims []rankedClaim
 
 type rankedClaim struct {
 	rank  int
-	claim statusapi.ClaimBackup
+	claim holtapi.ClaimBackup
 }
 
-func (w *worstClaims) add(rank int, claim statusapi.ClaimBackup) {
+func (w *worstClaims) add(rank int, claim holtapi.ClaimBackup) {
 	added := rankedClaim{rank, claim}
 	at, _ := slices.BinarySearchFunc(*w, added, func(a, b rankedClaim) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), a.claim.LastGood.Compare(b.claim.LastGood),
@@ -174,8 +178,8 @@ func (w *worstClaims) add(rank int, claim statusapi.ClaimBackup) {
 	*w = all[:min(len(all), maxListedClaims)]
 }
 
-func (w worstClaims) list() []statusapi.ClaimBackup {
-	var claims []statusapi.ClaimBackup
+func (w worstClaims) list() []holtapi.ClaimBackup {
+	var claims []holtapi.ClaimBackup
 	for _, ranked := range w {
 		claims = append(claims, ranked.claim)
 	}

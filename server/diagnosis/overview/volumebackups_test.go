@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/cli/clusterstatus"
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -62,7 +62,7 @@ var (
 
 func wantText(t *testing.T, c *controllertest.Cluster, parts ...string) {
 	t.Helper()
-	text := clusterstatus.Text(&Build(t.Context(), input(c)).Report, false)
+	text := clusterstatus.Text(&Build(t.Context(), input(c)).Overview, false)
 	for _, part := range parts {
 		if !strings.Contains(text, part) {
 			t.Errorf("want:\n%s\nin:\n%s", part, text)
@@ -103,6 +103,28 @@ func TestTheWorstBackupsComeFirst(t *testing.T) {
                 shop/older    Protected            50m ago           never
                 and 1 more; see holt volume backups -A
 `)
+}
+
+func TestOnlyAReportThatAsksForItHasTheOutputOfABackupCommand(t *testing.T) {
+	c := cluster(t)
+	backUpHourly(c, "")
+	putClaim(c, "shop/db", volumebackup.Status{LastGood: recent.LastGood, Problem: "the command failed", Warning: "a pack is missing"}, nil)
+	outputs := func(in Input) (all []string) {
+		for _, p := range Build(t.Context(), in).Problems {
+			if p.Output != "" {
+				all = append(all, p.Reason+" | "+p.Output)
+			}
+		}
+		return all
+	}
+	in := input(c)
+	if got := outputs(in); len(got) > 0 {
+		t.Errorf("holt status gets %q", got)
+	}
+	in.BackupOutput = func(claim *corev1.PersistentVolumeClaim) string { return "output of " + claim.Name }
+	if got := outputs(in); len(got) != 1 || got[0] != "the last backup failed: the command failed | output of db" {
+		t.Errorf("the alerts get %q", got)
+	}
 }
 
 func TestClaimsWithOneCauseShareAWarning(t *testing.T) {

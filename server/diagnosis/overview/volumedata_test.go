@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/cli/clusterstatus"
-	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 )
 
 func reportingNode(name string, report volumedata.Report) string {
@@ -38,7 +38,7 @@ func TestTheTrashIsNoProblem(t *testing.T) {
 	report := volumedata.Report{Data: []volumedata.Data{deleted}}
 	in := input(cluster(t, reportingNode("a", report), reportingNode("b", report)))
 	wantProblems(t, in)
-	if text := clusterstatus.Text(&Build(t.Context(), in).Report, false); !strings.Contains(text, "Volume trash    1 deleted, 2.0 GiB in total") {
+	if text := clusterstatus.Text(&Build(t.Context(), in).Overview, false); !strings.Contains(text, "Volume trash    1 deleted, 2.0 GiB in total") {
 		t.Error(text)
 	}
 }
@@ -54,7 +54,7 @@ func TestARetainedDirectoryThatIsMissingIsAnError(t *testing.T) {
 func TestVolumesOfUnknownHealthAreCounted(t *testing.T) {
 	objects := append(diskImage("db", `copies: [{node: a, state: Current}]`), reportingNode("a", volumedata.Report{Restored: now}))
 	r := Build(t.Context(), input(cluster(t, objects...)))
-	if text := clusterstatus.Text(&r.Report, false); r.Errors > 0 || !strings.Contains(text, "Volumes         1 Unknown (not counting local ones);") {
+	if text := clusterstatus.Text(&r.Overview, false); r.Errors > 0 || !strings.Contains(text, "Volumes         1 Unknown (not counting local ones);") {
 		t.Error(text)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/holt-project/holt/cli/clusterstatus"
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
 	"github.com/holt-project/holt/server/diagnosis"
 )
 
@@ -58,7 +58,7 @@ func TestVolumes(t *testing.T) {
 		t.Errorf("the node was asked %d times", *asked)
 	}
 	const row = "Volumes         2 Healthy, 1 Degraded, 2 Unavailable (not counting local ones); 4.0 GiB in total, 960 MiB used on mounted volumes\n"
-	if text := clusterstatus.Text(&Build(t.Context(), in).Report, false); !strings.Contains(text, row) {
+	if text := clusterstatus.Text(&Build(t.Context(), in).Overview, false); !strings.Contains(text, row) {
 		t.Error(text)
 	}
 }

@@ -4,8 +4,8 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -43,6 +43,6 @@ func checkWorkloads(r *Result, in Input) {
 		}
 	}
 	if r.Asleep > 0 && in.Leader == "" {
-		r.add(whyapi.Error, "", "sleeping apps", "cannot wake until the cluster has a leader again", "").Level = whyapi.Down
+		r.add(holtapi.SeverityError, "", "sleeping apps", "cannot wake until the cluster has a leader again", "").Level = holtapi.LevelDown
 	}
 }

@@ -7,9 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -35,7 +34,7 @@ func Read(v fsm.View) Cluster {
 		return Cluster{view: v}
 	}
 	settings := volumebackup.SettingsOf(o.Value.(*corev1.ConfigMap))
-	settings.Location = plaintext.ShortLine(settings.Location, whyapi.MaxText)
+	settings.Location = plaintext.ShortLine(settings.Location, holtapi.MaxDiagnosisText)
 	settings.Problem = plaintext.ShortLine(settings.Problem, volumebackup.MaxText)
 	return Cluster{Enabled: true, Settings: settings, view: v}
 }
@@ -73,8 +72,8 @@ func (c Cluster) All(now time.Time) iter.Seq2[*corev1.PersistentVolumeClaim, vol
 }
 
 // Describe converts a verdict for holt status and the console.
-func Describe(claim *corev1.PersistentVolumeClaim, p volumebackup.Protection) statusapi.ClaimBackup {
-	return statusapi.ClaimBackup{Namespace: claim.Namespace, Name: claim.Name, State: p.State, Reason: p.Reason, Warning: p.Warning,
+func Describe(claim *corev1.PersistentVolumeClaim, p volumebackup.Protection) holtapi.ClaimBackup {
+	return holtapi.ClaimBackup{Namespace: claim.Namespace, Name: claim.Name, State: p.State, Reason: p.Reason, Warning: p.Warning,
 		LastGood: p.LastGood, Verified: p.Verified, RestoredBytes: p.RestoredBytes, TotalBytes: p.TotalBytes}
 }
 

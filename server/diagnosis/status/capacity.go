@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/linux/memory"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/consensus"
@@ -22,7 +22,7 @@ const (
 
 // capacityProblems reports a state that nears this server's memory. The leader also reports the state's own limit,
 // which is the same on all servers.
-func capacityProblems(raft *consensus.Server) []statusapi.OwnProblem {
+func capacityProblems(raft *consensus.Server) []holtapi.OwnProblem {
 	st := raft.Status()
 	problems := overview.MemoryProblems(st.Store, memory.Limit(os.DirFS("/")))
 	if st.Role == "leader" {
@@ -33,11 +33,11 @@ func capacityProblems(raft *consensus.Server) []statusapi.OwnProblem {
 
 // logCapacity logs the problems of capacityProblems until ctx ends.
 func logCapacity(ctx context.Context, raft *consensus.Server, log *slog.Logger) {
-	var logged []statusapi.OwnProblem
+	var logged []holtapi.OwnProblem
 	var loggedAt time.Time
 	for sleep.UntilBeat(ctx, capacityCheck) {
 		problems := capacityProblems(raft)
-		same := slices.EqualFunc(problems, logged, func(a, b statusapi.OwnProblem) bool { return a.Severity == b.Severity })
+		same := slices.EqualFunc(problems, logged, func(a, b holtapi.OwnProblem) bool { return a.Severity == b.Severity })
 		if same && time.Since(loggedAt) < capacityRepeat {
 			continue
 		}

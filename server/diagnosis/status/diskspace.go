@@ -3,8 +3,7 @@ package status
 import (
 	"fmt"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/consensus/disk"
 )
@@ -16,19 +15,19 @@ const (
 )
 
 // diskProblems reports a server whose disk is full or nearly full.
-func diskProblems(space disk.Space) []statusapi.OwnProblem {
-	problem := statusapi.OwnProblem{Command: "holt volume list"}
+func diskProblems(space disk.Space) []holtapi.OwnProblem {
+	problem := holtapi.OwnProblem{Command: "holt volume list"}
 	switch {
 	case space.Pressure != disk.NoPressure:
-		problem.Severity = whyapi.Error
+		problem.Severity = holtapi.SeverityError
 		problem.Reason = fmt.Sprintf("its disk is full, and the server will exit when it has used the remaining %s of its reserve; %s",
-			whyapi.Size(space.Reserved), consensus.FreeSpaceAdvice)
+			holtapi.FormatSize(space.Reserved), consensus.FreeSpaceAdvice)
 	case space.Free < min(space.Size*nearlyFullPercent/100, nearlyFullBytes):
-		problem.Severity = whyapi.Warning
+		problem.Severity = holtapi.SeverityWarning
 		problem.Reason = fmt.Sprintf("its disk is nearly full (%s of %s free); %s",
-			whyapi.Size(space.Free), whyapi.Size(space.Size), consensus.FreeSpaceAdvice)
+			holtapi.FormatSize(space.Free), holtapi.FormatSize(space.Size), consensus.FreeSpaceAdvice)
 	default:
 		return nil
 	}
-	return []statusapi.OwnProblem{problem}
+	return []holtapi.OwnProblem{problem}
 }

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/consensus/disk"
 )
 
@@ -26,7 +26,7 @@ func TestDiskProblems(t *testing.T) {
 		if !strings.Contains(got.Reason, want) || !strings.Contains(got.Reason, "holt volume trash empty") {
 			t.Errorf("got %q, want %q and the next step", got.Reason, want)
 		}
-		if (got.Severity == whyapi.Error) != (space.Pressure == disk.Full) {
+		if (got.Severity == holtapi.SeverityError) != (space.Pressure == disk.Full) {
 			t.Errorf("%q has the severity %v", got.Reason, got.Severity)
 		}
 	}

@@ -6,8 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup/s3"
 	"github.com/holt-project/holt/server/registry/imagebackup"
 	"github.com/holt-project/holt/server/registry/replica"
@@ -18,7 +17,7 @@ const namedImages = 20
 
 // imageProblems reports the pushed images that this server lacks. An image that no server has is reported only by the leader,
 // so that it appears once. uploader may be nil.
-func imageProblems(missing []replica.Missing, uploader *imagebackup.Uploader, leads bool) (problems []statusapi.OwnProblem) {
+func imageProblems(missing []replica.Missing, uploader *imagebackup.Uploader, leads bool) (problems []holtapi.OwnProblem) {
 	const restore = "holt push, or holt snapshot restore-images"
 	var lost []string
 	var elsewhere []replica.Missing
@@ -43,38 +42,38 @@ func imageProblems(missing []replica.Missing, uploader *imagebackup.Uploader, le
 		if i == namedImages {
 			reason = fmt.Sprintf("%d more images are missing", len(lost)-i)
 		}
-		problems = append(problems, statusapi.OwnProblem{Severity: whyapi.Error, Reason: reason, Command: restore})
+		problems = append(problems, holtapi.OwnProblem{Severity: holtapi.SeverityError, Reason: reason, Command: restore})
 	}
 	if restoring > 0 {
 		problems = append(problems, restoreProgress(restoring, uploader.Status()))
 	}
 	if len(elsewhere) > 0 {
-		problems = append(problems, statusapi.OwnProblem{Severity: whyapi.Warning, Command: "kubectl get imagemanifests -A",
+		problems = append(problems, holtapi.OwnProblem{Severity: holtapi.SeverityWarning, Command: "kubectl get imagemanifests -A",
 			Reason: fmt.Sprintf("is missing %d of the pushed images, such as %s: %v", len(elsewhere), elsewhere[0].Image, elsewhere[0].Cause)})
 	}
 	return problems
 }
 
 // restoreProgress says how far the leader has got with the images that it is restoring.
-func restoreProgress(count int, status imagebackup.Status) statusapi.OwnProblem {
+func restoreProgress(count int, status imagebackup.Status) holtapi.OwnProblem {
 	reason := fmt.Sprintf("is restoring %d of the pushed images from %s", count, status.Dir)
 	if status.TotalBytes > 0 {
 		reason += fmt.Sprintf(" (%.1f of %.1f MB are back)", float64(status.RestoredBytes)/1e6, float64(status.TotalBytes)/1e6)
 	}
 	if status.RestoreFailure != "" {
-		return statusapi.OwnProblem{Severity: whyapi.Error, Reason: reason + ", but the last attempt failed: " + status.RestoreFailure,
+		return holtapi.OwnProblem{Severity: holtapi.SeverityError, Reason: reason + ", but the last attempt failed: " + status.RestoreFailure,
 			Command: "holt snapshot list " + status.Dir}
 	}
-	return statusapi.OwnProblem{Severity: whyapi.Warning, Reason: reason + "; their pods start as they arrive", Command: "holt status", Advisory: true}
+	return holtapi.OwnProblem{Severity: holtapi.SeverityWarning, Reason: reason + "; their pods start as they arrive", Command: "holt status", Advisory: true}
 }
 
-func imageUploadProblems(status imagebackup.Status, server string) (problems []statusapi.OwnProblem) {
+func imageUploadProblems(status imagebackup.Status, server string) (problems []holtapi.OwnProblem) {
 	place := status.Dir
 	if strings.HasPrefix(place, s3.Scheme) {
 		place = "S3"
 	}
 	warn := func(format string, args ...any) {
-		problems = append(problems, statusapi.OwnProblem{Severity: whyapi.Warning, Reason: fmt.Sprintf(format, args...),
+		problems = append(problems, holtapi.OwnProblem{Severity: holtapi.SeverityWarning, Reason: fmt.Sprintf(format, args...),
 			Command: "journalctl -u holt@server   # on " + server})
 	}
 	if status.Failure != "" {

@@ -10,8 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/diagnosis/overview"
@@ -29,7 +28,7 @@ var namespaceLimits = fairness.Limits{Seats: 4, Share: 2, Reserve: 1, Queue: 128
 var mainResources = []string{"pods", "deployments.apps", "statefulsets.apps", "daemonsets.apps", "jobs.batch", "cronjobs.batch",
 	"services", "ingresses.networking.k8s.io", "persistentvolumeclaims"}
 
-// NamespaceHandler serves statusapi.NamespacePath to authenticated users.
+// NamespaceHandler serves holtapi.PathNamespaceOverview to authenticated users.
 func (o Overview) NamespaceHandler(authz auth.Rules) func(http.ResponseWriter, *http.Request, auth.User) {
 	gate := fairness.New(namespaceLimits)
 	return func(w http.ResponseWriter, r *http.Request, user auth.User) {
@@ -68,15 +67,16 @@ func (o Overview) serveNamespace(w http.ResponseWriter, r *http.Request, user st
 	report := overview.Build(r.Context(), overview.Input{
 		Server:    cfg.Name,
 		Leader:    leader,
-		Servers:   []statusapi.Server{},
+		Servers:   []holtapi.ServerStatus{},
 		View:      view,
 		Diagnoses: o.Diagnoses,
 		Now:       time.Now(),
 		Namespace: namespace,
 		May:       may,
-	}).Report
+	}).Overview
+	report.QuoteOutputs()
 	for _, resource := range forbidden {
-		report.Forbidden = append(report.Forbidden, whyapi.GroupResource(resource).Resource)
+		report.Forbidden = append(report.Forbidden, holtapi.GroupResource(resource).Resource)
 	}
 	admin.WriteJSON(w, http.StatusOK, report)
 }

@@ -10,7 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/overview"
@@ -32,10 +34,13 @@ type Overview struct {
 }
 
 // Detail selects what a report includes. See overview.Input.
-type Detail struct{ Complete, WithLogs bool }
+type Detail struct {
+	Complete, WithLogs bool
+	BackupOutput       func(*corev1.PersistentVolumeClaim) string
+}
 
 // Report makes a report. Without a leader, it shows this server's own state.
-func (o Overview) Report(ctx context.Context, detail Detail) *statusapi.Report {
+func (o Overview) Report(ctx context.Context, detail Detail) *holtapi.Overview {
 	cfg := o.Reporter.cfg
 	catchingUp, cancel := context.WithTimeout(ctx, overviewTimeout)
 	defer cancel()
@@ -56,20 +61,24 @@ func (o Overview) Report(ctx context.Context, detail Detail) *statusapi.Report {
 		Now:       time.Now(),
 		Complete:  detail.Complete,
 		WithLogs:  detail.WithLogs,
-	}).Report
+
+		BackupOutput: detail.BackupOutput,
+	}).Overview
 }
 
-// Handler serves statusapi.Path. The API admits only users that may list all resources.
+// Handler serves holtapi.PathOverview. The API admits only users that may list all resources.
 func (o Overview) Handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+statusapi.Path, func(w http.ResponseWriter, req *http.Request) {
-		admin.WriteJSON(w, http.StatusOK, o.Report(req.Context(), Detail{}))
+	mux.HandleFunc("GET "+holtapi.PathOverview, func(w http.ResponseWriter, req *http.Request) {
+		report := o.Report(req.Context(), Detail{})
+		report.QuoteOutputs()
+		admin.WriteJSON(w, http.StatusOK, report)
 	})
 	return mux
 }
 
 // Servers asks all servers for their state. It waits a few seconds for a server that does not answer.
-func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []statusapi.Server {
+func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []holtapi.ServerStatus {
 	members := r.cfg.Raft.Group().Observe(ctx)
 	var last uint64
 	for _, m := range members {
@@ -77,11 +86,11 @@ func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []statu
 			last = max(last, m.Health.Last)
 		}
 	}
-	servers := make([]statusapi.Server, len(members))
+	servers := make([]holtapi.ServerStatus, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		out := &servers[i]
-		*out = statusapi.Server{Name: m.Name, Voter: m.Voter, Alive: m.Health != nil}
+		*out = holtapi.ServerStatus{Name: m.Name, Voter: m.Voter, Alive: m.Health != nil}
 		if !out.Alive {
 			continue
 		}
@@ -89,7 +98,7 @@ func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []statu
 		wg.Go(func() {
 			st, ok := fetchStatus(ctx, peers, m.Address)
 			if ok {
-				out.Version = cmp.Or(st.Version, "older")
+				out.Version = st.Version
 				out.BackupSeconds = st.BackupSeconds
 				out.Problems = st.Problems
 				out.Elections = st.Elections
@@ -107,7 +116,7 @@ func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []statu
 		})
 	}
 	wg.Wait()
-	slices.SortFunc(servers, func(a, b statusapi.Server) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(servers, func(a, b holtapi.ServerStatus) int { return cmp.Compare(a.Name, b.Name) })
 	return servers
 }
 

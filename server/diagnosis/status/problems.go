@@ -8,9 +8,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/cluster/virtualip"
@@ -26,7 +24,7 @@ func stillStarting(raft *consensus.Server) error {
 }
 
 // startProblems reports a server that has not caught up.
-func startProblems(raft *consensus.Server) []statusapi.OwnProblem {
+func startProblems(raft *consensus.Server) []holtapi.OwnProblem {
 	err := stillStarting(raft)
 	if err == nil {
 		return nil
@@ -34,11 +32,11 @@ func startProblems(raft *consensus.Server) []statusapi.OwnProblem {
 	if errors.Is(err, consensus.ErrNoQuorum) { // the full message would send the reader of holt status to holt status
 		err = fmt.Errorf("%w: it is waiting for a leader", consensus.ErrCatchingUp)
 	}
-	return []statusapi.OwnProblem{{Severity: whyapi.Warning, Reason: "is not serving clients: " + err.Error(), Command: "holt member list"}}
+	return []holtapi.OwnProblem{{Severity: holtapi.SeverityWarning, Reason: "is not serving clients: " + err.Error(), Command: "holt member list"}}
 }
 
 // virtualIPProblems reports another machine that answers for the virtual IP while this server holds it.
-func virtualIPProblems(holder *virtualip.Address, ip netip.Addr) []statusapi.OwnProblem {
+func virtualIPProblems(holder *virtualip.Address, ip netip.Addr) []holtapi.OwnProblem {
 	if holder == nil {
 		return nil
 	}
@@ -46,14 +44,14 @@ func virtualIPProblems(holder *virtualip.Address, ip netip.Addr) []statusapi.Own
 	if rival == nil {
 		return nil
 	}
-	return []statusapi.OwnProblem{{Severity: whyapi.Error, Command: "ip address show to " + ip.String(), Reason: fmt.Sprintf(
+	return []holtapi.OwnProblem{{Severity: holtapi.SeverityError, Command: "ip address show to " + ip.String(), Reason: fmt.Sprintf(
 		"the machine %s also answers for the virtual IP %s: remove the address from that machine, "+
 			"or, if it is one of the servers, configure the switches between them to forward EtherType 0x88b5", rival, ip)}}
 }
 
 // backupProblems warns if backups are stored elsewhere, but their key has never been exported. Only the leader warns
 // of the files of holt snapshot save, so that the warning appears once.
-func backupProblems(v fsm.View, uploads, leads bool) []statusapi.OwnProblem {
+func backupProblems(v fsm.View, uploads, leads bool) []holtapi.OwnProblem {
 	uploads = uploads || leads && protection.Read(v).Enabled // the backups of volumes need the exported keys too
 
 	for i, key := range keyring.Listed(v) {
@@ -66,7 +64,7 @@ func backupProblems(v fsm.View, uploads, leads bool) []statusapi.OwnProblem {
 		case !leads || !key.Saved:
 			continue
 		}
-		return []statusapi.OwnProblem{{Severity: whyapi.Warning, Command: keysapi.ExportCommand(key.ID), Advisory: true,
+		return []holtapi.OwnProblem{{Severity: holtapi.SeverityWarning, Command: holtapi.KeyExportCommand(key.ID), Advisory: true,
 			Reason: fmt.Sprintf("%s with key %s, which has never been exported: if you lose the servers, you cannot restore these backups", where, key.ID)}}
 	}
 	return nil
@@ -74,18 +72,18 @@ func backupProblems(v fsm.View, uploads, leads bool) []statusapi.OwnProblem {
 
 // droppedKeyProblems warns if the cluster cannot decrypt this server's latest scheduled backup, on its disk or in the location.
 // backups is nil without a schedule.
-func droppedKeyProblems(backups *backup.Status, ring encryption.Ring) []statusapi.OwnProblem {
+func droppedKeyProblems(backups *backup.Status, ring encryption.Ring) []holtapi.OwnProblem {
 	if backups == nil {
 		return nil
 	}
-	var problems []statusapi.OwnProblem
+	var problems []holtapi.OwnProblem
 	for _, store := range []*backup.Status{backups, backups.S3} {
 		if store == nil || store.Key == "" || ring.Has(store.Key) {
 			continue
 		}
 		reason := fmt.Sprintf("the latest backup in %s is encrypted with key %s, which the cluster has dropped: "+
 			"you can restore it only with an export that has this key, so save a new backup", store.Dir, store.Key)
-		problems = append(problems, statusapi.OwnProblem{Severity: whyapi.Warning, Reason: reason, Command: "holt snapshot save FILE"})
+		problems = append(problems, holtapi.OwnProblem{Severity: holtapi.SeverityWarning, Reason: reason, Command: "holt snapshot save FILE"})
 	}
 	return problems
 }

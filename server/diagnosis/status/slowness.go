@@ -10,8 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/linux/slowness"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -27,13 +26,13 @@ type machineSpeed struct {
 	network string // the last verdict; guarded by mu
 }
 
-func (m *machineSpeed) problems(server string, syncs slowness.Summary) (problems []statusapi.OwnProblem) {
+func (m *machineSpeed) problems(server string, syncs slowness.Summary) (problems []holtapi.OwnProblem) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delays := m.cpu.Delays()
 	for _, verdict := range []string{slowness.CPUVerdict(delays), slowness.SyncVerdict(syncs, delays), m.network} {
 		if verdict != "" {
-			problems = append(problems, statusapi.OwnProblem{Severity: whyapi.Warning, Reason: verdict, Advisory: true,
+			problems = append(problems, holtapi.OwnProblem{Severity: holtapi.SeverityWarning, Reason: verdict, Advisory: true,
 				Command: "holt check   # on " + server})
 		}
 	}

@@ -10,8 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/agenttunnel"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/cluster/virtualip"
@@ -35,9 +34,9 @@ type Config struct {
 	// ImageUploader may be nil.
 	ImageUploader *imagebackup.Uploader
 	// AlertProblems lists the receivers of alerts that this server cannot reach. It may be nil.
-	AlertProblems func() []statusapi.OwnProblem
+	AlertProblems func() []holtapi.OwnProblem
 	// FloatingIPProblems lists what keeps the floating IP from failing over. It may be nil.
-	FloatingIPProblems func() []statusapi.OwnProblem
+	FloatingIPProblems func() []holtapi.OwnProblem
 	// Holder competes for VirtualIP. It is nil without a virtual IP.
 	Holder    *virtualip.Address
 	VirtualIP netip.Addr
@@ -75,17 +74,16 @@ type Status struct {
 	Revision     uint64 `json:"revision"`
 	Digest       string `json:"digest"`
 	// Keys names the keys that encrypt the server's disk. It is nil if the disk cannot be read now.
-	Keys *keysapi.Use `json:"keys"`
+	Keys *holtapi.KeyUse `json:"keys"`
 	// Backups is nil if the server has no schedule.
 	Backups *backup.Status `json:"snapshots,omitempty"`
-	// Release v0.1.0 does not report the interval of its backups, nor its version.
-	BackupSeconds int64               `json:"snapshotIntervalSeconds,omitempty"`
-	Version       string              `json:"version,omitempty"`
-	Elections     statusapi.Elections `json:"elections"`
-	// Problems appear in holt status under this server's name. Release v0.2.0 reports none.
-	Problems []statusapi.OwnProblem `json:"problems,omitempty"`
-	// Usage is zero in release v0.3.0.
-	Usage statusapi.MachineUsage `json:"usage,omitzero"`
+	// BackupSeconds is the interval of its backups.
+	BackupSeconds int64             `json:"snapshotIntervalSeconds,omitempty"`
+	Version       string            `json:"version,omitempty"`
+	Elections     holtapi.Elections `json:"elections"`
+	// Problems appear in holt status under this server's name.
+	Problems []holtapi.OwnProblem `json:"problems,omitempty"`
+	Usage    holtapi.MachineUsage `json:"usage,omitzero"`
 }
 
 // Own returns this server's status.
@@ -94,7 +92,7 @@ func (r *Reporter) Own() Status {
 	out := Status{Name: st.Name, Role: st.Role, Voter: st.Voter, Leader: st.Leader, Term: st.Term, CommitIndex: st.CommitIndex,
 		AppliedIndex: st.AppliedIndex, Revision: st.Revision, Digest: st.Digest, Backups: r.cfg.Backups.Status(),
 		BackupSeconds: int64(r.cfg.BackupInterval.Seconds()), Version: r.cfg.Version}
-	out.Elections = statusapi.Elections{Count: st.Elections, WindowSeconds: int64(consensus.ElectionWindow.Seconds()),
+	out.Elections = holtapi.Elections{Count: st.Elections, WindowSeconds: int64(consensus.ElectionWindow.Seconds()),
 		HeartbeatMillis: st.HeartbeatTimeout.Milliseconds(), ConfiguredMillis: r.cfg.HeartbeatTimeout.Milliseconds()}
 	out.Usage = r.usage.measure(st.Disk)
 	// If the disk cannot be read, Keys stays nil and the rest of the status is still returned.

@@ -8,15 +8,14 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/agenttunnel"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
 // tunnelProblems reports the outside nodes that are ready, but have no tunnel to this server, which has run since started. It is for
 // followers, because the leader gives such a Node a condition.
-func tunnelProblems(v fsm.View, isMissing func(node string) bool, started, now time.Time) []statusapi.OwnProblem {
+func tunnelProblems(v fsm.View, isMissing func(node string) bool, started, now time.Time) []holtapi.OwnProblem {
 	if now.Sub(started) < agenttunnel.MissingAfter {
 		return nil
 	}
@@ -38,8 +37,8 @@ func tunnelProblems(v fsm.View, isMissing func(node string) bool, started, now t
 	if len(missing) > 1 {
 		nodes += fmt.Sprintf(" and %d more", len(missing)-1)
 	}
-	return []statusapi.OwnProblem{{
-		Severity: whyapi.Warning,
+	return []holtapi.OwnProblem{{
+		Severity: holtapi.SeverityWarning,
 		Reason: "has no tunnel from " + nodes + ", so logs and exec for the pods there fail through this server; " +
 			"check that the node can reach this server's API port",
 		Command: "journalctl -u 'holt@*'   # on " + missing[0],

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/consensus/disk"
 )
 
@@ -38,10 +38,10 @@ type usageMeter struct {
 }
 
 // measure leaves a value at zero if the kernel does not report it.
-func (m *usageMeter) measure(space disk.Space) statusapi.MachineUsage {
+func (m *usageMeter) measure(space disk.Space) holtapi.MachineUsage {
 	stat, _ := os.ReadFile("/proc/stat")       // an unreadable file has no numbers
 	meminfo, _ := os.ReadFile("/proc/meminfo") // likewise
-	usage := statusapi.MachineUsage{Cores: float64(runtime.NumCPU()), UsedCores: m.usedCores(string(stat), time.Now()),
+	usage := holtapi.MachineUsage{Cores: float64(runtime.NumCPU()), UsedCores: m.usedCores(string(stat), time.Now()),
 		DiskBytes: space.Size, UsedDiskBytes: space.Size - space.Free}
 	total := numbersAfter(string(meminfo), "MemTotal:")
 	available := numbersAfter(string(meminfo), "MemAvailable:")

@@ -7,8 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/controllers/controllertest"
@@ -16,7 +16,7 @@ import (
 
 func TestBackupsOfVolumesNeedAnExportedKey(t *testing.T) {
 	c := controllertest.New(t)
-	listing, err := keyring.Secret(keysapi.Listing{{ID: "k1"}})
+	listing, err := keyring.Secret(holtapi.KeyListing{{ID: "k1"}})
 	testkit.Must(t, err)
 	c.Put(listing)
 	if problems := backupProblems(c.Store.View(), false, true); len(problems) > 0 {

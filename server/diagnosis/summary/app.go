@@ -10,7 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/auth/rights"
@@ -43,7 +43,7 @@ func restarts(pod *corev1.Pod) (n int) {
 
 // AppOf summarizes an app, without its hosts.
 func AppOf(v fsm.View, o *fsm.Object, s apps.Status, usage Usage) App {
-	out := App{Health: s.Health, Level: whyapi.Level(s.Health), Ready: s.Ready, Desired: s.Desired, Images: Images(apps.Template(o.Value)), Changed: apps.SpecChanged(o.Value)}
+	out := App{Health: s.Health, Level: holtapi.Level(s.Health), Ready: s.Ready, Desired: s.Desired, Images: Images(apps.Template(o.Value)), Changed: apps.SpecChanged(o.Value)}
 	running := slices.DeleteFunc(apps.Pods(v, o), podrules.HasEnded)
 	for _, pod := range running {
 		use := usage.Pod(pod)

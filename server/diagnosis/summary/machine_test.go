@@ -7,8 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/console/consoletest"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/summary"
@@ -37,7 +37,7 @@ func TestALostNodePromisesNoMoveForAStrandedPod(t *testing.T) {
 		spec: {nodeName: lost, tolerations: [{operator: Exists, effect: NoExecute, tolerationSeconds: 60}], `
 	c.Put(c.Object("pods", "default/db", replica+"nodeSelector: {disk: fast}}"))
 	m := summary.MachineOf(c.Store.View(), node, nil, 10, time.Now())
-	consoletest.Equal(t, "machine", []any{m.Level, m.Stranded, m.EvictAt.IsZero()}, []any{whyapi.Down, 1, true})
+	consoletest.Equal(t, "machine", []any{m.Level, m.Stranded, m.EvictAt.IsZero()}, []any{holtapi.LevelDown, 1, true})
 
 	c.Put(c.Object("pods", "default/web", replica+"}"))
 	m = summary.MachineOf(c.Store.View(), node, nil, 10, time.Now())

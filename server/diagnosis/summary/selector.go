@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/appid"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -61,7 +61,7 @@ func (s *Selector) find(service fsm.Key, set labels.Set) (found []fsm.Key) {
 	for o := range kinds.SelectedPods(s.view, service.Namespace, selector) { // single pods, and labels that no template has
 		found = append(found, apps.Of(s.view, o))
 	}
-	for _, k := range appid.Kinds {
+	for _, k := range holtapi.AppKinds {
 		if o, ok := s.view.Get(fsm.Key{Resource: k.Resource, Namespace: service.Namespace, Name: service.Name}); ok && found == nil {
 			found = append(found, apps.Of(s.view, o))
 		}

@@ -12,8 +12,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/ports"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/network/ports"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -76,7 +76,7 @@ func Hosts(listeners []routing.Listener) []*Host {
 
 func pathsOf(rules []*routing.Rule) (all []Path) {
 	for _, rule := range rules {
-		kind, _ := whyapi.KindNamed(rule.Source.Kind)
+		kind, _ := holtapi.DiagnosedKindNamed(rule.Source.Kind)
 		p := Path{Object: fsm.Key{Resource: kind.Resource, Namespace: rule.Source.Namespace, Name: rule.Source.Name}, Text: rule.Match.Path}
 		if len(rule.Backends) == 0 {
 			all = append(all, p)
@@ -144,17 +144,17 @@ func (p Path) IsAsleep(v fsm.View) bool {
 }
 
 // Concerns reports whether a finding of the path's object affects the path. A finding about another Service does not.
-func (p Path) Concerns(f whyapi.Finding) bool {
+func (p Path) Concerns(f holtapi.Finding) bool {
 	link, _, _ := strings.Cut(cmp.Or(f.Chain...), " ")
 	name, ofService := strings.CutPrefix(link, "service/")
 	return !ofService || name == p.Service.Name
 }
 
 // FirstError returns the reason of the first error that keep accepts, or "". d may be nil.
-func FirstError(d *whyapi.Diagnosis, keep func(whyapi.Finding) bool) string {
-	for _, f := range ptr.Deref(d, whyapi.Diagnosis{}).Findings {
-		if f.Severity == whyapi.Error && keep(f) {
-			return f.Reason()
+func FirstError(d *holtapi.Diagnosis, keep func(holtapi.Finding) bool) string {
+	for _, f := range ptr.Deref(d, holtapi.Diagnosis{}).Findings {
+		if f.Severity == holtapi.SeverityError && keep(f) {
+			return holtapi.WithOutput(f.Reason(), f.Output)
 		}
 	}
 	return ""

@@ -3,8 +3,7 @@ package summary
 import (
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
 
@@ -15,7 +14,7 @@ type Update struct {
 	Viewer  *Viewer   `json:"viewer,omitempty"`
 	Cluster *Cluster  `json:"cluster,omitempty"`
 	// Report lists no problems. It follows the first Update once the other servers have answered.
-	Report   *statusapi.Report   `json:"report,omitempty"`
+	Report   *holtapi.Overview   `json:"report,omitempty"`
 	Problems map[string]*Problem `json:"problems,omitempty"`
 	Apps     map[string]*App     `json:"apps,omitempty"`     // by apps.ID
 	Pods     map[string]*Pod     `json:"pods,omitempty"`     // by NAMESPACE/NAME
@@ -47,33 +46,33 @@ type Cluster struct {
 
 // Problem is one thing that needs attention.
 type Problem struct {
-	Severity  whyapi.Severity `json:"severity"`
-	Object    string          `json:"object"` // kind/name
-	Namespace string          `json:"namespace,omitempty"`
-	App       string          `json:"app,omitempty"`
-	Chain     []string        `json:"chain,omitempty"`
-	Cause     string          `json:"cause"`
-	Next      string          `json:"next,omitempty"`
-	Command   string          `json:"command,omitempty"`
-	Level     whyapi.Level    `json:"level"`
+	Severity  holtapi.Severity `json:"severity"`
+	Object    string           `json:"object"` // kind/name
+	Namespace string           `json:"namespace,omitempty"`
+	App       string           `json:"app,omitempty"`
+	Chain     []string         `json:"chain,omitempty"`
+	Cause     string           `json:"cause"`
+	Next      string           `json:"next,omitempty"`
+	Command   string           `json:"command,omitempty"`
+	Level     holtapi.Level    `json:"level"`
 	// Symptom is set for an app, as in "1/2 ready".
-	Symptom  string                `json:"symptom,omitempty"`
-	Advisory bool                  `json:"advisory,omitempty"`
-	Changes  []whyapi.RecentChange `json:"changes,omitempty"`
+	Symptom  string                 `json:"symptom,omitempty"`
+	Advisory bool                   `json:"advisory,omitempty"`
+	Changes  []holtapi.RecentChange `json:"changes,omitempty"`
 	// Log has no lines. The diagnosis of the object has them.
-	Log *whyapi.Log `json:"log,omitempty"`
+	Log *holtapi.LogExcerpt `json:"log,omitempty"`
 }
 
 // App is a top-level workload. Restarts, CPU and Memory are sums over its pods.
 type App struct {
 	// Health judges only the app's pods. Level also covers its problem, and is what the console shows.
-	Health   apps.Health  `json:"health"`
-	Level    whyapi.Level `json:"level"`
-	Ready    int32        `json:"ready"`
-	Desired  int32        `json:"desired"`
-	Images   []string     `json:"images"`
-	Hosts    []string     `json:"hosts,omitempty"`
-	Restarts int          `json:"restarts,omitempty"`
+	Health   apps.Health   `json:"health"`
+	Level    holtapi.Level `json:"level"`
+	Ready    int32         `json:"ready"`
+	Desired  int32         `json:"desired"`
+	Images   []string      `json:"images"`
+	Hosts    []string      `json:"hosts,omitempty"`
+	Restarts int           `json:"restarts,omitempty"`
 	// Schedule and Suspended are set only for a CronJob.
 	Schedule  string `json:"schedule,omitempty"`
 	Suspended bool   `json:"suspended,omitempty"`
@@ -111,14 +110,14 @@ const (
 )
 
 // Level returns the state's level.
-func (s MachineState) Level() whyapi.Level {
+func (s MachineState) Level() holtapi.Level {
 	switch s {
 	case Lost:
-		return whyapi.Down
+		return holtapi.LevelDown
 	case NotReady:
-		return whyapi.Degraded
+		return holtapi.LevelDegraded
 	}
-	return whyapi.Healthy
+	return holtapi.LevelHealthy
 }
 
 // Role is a server's part in Raft.
@@ -135,8 +134,8 @@ const (
 type Machine struct {
 	State MachineState `json:"state"`
 	// Level is the State in the words that the console shows.
-	Level whyapi.Level `json:"level"`
-	Since time.Time    `json:"since,omitzero"`
+	Level holtapi.Level `json:"level"`
+	Since time.Time     `json:"since,omitzero"`
 	// Stranded counts the replicas on a lost node that no other node can run, because of their volumes or their node selectors.
 	Stranded int `json:"stranded,omitempty"`
 	// EvictAt is when the next toleration of any other pod ends on a lost node. The leader may wait longer after an election.
@@ -183,7 +182,7 @@ type Volume struct {
 	Size   Amount `json:"size"`
 	Health string `json:"health,omitempty"`
 	// Backup is zero if the cluster does not back up its volumes, unless the claim is being restored.
-	Backup statusapi.ClaimBackup `json:"backup,omitzero"`
+	Backup holtapi.ClaimBackup `json:"backup,omitzero"`
 }
 
 // UnusedData is a directory or a disk image on a node that no volume uses.

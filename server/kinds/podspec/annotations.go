@@ -10,6 +10,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
+
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 )
 
 // The annotations that came before the fields seccompProfile and appArmorProfile.
@@ -27,6 +30,13 @@ const (
 	unconfined     = "unconfined"
 	localhost      = "localhost/"
 )
+
+// runtimeAnnotations decide which command the agent runs in a pod, as which user, and with which files. A user who could change
+// them in a running pod would not need the right to pods/exec.
+var runtimeAnnotations = []string{
+	volumebackup.CommandAnnotation, volumebackup.ContainerAnnotation, volumebackup.CommandVolumesAnnotation,
+	composepod.UserAnnotation, composepod.FillAnnotation, composepod.ImageVolumesAnnotation, composepod.SecretArgumentsAnnotation,
+}
 
 // ValidateAnnotations checks the annotations that have a meaning on a pod or a template.
 func ValidateAnnotations(annotations map[string]string, spec *corev1.PodSpec, path *field.Path) field.ErrorList {
@@ -99,8 +109,9 @@ func ValidateProfiles(annotations map[string]string, spec *corev1.PodSpec, path 
 	return errs
 }
 
-// ValidateAnnotationsUpdate rejects adding, changing or removing the mirror annotation and the AppArmor annotations of a
-// pod. They decide what a node may read and how it confines the pod, and admission checks them only in a new pod.
+// ValidateAnnotationsUpdate rejects adding, changing or removing the mirror annotation, the AppArmor annotations and the
+// runtimeAnnotations of a pod. They decide what a node may read, how it confines the pod and what it runs there, and admission
+// checks them only in a new pod.
 func ValidateAnnotationsUpdate(annotations, old map[string]string, path *field.Path) field.ErrorList {
 	errs := validateMirrorUpdate(annotations, old, path.Key(corev1.MirrorPodAnnotationKey))
 	for key, was := range old {
@@ -111,6 +122,14 @@ func ValidateAnnotationsUpdate(annotations, old map[string]string, path *field.P
 	for key := range annotations {
 		if _, had := old[key]; !had && strings.HasPrefix(key, ContainerAppArmor) {
 			errs = append(errs, field.Forbidden(path.Key(key), "may not add AppArmor annotations"))
+		}
+	}
+	for _, key := range runtimeAnnotations {
+		value, isSet := annotations[key]
+		oldValue, wasSet := old[key]
+		if isSet != wasSet || value != oldValue {
+			errs = append(errs, field.Forbidden(path.Key(key),
+				"may not be added, changed or removed in an existing pod; change it in the workload's pod template, or create the pod again"))
 		}
 	}
 	return errs

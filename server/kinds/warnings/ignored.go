@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
@@ -24,7 +24,7 @@ var balancerPrefixes = []string{"service.beta.kubernetes.io/", "networking.gke.i
 // annotations warns about each annotation that begins with one of the prefixes.
 func (l *List) annotations(path *field.Path, annotations map[string]string, prefixes []string, text string) {
 	for _, key := range slices.Sorted(maps.Keys(annotations)) {
-		known := key == corev1.AnnotationLoadBalancerSourceRangesKey
+		known := loadbalancer.IsClientAnnotation(key)
 		if !known && slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) }) {
 			l.annotation(path, annotations, key, text)
 		}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/monitoring/alerts/notify"
 	"github.com/holt-project/holt/server/monitoring/alerts/triage"
 )
@@ -24,28 +24,28 @@ type courier struct {
 }
 
 // dispatch starts a delivery if a message is due, or if the ledger has yet to be saved. The caller holds s.mu.
-func (s *Service) dispatch(ctx context.Context, c *courier, current *settings, filter *privacyFilter) {
+func (s *Service) dispatch(ctx context.Context, c *courier, current *settings, filter *secretFilter) {
 	if c.busy {
 		return
 	}
 	message := s.newMessage(current)
 	message.Alerts = c.watch.Next()
 	if !c.receiver.Details {
-		filter.apply(message.Alerts)
+		removeDetails(message.Alerts)
 	}
-	filter.withholdSecrets(message.Alerts)
+	filter.apply(message.Alerts)
 	if len(message.Alerts) > 0 || c.unsaved {
 		s.startDelivery(ctx, c, message)
 	}
 }
 
-func (s *Service) newMessage(current *settings) alertsapi.Message {
-	return alertsapi.Message{Cluster: s.clusterName(current), Server: s.cfg.Name, Time: time.Now().UTC()}
+func (s *Service) newMessage(current *settings) holtapi.AlertMessage {
+	return holtapi.AlertMessage{Cluster: s.clusterName(current), Server: s.cfg.Name, Time: time.Now().UTC()}
 }
 
 // startDelivery sends the message if it has alerts, and then saves the ledger. The caller holds s.mu. The delivery outlives
 // this server's leadership, so that the next leader learns what has been sent.
-func (s *Service) startDelivery(ctx context.Context, c *courier, message alertsapi.Message) {
+func (s *Service) startDelivery(ctx context.Context, c *courier, message holtapi.AlertMessage) {
 	c.busy = true
 	needsSave := c.unsaved
 	s.background.Go(func() {
@@ -65,7 +65,7 @@ func (s *Service) startDelivery(ctx context.Context, c *courier, message alertsa
 }
 
 // deliver makes one attempt, and reports whether it has succeeded.
-func (s *Service) deliver(ctx context.Context, c *courier, message alertsapi.Message) bool {
+func (s *Service) deliver(ctx context.Context, c *courier, message holtapi.AlertMessage) bool {
 	err := s.send(ctx, c.receiver, message)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,7 +83,7 @@ func (s *Service) deliver(ctx context.Context, c *courier, message alertsapi.Mes
 }
 
 // send sends a message, and notes the outcome for holt status and the metrics.
-func (s *Service) send(ctx context.Context, r receiver, message alertsapi.Message) error {
+func (s *Service) send(ctx context.Context, r receiver, message holtapi.AlertMessage) error {
 	kind := "unknown" // a newer release may have stored the URL
 	target, err := notify.Parse(r.URL)
 	if err == nil {

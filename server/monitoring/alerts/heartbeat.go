@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/backoff"
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/monitoring/alerts/notify"
 )
@@ -46,7 +46,7 @@ func (s *Service) ping(ctx context.Context, url string) error {
 		err = s.sender.Ping(ctx, target)
 	}
 	if ctx.Err() == nil {
-		s.noteOutcome(alertsapi.HeartbeatName, alertsapi.HeartbeatName, alertsapi.HeartbeatName, err)
+		s.noteOutcome(holtapi.HeartbeatName, holtapi.HeartbeatName, holtapi.HeartbeatName, err)
 	}
 	return err
 }
@@ -54,5 +54,5 @@ func (s *Service) ping(ctx context.Context, url string) error {
 func (s *Service) forgetHeartbeatFailure() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.failures, alertsapi.HeartbeatName)
+	delete(s.failures, holtapi.HeartbeatName)
 }

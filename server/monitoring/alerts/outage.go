@@ -16,9 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/monitoring/alerts/triage"
@@ -26,7 +24,7 @@ import (
 
 const (
 	// pathOutage returns a standing. Only servers call it.
-	pathOutage = alertsapi.Path + "/outage"
+	pathOutage = holtapi.PathAlerts + "/outage"
 
 	// decideAfter is how long a server is without a leader before it decides whether to report that. It is a candidate from
 	// the start, so of two servers that decide at the same time, each sees the other as one.
@@ -118,7 +116,7 @@ func (s *Service) checkQuorum(ctx context.Context, current *settings) {
 	hasReported := len(s.outageCouriers) > 0
 	hasMissed := false
 	for _, c := range s.outageCouriers {
-		if _, ok := c.watch.Missed(alertsapi.QuorumID); ok {
+		if _, ok := c.watch.Missed(holtapi.QuorumAlertID); ok {
 			hasMissed = true
 		}
 	}
@@ -194,15 +192,15 @@ func (s *Service) dropDisprovedOutage(others []standing, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, c := range s.outageCouriers {
-		if outage, ok := c.watch.Missed(alertsapi.QuorumID); ok && longestQuorum >= now.Sub(outage.Since) {
-			c.watch.ForgetMissed(alertsapi.QuorumID)
+		if outage, ok := c.watch.Missed(holtapi.QuorumAlertID); ok && longestQuorum >= now.Sub(outage.Since) {
+			c.watch.ForgetMissed(holtapi.QuorumAlertID)
 			delete(s.failures, id)
 		}
 	}
 }
 
 // observeQuorum passes the problem of the outage, or its absence, to the receivers.
-func (s *Service) observeQuorum(ctx context.Context, current *settings, problems ...statusapi.Problem) {
+func (s *Service) observeQuorum(ctx context.Context, current *settings, problems ...holtapi.Problem) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.claimsOutage = len(problems) > 0
@@ -224,7 +222,7 @@ func (s *Service) observeQuorum(ctx context.Context, current *settings, problems
 			c.unsaved = true
 		}
 		c.watch.Observe(triage.Observation{Time: now, Problems: problems, Covers: current.coverage(r, now)})
-		s.dispatch(ctx, c, current, newPrivacyFilter())
+		s.dispatch(ctx, c, current, newSecretFilter())
 		if !c.busy && !s.claimsOutage && c.watch.IsIdle() {
 			delete(s.outageCouriers, r.ID)
 		}
@@ -236,7 +234,7 @@ func (s *Service) newOutageCourier(ledger triage.Ledger) *courier {
 	return &courier{watch: triage.NewWatch(ledger, s.cfg.Speedup), save: save}
 }
 
-func (s *Service) quorumProblem(ctx context.Context, leaderless time.Duration) statusapi.Problem {
+func (s *Service) quorumProblem(ctx context.Context, leaderless time.Duration) holtapi.Problem {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	var voters int
@@ -250,7 +248,7 @@ func (s *Service) quorumProblem(ctx context.Context, leaderless time.Duration) s
 		}
 	}
 	slices.Sort(silent)
-	p := statusapi.Problem{ID: alertsapi.QuorumID, Level: whyapi.Down, Object: "cluster", Since: time.Now().Add(-leaderless),
+	p := holtapi.Problem{ID: holtapi.QuorumAlertID, Level: holtapi.LevelDown, Object: "cluster", Since: time.Now().Add(-leaderless),
 		Command: "holt status   # on " + s.cfg.Name}
 	quorum := voters/2 + 1
 	if reachable := voters - len(silent); reachable < quorum {
@@ -264,7 +262,7 @@ func (s *Service) quorumProblem(ctx context.Context, leaderless time.Duration) s
 	return p
 }
 
-// askOthers returns the standings of the other servers that answer. A server of v0.3.0 does not.
+// askOthers returns the standings of the other servers that answer.
 func (s *Service) askOthers(ctx context.Context) []standing {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()

@@ -16,9 +16,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
-	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/monitoring/alerts/notify"
 	"github.com/holt-project/holt/server/objects/protected"
 	"github.com/holt-project/holt/server/transport/admin"
@@ -41,15 +40,12 @@ func (rejection) Is(target error) bool { return target == errRejected }
 
 func reject(format string, args ...any) error { return rejection{fmt.Errorf(format, args...)} }
 
-var errServerSilent = errors.New("all servers must answer before you can add the first URL")
-
 var routeErrors = admin.Errors{
 	{Err: errRejected, Code: http.StatusBadRequest},
 	{Err: errUnreadable, Code: http.StatusConflict},
-	{Err: errServerSilent, Code: http.StatusConflict},
 }
 
-// Handler serves alertsapi.Path and the routes below it.
+// Handler serves holtapi.PathAlerts and the routes below it.
 func (s *Service) Handler() http.Handler {
 	mux := http.NewServeMux()
 	list := func(ctx context.Context, _ io.Reader) (any, error) {
@@ -59,28 +55,28 @@ func (s *Service) Handler() http.Handler {
 		}
 		return s.describe(current), nil
 	}
-	mux.HandleFunc("GET "+alertsapi.Path, s.onLeader(list))
-	mux.HandleFunc("POST "+alertsapi.PathAdd, s.onLeader(withRequest(s.add)))
-	mux.HandleFunc("POST "+alertsapi.PathRemove, s.onLeader(withRequest(s.remove)))
-	mux.HandleFunc("POST "+alertsapi.PathTest, s.onLeader(withRequest(s.test)))
-	mux.HandleFunc("POST "+alertsapi.PathSilence, s.onLeader(withRequest(s.silence)))
-	mux.HandleFunc("POST "+alertsapi.PathUnsilence, s.onLeader(withRequest(s.unsilence)))
-	mux.HandleFunc("POST "+alertsapi.PathHeartbeat, s.onLeader(withRequest(s.setHeartbeat)))
+	mux.HandleFunc("GET "+holtapi.PathAlerts, serve(list))
+	mux.HandleFunc("POST "+holtapi.PathAlertsAdd, serve(withRequest(s.add)))
+	mux.HandleFunc("POST "+holtapi.PathAlertsRemove, serve(withRequest(s.remove)))
+	mux.HandleFunc("POST "+holtapi.PathAlertsTest, serve(withRequest(s.test)))
+	mux.HandleFunc("POST "+holtapi.PathAlertsSilence, serve(withRequest(s.silence)))
+	mux.HandleFunc("POST "+holtapi.PathAlertsUnsilence, serve(withRequest(s.unsilence)))
+	mux.HandleFunc("POST "+holtapi.PathAlertsHeartbeat, serve(withRequest(s.setHeartbeat)))
 	mux.HandleFunc("GET "+pathOutage, func(w http.ResponseWriter, _ *http.Request) { admin.WriteJSON(w, http.StatusOK, s.ownStanding()) })
 	return mux
 }
 
-func (s *Service) onLeader(action admin.Action) http.HandlerFunc {
+// operation carries out a request on the leader, and returns the response.
+type operation func(ctx context.Context, body io.Reader) (any, error)
+
+func serve(do operation) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if !admin.Allowed(r) {
-			admin.WriteStatus(w, http.StatusForbidden, "only administrators may manage alerts; use a server's admin.kubeconfig")
-			return
-		}
-		s.cfg.Forwarder.OnLeader(w, r, http.MaxBytesReader(w, r.Body, maxRequest), routeErrors, action)
+		result, err := do(r.Context(), http.MaxBytesReader(w, r.Body, maxRequest))
+		routeErrors.Respond(w, result, err)
 	}
 }
 
-func withRequest[Request any](action func(context.Context, Request) (any, error)) admin.Action {
+func withRequest[Request any](action func(context.Context, Request) (any, error)) operation {
 	return func(ctx context.Context, body io.Reader) (any, error) {
 		var request Request
 		if json.NewDecoder(body).Decode(&request) != nil {
@@ -113,30 +109,7 @@ func (s *Service) change(ctx context.Context, edit func(*settings) error) (*sett
 	return current, err
 }
 
-// checkProtected fails if a server would show a new URL to users who may read Secrets. Once the cluster stores URLs, a server
-// that is down no longer stands in the way, so that a broken receiver can be replaced when it matters most.
-func (s *Service) checkProtected(ctx context.Context, current *settings) error {
-	return checkServersProtect(s.cfg.Raft.Group().Observe(ctx), !current.hasURLs())
-}
-
-func checkServersProtect(members []consensus.Observed, isFirstURL bool) error {
-	const explanation = "servers of v0.3.0 and older would not protect the URL"
-	var silent []string
-	for _, member := range members {
-		if member.Health == nil {
-			silent = append(silent, member.Name)
-		} else if !member.Health.Knows(consensus.Alerts) {
-			return reject("%s; upgrade server %s first", explanation, member.Name)
-		}
-	}
-	if isFirstURL && len(silent) > 0 {
-		return fmt.Errorf("%w, because %s; try again when all of them are running (no answer from %s)",
-			errServerSilent, explanation, strings.Join(silent, ", "))
-	}
-	return nil
-}
-
-func (s *Service) add(ctx context.Context, request alertsapi.Add) (any, error) {
+func (s *Service) add(ctx context.Context, request holtapi.AddReceiver) (any, error) {
 	target, err := notify.Parse(request.URL)
 	if err != nil {
 		return nil, rejection{err}
@@ -145,8 +118,8 @@ func (s *Service) add(ctx context.Context, request alertsapi.Add) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if request.Name != "" && (!isLabel(request.Name) || request.Name == alertsapi.HeartbeatName) {
-		return nil, reject("invalid name; use up to 63 lowercase letters, digits and hyphens, and not the word %s", alertsapi.HeartbeatName)
+	if request.Name != "" && (!isLabel(request.Name) || request.Name == holtapi.HeartbeatName) {
+		return nil, reject("invalid name; use up to 63 lowercase letters, digits and hyphens, and not the word %s", holtapi.HeartbeatName)
 	}
 	if request.Cluster != plaintext.ShortLine(request.Cluster, maxClusterName) {
 		return nil, reject("invalid cluster name; use one line of up to %d characters", maxClusterName)
@@ -155,9 +128,6 @@ func (s *Service) add(ctx context.Context, request alertsapi.Add) (any, error) {
 	_, err = s.change(ctx, func(current *settings) error {
 		added.Name = cmp.Or(request.Name, unusedName(current, string(target.Kind)))
 		if err := checkIsNew(current, added); err != nil {
-			return err
-		}
-		if err := s.checkProtected(ctx, current); err != nil {
 			return err
 		}
 		current.Receivers = append(current.Receivers, added)
@@ -208,10 +178,10 @@ func checkNamespaces(names []string) ([]string, error) {
 
 var errUnknownReceiver = reject("no receiver has this name; run holt alerts list to see the names")
 
-func (s *Service) remove(ctx context.Context, selection alertsapi.Selection) (any, error) {
-	var removed alertsapi.Receiver
+func (s *Service) remove(ctx context.Context, selection holtapi.ReceiverSelection) (any, error) {
+	var removed holtapi.AlertReceiver
 	_, err := s.change(ctx, func(current *settings) error {
-		if selection.Name == alertsapi.HeartbeatName && current.Heartbeat != "" {
+		if selection.Name == holtapi.HeartbeatName && current.Heartbeat != "" {
 			removed = *s.describe(current).Heartbeat
 			current.Heartbeat = ""
 			return nil
@@ -231,14 +201,13 @@ func (s *Service) remove(ctx context.Context, selection alertsapi.Selection) (an
 	return removed, nil
 }
 
-func (s *Service) setHeartbeat(ctx context.Context, request alertsapi.SetHeartbeat) (any, error) {
+func (s *Service) setHeartbeat(ctx context.Context, request holtapi.SetHeartbeat) (any, error) {
 	if _, err := notify.ParseHeartbeat(request.URL); err != nil {
 		return nil, rejection{err}
 	}
 	current, err := s.change(ctx, func(current *settings) error {
-		err := s.checkProtected(ctx, current)
 		current.Heartbeat = request.URL
-		return err
+		return nil
 	})
 	if err != nil {
 		return nil, err
@@ -247,7 +216,7 @@ func (s *Service) setHeartbeat(ctx context.Context, request alertsapi.SetHeartbe
 	return s.describe(current), nil
 }
 
-func (s *Service) silence(ctx context.Context, request alertsapi.SetSilence) (any, error) {
+func (s *Service) silence(ctx context.Context, request holtapi.SetSilence) (any, error) {
 	namespaces, err := checkNamespaces(request.Namespaces)
 	if err != nil {
 		return nil, err
@@ -262,7 +231,7 @@ func (s *Service) silence(ctx context.Context, request alertsapi.SetSilence) (an
 	current, err := s.change(ctx, func(current *settings) error {
 		current.Silences = withoutSilences(current.Silences, namespaces)
 		for _, namespace := range namespaces {
-			current.Silences = append(current.Silences, alertsapi.Silence{Namespace: namespace, Until: until})
+			current.Silences = append(current.Silences, holtapi.Silence{Namespace: namespace, Until: until})
 		}
 		if len(current.Silences) > maxNamespaces {
 			return reject("too many silences; the limit is %d", maxNamespaces)
@@ -275,7 +244,7 @@ func (s *Service) silence(ctx context.Context, request alertsapi.SetSilence) (an
 	return s.describe(current), nil
 }
 
-func (s *Service) unsilence(ctx context.Context, request alertsapi.Unsilence) (any, error) {
+func (s *Service) unsilence(ctx context.Context, request holtapi.Unsilence) (any, error) {
 	if _, err := checkNamespaces(request.Namespaces); err != nil {
 		return nil, err
 	}
@@ -292,13 +261,13 @@ func (s *Service) unsilence(ctx context.Context, request alertsapi.Unsilence) (a
 	return s.describe(current), nil
 }
 
-func withoutSilences(silences []alertsapi.Silence, namespaces []string) []alertsapi.Silence {
-	return slices.DeleteFunc(silences, func(silence alertsapi.Silence) bool { return slices.Contains(namespaces, silence.Namespace) })
+func withoutSilences(silences []holtapi.Silence, namespaces []string) []holtapi.Silence {
+	return slices.DeleteFunc(silences, func(silence holtapi.Silence) bool { return slices.Contains(namespaces, silence.Namespace) })
 }
 
 // activeSilences never returns nil, so that the JSON has an empty list.
-func activeSilences(current *settings) []alertsapi.Silence {
-	active := []alertsapi.Silence{}
+func activeSilences(current *settings) []holtapi.Silence {
+	active := []holtapi.Silence{}
 	for _, silence := range current.Silences {
 		if time.Now().Before(silence.Until) {
 			active = append(active, silence)
@@ -308,7 +277,7 @@ func activeSilences(current *settings) []alertsapi.Silence {
 }
 
 // test sends a message to each selected receiver, even during a silence.
-func (s *Service) test(ctx context.Context, selection alertsapi.Selection) (any, error) {
+func (s *Service) test(ctx context.Context, selection holtapi.ReceiverSelection) (any, error) {
 	if s.cfg.Off {
 		return nil, reject("this server belongs to a restore drill, which never sends alerts")
 	}
@@ -319,13 +288,13 @@ func (s *Service) test(ctx context.Context, selection alertsapi.Selection) (any,
 	if !current.hasURLs() {
 		return nil, reject("the cluster has no receivers; add one with holt alerts add")
 	}
-	var results []*alertsapi.TestResult
+	var results []*holtapi.ReceiverTestResult
 	var wg sync.WaitGroup
 	try := func(name string, send func() error) {
 		if selection.Name != "" && selection.Name != name {
 			return
 		}
-		result := &alertsapi.TestResult{Name: name}
+		result := &holtapi.ReceiverTestResult{Name: name}
 		results = append(results, result)
 		wg.Go(func() {
 			if err := send(); err != nil {
@@ -339,7 +308,7 @@ func (s *Service) test(ctx context.Context, selection alertsapi.Selection) (any,
 		try(r.Name, func() error { return s.sendTest(ctx, r, message) })
 	}
 	if current.Heartbeat != "" {
-		try(alertsapi.HeartbeatName, func() error { return s.ping(ctx, current.Heartbeat) })
+		try(holtapi.HeartbeatName, func() error { return s.ping(ctx, current.Heartbeat) })
 	}
 	wg.Wait()
 	if len(results) == 0 {
@@ -349,7 +318,7 @@ func (s *Service) test(ctx context.Context, selection alertsapi.Selection) (any,
 }
 
 // sendTest also ends the delay after earlier failures, so that an operator who has fixed a receiver gets its alerts right away.
-func (s *Service) sendTest(ctx context.Context, r receiver, message alertsapi.Message) error {
+func (s *Service) sendTest(ctx context.Context, r receiver, message holtapi.AlertMessage) error {
 	if err := s.send(ctx, r, message); err != nil {
 		return err
 	}

@@ -10,8 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules"
 )
@@ -24,19 +23,31 @@ const (
 	longSecretValue = 64
 )
 
-// withholdSecrets removes the values of Secrets from the diagnoses of alerts, in place. A diagnosis can get one from the output
-// of a probe, or from the runtime's error for a command into which a variable was expanded.
-func (f *privacyFilter) withholdSecrets(alerts []alertsapi.Alert) {
-	byNamespace := map[string][]string{}
+// secretFilter removes the values of Secrets from alerts. A diagnosis can get one from a program's output, or from the runtime's
+// error for a command into which a variable was expanded.
+type secretFilter struct {
+	// views are the states before and after the report, so that a pod that came or went in between is in one of them.
+	views []fsm.View
+	// byNamespace caches the results of secretValues.
+	byNamespace map[string][]string
+}
+
+func newSecretFilter(views ...fsm.View) *secretFilter {
+	return &secretFilter{views: views, byNamespace: map[string][]string{}}
+}
+
+// apply changes the alerts in place. An alert without a namespace may quote objects of any namespace, so all Secrets count for it.
+func (f *secretFilter) apply(alerts []holtapi.Alert) {
 	for i := range alerts {
 		alert := &alerts[i]
-		if _, known := byNamespace[alert.Namespace]; !known && alert.Namespace != "" {
-			byNamespace[alert.Namespace] = f.secretValues(alert.Namespace)
+		if _, known := f.byNamespace[alert.Namespace]; !known {
+			f.byNamespace[alert.Namespace] = f.secretValues(alert.Namespace)
 		}
-		for _, value := range byNamespace[alert.Namespace] {
+		for _, value := range f.byNamespace[alert.Namespace] {
 			// A value such as the user name postgres is often part of the app's name, which the message shows anyway.
 			if !strings.Contains(alert.Namespace+"/"+alert.Object, value) {
 				alert.Reason = withoutValue(alert.Reason, value)
+				alert.Output = withoutValue(alert.Output, value)
 			}
 		}
 	}
@@ -54,13 +65,13 @@ func withoutValue(text, value string) string {
 }
 
 // secretValues returns the values of the Secrets that the pods of a namespace use, as a diagnosis would spell them. The longest
-// come first, because one value may contain another.
-func (f *privacyFilter) secretValues(namespace string) []string {
+// come first, because one value may contain another. The empty namespace stands for all.
+func (f *secretFilter) secretValues(namespace string) []string {
 	used := map[*fsm.Object]bool{}
 	for _, v := range f.views {
 		for o := range v.List("pods", namespace) {
 			for _, name := range podrules.References(o.Value.(*corev1.Pod), secrets.Resource) {
-				if secret, exists := v.Get(fsm.Key{Resource: secrets.Resource, Namespace: namespace, Name: name}); exists {
+				if secret, exists := v.Get(fsm.Key{Resource: secrets.Resource, Namespace: o.Namespace, Name: name}); exists {
 					used[secret] = true
 				}
 			}
@@ -73,7 +84,7 @@ func (f *privacyFilter) secretValues(namespace string) []string {
 			if len(value) < minSecretValue {
 				continue
 			}
-			value = plaintext.Truncate(value, whyapi.MaxText)
+			value = plaintext.Truncate(value, holtapi.MaxDiagnosisText)
 			quoted := strconv.Quote(value)
 			values[plaintext.OneLine(quoted[1:len(quoted)-1])] = true
 			values[plaintext.OneLine(value)] = true

@@ -18,15 +18,12 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/monitoring/alerts/notify"
 	"github.com/holt-project/holt/server/monitoring/alerts/triage"
 	"github.com/holt-project/holt/server/objects/protected"
-	"github.com/holt-project/holt/server/transport/admin"
 )
 
 const (
@@ -48,7 +45,7 @@ type Writer interface {
 }
 
 // Report lists all problems of the cluster.
-type Report func(ctx context.Context, withLogs bool) *statusapi.Report
+type Report func(ctx context.Context, withLogs bool) *holtapi.Overview
 
 // Config describes the server that a Service runs on.
 type Config struct {
@@ -59,10 +56,9 @@ type Config struct {
 	OutageFile string
 	Speedup    triage.Speedup
 
-	Store     *fsm.Store
-	Raft      *consensus.Server
-	Writer    Writer
-	Forwarder admin.Forwarder
+	Store  *fsm.Store
+	Raft   *consensus.Server
+	Writer Writer
 	// Peers reaches the other servers.
 	Peers http.RoundTripper
 	Log   *slog.Logger
@@ -180,7 +176,7 @@ func (s *Service) checkProblems(ctx context.Context, makeReport Report) {
 	v := s.cfg.Store.View()
 	current, _ := readSettings(v)
 	maps.DeleteFunc(s.couriers, func(id string, _ *courier) bool { return !current.has(id) })
-	filter := newPrivacyFilter(before, v)
+	filter := newSecretFilter(before, v)
 	for _, r := range current.Receivers {
 		c := s.couriers[r.ID]
 		if c == nil {
@@ -196,9 +192,9 @@ func (s *Service) checkProblems(ctx context.Context, makeReport Report) {
 	}
 }
 
-func observationOf(report *statusapi.Report) triage.Observation {
+func observationOf(report *holtapi.Overview) triage.Observation {
 	// The report lists a failing receiver under the leader's name, so its ID would change with the leader. See observationFor.
-	isAboutReceiver := func(p statusapi.Problem) bool { return strings.HasPrefix(p.Command, testCommand) }
+	isAboutReceiver := func(p holtapi.Problem) bool { return strings.HasPrefix(p.Command, testCommand) }
 	o := triage.Observation{Time: time.Now(), Problems: slices.DeleteFunc(report.Problems, isAboutReceiver), Unchecked: map[string]bool{}}
 	for _, server := range report.Servers {
 		if !server.Alive || server.Version == "" { // it has not said whether its backups work, for example
@@ -221,7 +217,7 @@ func (s *Service) observationFor(r receiver, current *settings, common triage.Ob
 			o.Unchecked[object] = !s.reached[id] // a new leader must not resolve a failure before it has tried for itself
 			return
 		}
-		o.Problems = append(o.Problems, statusapi.Problem{ID: "/" + object + "#delivery", Object: object, Level: whyapi.AtRisk,
+		o.Problems = append(o.Problems, holtapi.Problem{ID: "/" + object + "#delivery", Object: object, Level: holtapi.LevelAtRisk,
 			Reason: "cannot send " + what + ": " + f.reason, Since: f.since, Command: testCommand + name,
 			Next: "fix the receiver or replace its URL, and then test it"})
 	}
@@ -231,7 +227,7 @@ func (s *Service) observationFor(r receiver, current *settings, common triage.Ob
 		}
 	}
 	if current.Heartbeat != "" {
-		add(alertsapi.HeartbeatName, alertsapi.HeartbeatName, "the heartbeat")
+		add(holtapi.HeartbeatName, holtapi.HeartbeatName, "the heartbeat")
 	}
 	return o
 }
@@ -257,7 +253,7 @@ func (s *Service) standBy(ctx context.Context) {
 		switch {
 		case c.busy:
 		case c.unsaved:
-			s.startDelivery(ctx, c, alertsapi.Message{})
+			s.startDelivery(ctx, c, holtapi.AlertMessage{})
 		case !s.leads():
 			delete(s.couriers, id)
 		}
@@ -290,18 +286,18 @@ func (s *Service) clusterName(current *settings) string {
 }
 
 // Problems returns the receivers that this server cannot reach, for holt status. It does not block.
-func (s *Service) Problems() []statusapi.OwnProblem {
+func (s *Service) Problems() []holtapi.OwnProblem {
 	current, err := readSettings(s.cfg.Store.View())
 	if err != nil && s.leads() {
-		return []statusapi.OwnProblem{{Severity: whyapi.Warning, Reason: err.Error(),
+		return []holtapi.OwnProblem{{Severity: holtapi.SeverityWarning, Reason: err.Error(),
 			Command: "kubectl delete secret -n " + protected.Namespace + " " + protected.AlertSettings}}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var problems []statusapi.OwnProblem
+	var problems []holtapi.OwnProblem
 	add := func(id, name, what string) {
 		if f, isFailing := s.failures[id]; isFailing {
-			problems = append(problems, statusapi.OwnProblem{Severity: whyapi.Warning, Command: testCommand + name,
+			problems = append(problems, holtapi.OwnProblem{Severity: holtapi.SeverityWarning, Command: testCommand + name,
 				Reason: fmt.Sprintf("cannot send %s since %s: %s", what, f.since.UTC().Format(time.RFC3339), f.reason)})
 		}
 	}
@@ -309,7 +305,7 @@ func (s *Service) Problems() []statusapi.OwnProblem {
 		add(r.ID, r.Name, "alerts to the receiver "+r.Name)
 	}
 	if current.Heartbeat != "" && s.leads() {
-		add(alertsapi.HeartbeatName, alertsapi.HeartbeatName, "the heartbeat")
+		add(holtapi.HeartbeatName, holtapi.HeartbeatName, "the heartbeat")
 	}
 	return problems
 }

@@ -15,7 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/monitoring/alerts/triage"
 	"github.com/holt-project/holt/server/objects/protected"
 )
@@ -30,10 +30,10 @@ var secrets = corev1.SchemeGroupVersion.WithResource("secrets")
 
 // settings is the content of the Secret protected.AlertSettings. Its JSON keys must not change.
 type settings struct {
-	Cluster   string              `json:"cluster,omitempty"`
-	Receivers []receiver          `json:"receivers,omitempty"`
-	Heartbeat string              `json:"heartbeat,omitempty"`
-	Silences  []alertsapi.Silence `json:"silences,omitempty"`
+	Cluster   string            `json:"cluster,omitempty"`
+	Receivers []receiver        `json:"receivers,omitempty"`
+	Heartbeat string            `json:"heartbeat,omitempty"`
+	Silences  []holtapi.Silence `json:"silences,omitempty"`
 
 	// revision is that of the Secret, or zero if it does not exist.
 	revision uint64
@@ -62,7 +62,7 @@ func (s *settings) indexOf(name string) int {
 // coverage returns a function that reports whether the receiver gets messages about a namespace at that time.
 func (s *settings) coverage(r receiver, now time.Time) func(namespace string) bool {
 	return func(namespace string) bool {
-		silences := func(silence alertsapi.Silence) bool {
+		silences := func(silence holtapi.Silence) bool {
 			return now.Before(silence.Until) && (silence.Namespace == "" || silence.Namespace == namespace)
 		}
 		isWanted := len(r.Namespaces) == 0 || slices.Contains(r.Namespaces, namespace)

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -117,10 +117,10 @@ func (o Observer) observeEdit(e fsm.Event, now time.Time) {
 	if !ok {
 		return
 	}
-	if kind == historyapi.Rollout || kind == historyapi.Deleted {
+	if kind == holtapi.ChangeRollout || kind == holtapi.ChangeDeleted {
 		o.Record.ForgetLosses(e.Object.Key)
 	}
-	edit := observed.Edit{Time: now, Summary: summary, User: e.User, Created: kind == historyapi.Created, Rollout: kind == historyapi.Rollout}
+	edit := observed.Edit{Time: now, Summary: summary, User: e.User, Created: kind == holtapi.ChangeCreated, Rollout: kind == holtapi.ChangeRollout}
 	edit.Restart = edit.Rollout && apps.OnlyRestarted(e.Prev.Value, e.Object.Value)
 	if e.Type == fsm.Modified {
 		edit.Keys = changedKeys(e.Prev.Value, e.Object.Value)

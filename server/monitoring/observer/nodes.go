@@ -11,8 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/diagnosis/observed"
@@ -167,7 +167,7 @@ func (o Observer) locator() func(nodestats.Target) (fsm.Key, []fsm.Key) {
 		return all
 	})
 	return func(t nodestats.Target) (fsm.Key, []fsm.Key) {
-		kind, _ := whyapi.KindNamed(t.Kind)
+		kind, _ := holtapi.DiagnosedKindNamed(t.Kind)
 		object, exists := view.Get(fsm.Key{Resource: kind.Resource, Namespace: t.Namespace, Name: t.Name})
 		if !exists {
 			return fsm.Key{}, nil

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/server/console/consoletest"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/diagnosis/overview"
@@ -173,11 +173,11 @@ func TestTheReportOfANamespace(t *testing.T) {
 		in.WithLogs = false
 		in.Namespace = "default"
 		in.May = w.tenant(consoletest.ViewResources...)
-		r := overview.Build(w.t.Context(), in).Report
+		r := overview.Build(w.t.Context(), in).Overview
 		w.match(&r, "^error degraded deployment/shop: 1/2 ready: .*OOMKilled")
 		consoletest.Equal(w.t, "counts", []int{r.Pods.Total, r.Workloads.Total, r.Sites.Total, r.Nodes.Total}, []int{2, 1, 1, 0})
 		in.May = w.tenant("services")
-		w.match(&overview.Build(w.t.Context(), in).Report)
+		w.match(&overview.Build(w.t.Context(), in).Overview)
 	})
 }
 

@@ -21,9 +21,8 @@ import (
 
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodestats"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/console/consoletest"
@@ -141,7 +140,7 @@ func (w *world) input() overview.Input {
 	return overview.Input{Server: "s1", Leader: "s1", View: w.Store.View(), Now: time.Now(), Diagnoses: w.cfg, WithLogs: true}
 }
 
-func (w *world) report() *statusapi.Report { return &overview.Build(w.t.Context(), w.input()).Report }
+func (w *world) report() *holtapi.Overview { return &overview.Build(w.t.Context(), w.input()).Overview }
 
 // wantProblems matches each problem of holt status against a pattern.
 func (w *world) wantProblems(patterns ...string) {
@@ -149,7 +148,7 @@ func (w *world) wantProblems(patterns ...string) {
 	w.match(w.report(), patterns...)
 }
 
-func (w *world) match(r *statusapi.Report, patterns ...string) {
+func (w *world) match(r *holtapi.Overview, patterns ...string) {
 	w.t.Helper()
 	var got []string
 	for _, p := range r.Problems {
@@ -157,7 +156,7 @@ func (w *world) match(r *statusapi.Report, patterns ...string) {
 		for _, c := range p.Changes {
 			text += fmt.Sprintf(" | %s %s by %q, rollout: %t", c.Object, c.Summary, c.User, c.Rollout)
 		}
-		text += " " + strings.TrimSpace(display.LogLines(p.Log, "", whyapi.MaxLogLines))
+		text += " " + strings.TrimSpace(display.LogLines(p.Log, "", holtapi.MaxLogLines))
 		if p.CausedBy != "" {
 			text += " <- " + p.CausedBy
 		}

@@ -3,7 +3,6 @@ package usage
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -16,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 )
 
 const (
@@ -29,8 +28,6 @@ const (
 	summaryPath      = "/stats/summary"
 	onlyCPUAndMemory = "?only_cpu_and_memory=true"
 )
-
-var errNoPath = errors.New("the agent responded with 404 Not Found")
 
 // Agents provides the way to reach the agent of a node: its base URL and the transport that authenticates both sides.
 type Agents interface {
@@ -143,9 +140,6 @@ func send[T any](ctx context.Context, agents Agents, node *corev1.Node, method, 
 		return nil, err
 	}
 	defer res.Body.Close()
-	if res.StatusCode == http.StatusNotFound {
-		return nil, errNoPath
-	}
 	if res.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("the agent responded with %s", res.Status)
 	}

@@ -4,41 +4,26 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/internal/contract/appsleep"
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 )
 
 // Sample asks a node for its use and traffic since the reader's previous request. The caller bounds the requests.
-// An agent of an older release reports no traffic.
 func Sample(ctx context.Context, agents Agents, node *corev1.Node, reader string, idle bool) (*nodestats.Sample, error) {
 	target := fmt.Sprintf("%s?reader=%s&idle=%t", nodestats.SamplePath, url.QueryEscape(reader), idle)
-	sample, err := get[nodestats.Sample](ctx, agents, node, target)
-	// Only an agent without that route is asked for a summary instead. Any other error is final.
-	if !errors.Is(err, errNoPath) {
-		return sample, err
-	}
-	summary, err := get[nodestats.Summary](ctx, agents, node, summaryPath+onlyCPUAndMemory)
-	if err != nil {
-		return nil, err
-	}
-	return summary.Sample(func(_ *nodestats.Pod, cpu *nodestats.CPU) *uint64 { return cpu.UsageNanoCores }), nil
+	return get[nodestats.Sample](ctx, agents, node, target)
 }
 
 // Traffic is like Sample, but spares the node from measuring its pods. The caller bounds the requests.
 func Traffic(ctx context.Context, agents Agents, node *corev1.Node, reader string) (*nodestats.Sample, error) {
 	target := fmt.Sprintf("%s?reader=%s&use=false", nodestats.SamplePath, url.QueryEscape(reader))
-	sample, err := get[nodestats.Sample](ctx, agents, node, target)
-	if errors.Is(err, errNoPath) {
-		return &nodestats.Sample{}, nil
-	}
-	return sample, err
+	return get[nodestats.Sample](ctx, agents, node, target)
 }
 
 // Summary asks a node for its summary. The caller bounds the requests.

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// DNSName is the operator's Secret for DNS-01, in kube-system. An older leader would reject additional keys in SettingsName.
+	// DNSName is the operator's Secret for DNS-01, in kube-system.
 	DNSName = SettingsName + "-dns"
 	dnsKey  = "dns.yaml"
 )

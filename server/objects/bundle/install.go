@@ -30,8 +30,7 @@ func (b Bundle) Install(ctx context.Context, c *client.Client, out io.Writer) er
 	}
 	class := b.Class()
 	classes := class.GroupVersionKind().GroupVersion().WithResource(b.Plurals[0])
-	// The poll's own error is only a timeout or cancellation. err holds the result of the last Create, and is reported
-	// below.
+	// The poll's own error is only a timeout or cancellation.
 	_ = wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
 		err = c.Create(ctx, classes, b.Class())
 		return !apierrors.IsNotFound(err), nil // the CRD may not be established yet
@@ -63,8 +62,6 @@ func report(out io.Writer, name string, err error) error {
 	switch {
 	case apierrors.IsAlreadyExists(err):
 		result = "exists, unchanged"
-	case apierrors.IsNotFound(err):
-		return fmt.Errorf("create %s: %w; upgrade all servers first", name, err)
 	case err != nil:
 		return fmt.Errorf("create %s: %w", name, err)
 	}

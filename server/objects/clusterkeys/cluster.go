@@ -69,9 +69,6 @@ func Load(v fsm.View) (Cluster, error) {
 	return Cluster{authority, join.Keys{Revision: o.Revision, Trust: trust, Gossip: values(data, Gossip)}, data[Rotation] != nil}, nil
 }
 
-// NeedsRotation reports whether a server must support key rotation to work in this cluster.
-func (c Cluster) NeedsRotation() bool { return c.Rotating || len(c.Trust.Lineage) > 0 }
-
 // Bundle returns the certificates of the trusted CAs in a Secret, beginning with the CA that signs. It is empty without
 // that Secret.
 func Bundle(v fsm.View, secret fsm.Key) []byte {

@@ -11,19 +11,17 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/json"
 
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 const (
-	// hidden stands for a value of a Secret.
-	hidden = "(hidden)"
 	// Beyond these bounds a map or list counts as one field, because each of its fields would repeat the path.
 	MaxPath   = 256
 	maxFields = 1000
 )
 
 // Fields compares two versions of an object in JSON, without the fields that every write changes. secret hides all values.
-func Fields(before, after []byte, secret bool) ([]fielddiff.Field, error) {
+func Fields(before, after []byte, secret bool) ([]holtapi.ChangedField, error) {
 	var from, to map[string]any
 	if err := json.Unmarshal(before, &from); err != nil {
 		return nil, err
@@ -42,18 +40,16 @@ func Fields(before, after []byte, secret bool) ([]fielddiff.Field, error) {
 		}
 	}
 	fields := compare(nil, "", from, to)
-	for i := range fields {
-		for _, value := range []*any{&fields[i].From, &fields[i].To} {
-			if secret && *value != nil { // annotations too, because tools keep copies of the data in them
-				*value = hidden
-			}
+	if secret { // annotations too, because tools keep copies of the data in them
+		for i, f := range fields {
+			fields[i] = f.WithoutValues()
 		}
 	}
 	return fields, nil
 }
 
 // compare appends the differences below path.
-func compare(fields []fielddiff.Field, path string, from, to any) []fielddiff.Field {
+func compare(fields []holtapi.ChangedField, path string, from, to any) []holtapi.ChangedField {
 	if reflect.DeepEqual(from, to) {
 		return fields
 	}
@@ -71,7 +67,7 @@ func compare(fields []fielddiff.Field, path string, from, to any) []fielddiff.Fi
 	if len(fields) > found {
 		return fields
 	}
-	return append(fields, fielddiff.Field{Path: strings.TrimPrefix(path, "."), From: from, To: to})
+	return append(fields, holtapi.ChangedField{Path: strings.TrimPrefix(path, "."), From: from, To: to})
 }
 
 // children returns the parts of a map, or of a list whose items have distinct names, by their step in a path.

@@ -1,3 +1,3 @@
 // Package diff lists the fields in which two versions of an object differ.
-// holt plan, holt history and the console all show its result, which has the types of package fielddiff.
+// holt plan, holt history and the console all show its result, which has the types of package holtapi.
 package diff

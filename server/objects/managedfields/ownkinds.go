@@ -3,8 +3,8 @@ package managedfields
 import (
 	structural "k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
 
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
 // addOwnKinds adds the types of Holt's own kinds. Each spec is atomic, because the fields are only valid together.

@@ -3,6 +3,4 @@
 // Package rebalance starts a move by giving the pod's ReplicaSet one extra pod, the replacement. As long as the old pod is
 // active, the replacement does not count as a replica, so neither the ReplicaSet nor an autoscaler reacts to it. Deleting the
 // old pod therefore completes the move in one write.
-//
-// Release v0.3.0 counts the replacement as surplus. It deletes an unready pod first, so no ready replica is lost.
 package podmove

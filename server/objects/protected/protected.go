@@ -7,9 +7,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/cluster/safedefaults"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 )
 
 // Namespace holds all protected objects.
@@ -34,11 +35,14 @@ var ConsoleOpen = fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: "h
 // FloatingIP is the ConfigMap that names the server to which the floating IP should point.
 var FloatingIP = fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: "holt-floating-ip"}
 
-// network is the ConfigMap without which pod traffic is not encrypted.
+// network is the ConfigMap that says which pod traffic is encrypted.
 var network = fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: nodenet.ConfigMap}
 
 // volumeTrash is the ConfigMap without which the nodes erase a deleted volume at once.
 var volumeTrash = fsm.Key{Resource: "configmaps", Namespace: volumedata.TrashNamespace, Name: volumedata.TrashName}
+
+// safeDefaults is the ConfigMap that keeps the leader from turning the trash on again.
+var safeDefaults = fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: safedefaults.ConfigMap}
 
 // volumeBackups is the ConfigMap without which nothing warns about missing backups of volumes. The leader also relies on it to
 // notice that a backup location has lost its contents.
@@ -73,7 +77,8 @@ func Hidden(k fsm.Key) bool {
 // Locked reports whether only administrators and servers may create, change or delete the object.
 func Locked(k fsm.Key) bool {
 	isRemovedServer := k.Resource == "configmaps" && k.Namespace == Namespace && strings.HasPrefix(k.Name, removedServers)
-	return Hidden(k) || k == ConsoleOpen || k == FloatingIP || k == network || k == volumeTrash || k == volumeBackups || isRemovedServer
+	isSetting := k == ConsoleOpen || k == FloatingIP || k == network || k == volumeTrash || k == safeDefaults || k == volumeBackups
+	return Hidden(k) || isSetting || isRemovedServer
 }
 
 // MayHide reports whether a collection can hold hidden objects. The empty namespace means all namespaces.

@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/internal/contract/volumes/attachment"
 	"github.com/holt-project/holt/internal/podrules"
 )
 

@@ -13,9 +13,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/contract/transfer"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 )
 
 const (
@@ -159,11 +159,27 @@ func (o *Order) Explain(r *Room, node *corev1.Node) (why string, share error) {
 	o.findStandbys(r)
 	switch {
 	case slices.ContainsFunc(o.standbys, func(other string) bool { return other != node.Name }):
-		return "", nil
+		return o.whyNoSafeStandby(r, node.Name), nil
 	case o.standbyShare != nil:
 		return "cannot replicate the volume within the namespace's share of a second node", o.standbyShare
 	}
 	return "cannot replicate the volume: it needs a second node that is Ready and not cordoned, with the DRBD kernel module and enough free disk space", nil
+}
+
+// whyNoSafeStandby returns "" if some standby can be paired with the node without leaking the volume's data.
+func (o *Order) whyNoSafeStandby(r *Room, node string) string {
+	isSafe := func(standby string) bool { return standby != node && !linkBetween(r.view, node, standby).leaks() }
+	if slices.ContainsFunc(o.standbys, isSafe) {
+		return ""
+	}
+	// That list is only a sample, so look at all nodes before giving up.
+	for other := range r.candidates(&o.spec, o.Class) {
+		if isSafe(other.Name) && o.CheckShare(r, other.Name, o.spec.Request) == nil {
+			return ""
+		}
+	}
+	return "cannot replicate the volume: its data would cross a public network unencrypted, unless both nodes have WireGuard " +
+		"in their kernels; install the kernel module wireguard on them, and reboot"
 }
 
 // CheckShare is Room.CheckShare for the claim's namespace.

@@ -4,7 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -93,4 +93,9 @@ func (r *Room) spec(name string) *copies.Spec {
 }
 
 // Refusal returns why a node cannot hold a new copy of the volume, or "". The text follows the words "node NAME".
-func (r *Room) Refusal(node string, spec *copies.Spec) string { return r.offer(node).Refusal(spec) }
+func (r *Room) Refusal(node string, spec *copies.Spec) string {
+	if why := r.offer(node).Refusal(spec); why != "" {
+		return why
+	}
+	return leakRefusal(r.view, node, spec)
+}

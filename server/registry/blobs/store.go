@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/images"
-	"github.com/holt-project/holt/internal/contract/limits"
+	"github.com/holt-project/holt/internal/contract/cluster/limits"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
 const (

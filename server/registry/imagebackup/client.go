@@ -16,9 +16,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/location"
 	"github.com/holt-project/holt/server/backup/s3"
@@ -41,7 +41,7 @@ type Client struct {
 	progress backup.Progress
 }
 
-// Result counts the cluster's manifests, and the blobs that were copied or verified.
+// Result counts the cluster's manifests, and the blobs that were copied.
 type Result struct {
 	Manifests, Blobs int
 	Bytes            int64
@@ -87,7 +87,7 @@ func (c *Client) listLocal(dir location.Location, prefix string) (files []locati
 // openKeys opens the directory's data keys.
 func (c *Client) openKeys(ctx context.Context) error {
 	if c.Ring.Primary() == "" {
-		request := client.Request{Method: http.MethodGet, Path: keysapi.PathRing, Query: keysapi.ParamComplete + "=true"}
+		request := client.Request{Method: http.MethodGet, Path: holtapi.PathKeyRing, Query: holtapi.ParamComplete + "=true"}
 		if err := c.api.Do(ctx, request, &c.Ring); err != nil {
 			return fmt.Errorf("get the cluster's key ring: %w", err)
 		}

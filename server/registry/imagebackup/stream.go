@@ -1,31 +1,23 @@
 package imagebackup
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 
 	"github.com/opencontainers/go-digest"
 
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server/backup/location"
-	"github.com/holt-project/holt/server/backup/s3"
 )
 
-const (
-	// maxInMemory is the size of the largest blob that is uploaded to a bucket without a temporary file.
-	maxInMemory = 4 << 20
-	// maxInBucket leaves room for the overhead of encryption.
-	maxInBucket = s3.MaxObject - 2<<20
-)
+// maxInMemory is the size of the largest blob that is uploaded to a bucket without a temporary file.
+const maxInMemory = 4 << 20
 
-var (
-	errDamaged  = errors.New("the content does not match its digest")
-	errTooLarge = fmt.Errorf("a layer of %d GiB or more cannot be stored in S3: split the layer", s3.MaxObject>>30)
-)
+var errDamaged = errors.New("the content does not match its digest")
 
 // asDamage makes the error of a stream that cannot be decrypted match errDamaged.
 func asDamage(err error) error {
@@ -110,10 +102,10 @@ func encrypt(content io.Reader, key encryption.Ring, purpose []byte) (encrypted 
 }
 
 // A spooler copies content, which has about size bytes, to a temporary file, and calls use with that file.
-type spooler func(content io.Reader, size int64, use func(io.ReaderAt) error) error
+type spooler func(content io.Reader, size int64, use func(*io.SectionReader) error) error
 
 // spoolToTempDir is the spooler of commands.
-func spoolToTempDir(content io.Reader, _ int64, use func(io.ReaderAt) error) error {
+func spoolToTempDir(content io.Reader, _ int64, use func(*io.SectionReader) error) error {
 	f, err := os.CreateTemp("", "holt-s3-")
 	if err != nil {
 		return err
@@ -121,21 +113,20 @@ func spoolToTempDir(content io.Reader, _ int64, use func(io.ReaderAt) error) err
 	// Errors of the cleanup are ignored, because the upload is over by then. At worst, a temporary file stays behind.
 	defer os.Remove(f.Name())
 	defer f.Close()
-	if _, err := io.Copy(f, content); err != nil {
+	size, err := io.Copy(f, content)
+	if err != nil {
 		return err
 	}
-	return use(f)
+	return use(io.NewSectionReader(f, 0, size))
 }
 
-// putStream stores content, which has about size bytes, unless reading it fails. A request to S3 is signed with the hash of
-// its body, so a bucket has to read the content twice.
+// putStream stores content, which has about size bytes, unless reading it fails. A bucket needs the exact size in advance, and
+// may read the content more than once.
 func putStream(ctx context.Context, dir location.Location, name string, content io.Reader, size int64, spool spooler) error {
-	put := func(file io.ReaderAt) error { return dir.Put(ctx, name, file) }
+	put := func(file *io.SectionReader) error { return dir.Put(ctx, name, file) }
 	switch {
 	case dir.IsDirectory():
-		return put(&sequentialReader{from: content})
-	case size > maxInBucket:
-		return errTooLarge
+		return put(io.NewSectionReader(&sequentialReader{from: content}, 0, math.MaxInt64))
 	case size > maxInMemory:
 		return spool(contextReader{ctx, content}, size, put)
 	}
@@ -143,7 +134,7 @@ func putStream(ctx context.Context, dir location.Location, name string, content 
 	if err != nil {
 		return err
 	}
-	return put(bytes.NewReader(data))
+	return dir.Write(ctx, name, data)
 }
 
 // sequentialReader is an io.ReaderAt for a caller that reads once, from the start to the end.

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/backup/location"
@@ -209,7 +209,7 @@ func (u *Uploader) upload(ctx context.Context, d *directory, v fsm.View) (skippe
 }
 
 func concernsOneBlob(err error) bool {
-	causes := []error{errTooLarge, errDamaged, blobs.ErrDigest, blobs.ErrNoRoom}
+	causes := []error{errDamaged, blobs.ErrDigest, blobs.ErrNoRoom}
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
@@ -223,7 +223,7 @@ func (u *Uploader) put(ctx context.Context, d *directory, b images.Blob, content
 }
 
 // spool keeps its temporary file among the server's unfinished blobs, so that the disk's reserve stays free.
-func (u *Uploader) spool(content io.Reader, size int64, use func(io.ReaderAt) error) error {
+func (u *Uploader) spool(content io.Reader, size int64, use func(*io.SectionReader) error) error {
 	w, err := u.Replica.Create(blobs.Owner{Temporary: true})
 	if err == nil {
 		defer w.Close()

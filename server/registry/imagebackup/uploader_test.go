@@ -18,9 +18,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup/location"
 	"github.com/holt-project/holt/server/backup/s3"
@@ -73,9 +73,9 @@ func newLeader(t *testing.T, dir location.Location, ring encryption.Ring) *leade
 }
 
 func (l *leader) useKeys(ring encryption.Ring) {
-	var listing keysapi.Listing
+	var listing holtapi.KeyListing
 	for _, id := range ring.IDs() {
-		listing = append(listing, keysapi.Entry{ID: id})
+		listing = append(listing, holtapi.KeyEntry{ID: id})
 	}
 	secret, err := keyring.Secret(listing)
 	testkit.Must(l.t, err)
@@ -144,7 +144,7 @@ func verify(t *testing.T, dir location.Location, ring encryption.Ring, contents 
 	for _, content := range contents {
 		list = append(list, blobOf(content))
 	}
-	_, err := imagebackup.Verify(t.Context(), dir, ring, list, nil)
+	_, _, err := imagebackup.Verify(t.Context(), dir, ring, list, nil)
 	return err
 }
 
@@ -348,8 +348,8 @@ func TestALargeBlobReachesABucketFromAFullStore(t *testing.T) {
 	testkit.Must(t, verify(t, dir, l.Ring(), "small"))
 	l.free.Store(1 << 40)
 	testkit.Must(t, l.SyncNow(t.Context()))
-	result, err := imagebackup.Verify(t.Context(), dir, l.Ring(), nil, nil)
-	if err != nil || result.Blobs != 2 || result.Bytes != int64(len(large+"small")) || l.Replica.Blobs.Used() != used {
-		t.Errorf("verified %+v: %v; the store uses %d bytes instead of %d", result, err, l.Replica.Blobs.Used(), used)
+	intact, size, err := imagebackup.Verify(t.Context(), dir, l.Ring(), nil, nil)
+	if err != nil || intact != 2 || size != int64(len(large+"small")) || l.Replica.Blobs.Used() != used {
+		t.Errorf("verified %d blobs of %d bytes: %v; the store uses %d bytes instead of %d", intact, size, err, l.Replica.Blobs.Used(), used)
 	}
 }

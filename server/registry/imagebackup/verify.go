@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/backup"
@@ -27,12 +27,13 @@ const (
 )
 
 // Verify reads back the given blobs, or all blobs of the directory if none are given. It decrypts them and checks their
-// digests, and needs no cluster. A blob passes if one of its copies is intact. A failed blob does not stop the others, and
-// the Result counts those that have passed.
-func Verify(ctx context.Context, dir location.Location, ring encryption.Ring, blobs []images.Blob, progress backup.Progress) (Result, error) {
+// digests, and needs no cluster. A blob passes if one of its copies is intact. A failed blob does not stop the others, so
+// even with an error, intact and size count the blobs that have passed.
+func Verify(ctx context.Context, dir location.Location, ring encryption.Ring, blobs []images.Blob,
+	progress backup.Progress) (intact int, size int64, err error) {
 	d, err := openDirectory(ctx, dir, ring)
 	if err != nil {
-		return Result{}, err
+		return 0, 0, err
 	}
 	sizes := map[string]int64{}
 	for _, b := range blobs {
@@ -43,7 +44,6 @@ func Verify(ctx context.Context, dir location.Location, ring encryption.Ring, bl
 			sizes[f.digest] = max(sizes[f.digest], f.size)
 		}
 	}
-	var result Result
 	var failures []error
 	for _, digest := range slices.Sorted(maps.Keys(sizes)) {
 		err := d.tryCopies(digest, func(f blobFile) error {
@@ -56,19 +56,19 @@ func Verify(ctx context.Context, dir location.Location, ring encryption.Ring, bl
 			return err
 		})
 		if ctx.Err() != nil {
-			return result, ctx.Err()
+			return intact, size, ctx.Err()
 		}
 		if err != nil {
 			failures = append(failures, err)
 			continue
 		}
-		result.Blobs++
-		result.Bytes += sizes[digest]
+		intact++
+		size += sizes[digest]
 	}
 	if len(failures) > 0 {
-		return result, fmt.Errorf("%d of %d image files in %s cannot be read back:\n%w", len(failures), len(sizes), dir, joinFirst(failures))
+		return intact, size, fmt.Errorf("%d of %d image files in %s cannot be read back:\n%w", len(failures), len(sizes), dir, joinFirst(failures))
 	}
-	return result, nil
+	return intact, size, nil
 }
 
 // verifyRegularly reads the directory back every VerifyInterval, until ctx ends.

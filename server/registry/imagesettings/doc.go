@@ -1,3 +1,3 @@
-// Package imagesettings serves imageapi.Path, by passing the question on to a node.
+// Package imagesettings serves holtapi.PathImageSettings, by passing the question on to a node.
 // It keeps no state, and any goroutine may use a Handler.
 package imagesettings

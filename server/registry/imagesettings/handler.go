@@ -18,7 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/imageapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth"
@@ -41,7 +41,7 @@ type Agents interface {
 	Agent(node *corev1.Node) (*url.URL, http.RoundTripper, error)
 }
 
-// Handler serves imageapi.Path. Any server can answer.
+// Handler serves holtapi.PathImageSettings. Any server can answer.
 type Handler struct {
 	view   func() fsm.View
 	authz  admission.Authorizer
@@ -78,10 +78,10 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 		return
 	}
 	view := h.view()
-	request := imageapi.Request{Image: query.Get("image"), Latest: query.Get("latest") == "true", PullSecrets: pullSecrets(view, namespace)}
+	request := holtapi.ImageRequest{Image: query.Get("image"), Latest: query.Get("latest") == "true", PullSecrets: pullSecrets(view, namespace)}
 	err = errors.New("no node is ready")
 	for _, node := range candidates(view, name.String(), query.Get("node")) {
-		var settings imageapi.Settings
+		var settings holtapi.ImageSettings
 		settings, err = h.ask(r.Context(), node, request)
 		if err == nil {
 			admin.WriteJSON(w, http.StatusOK, settings)
@@ -133,7 +133,7 @@ func candidates(view fsm.View, image, preferredName string) []*corev1.Node {
 	return all[:min(len(all), maxNodes)]
 }
 
-func (h *Handler) ask(ctx context.Context, node *corev1.Node, request imageapi.Request) (settings imageapi.Settings, err error) {
+func (h *Handler) ask(ctx context.Context, node *corev1.Node, request holtapi.ImageRequest) (settings holtapi.ImageSettings, err error) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 	base, transport, err := h.agents.Agent(node)
@@ -144,7 +144,7 @@ func (h *Handler) ask(ctx context.Context, node *corev1.Node, request imageapi.R
 	if err != nil {
 		return settings, err
 	}
-	post, err := http.NewRequestWithContext(ctx, http.MethodPost, base.String()+imageapi.AgentPath, bytes.NewReader(body))
+	post, err := http.NewRequestWithContext(ctx, http.MethodPost, base.String()+holtapi.AgentPathImageSettings, bytes.NewReader(body))
 	if err != nil {
 		return settings, err
 	}
@@ -154,12 +154,9 @@ func (h *Handler) ask(ctx context.Context, node *corev1.Node, request imageapi.R
 	}
 	defer response.Body.Close()
 	answer := json.NewDecoder(io.LimitReader(response.Body, maxAnswer))
-	switch response.StatusCode {
-	case http.StatusOK:
+	if response.StatusCode == http.StatusOK {
 		err := answer.Decode(&settings)
 		return settings, err
-	case http.StatusNotFound:
-		return settings, errors.New("its agent is too old; upgrade it")
 	}
 	var status metav1.Status
 	if err := answer.Decode(&status); err != nil {

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/server/registry/blobs"
 )
 

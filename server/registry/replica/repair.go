@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/registry/blobs"

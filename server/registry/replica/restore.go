@@ -7,14 +7,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/registry/blobs"
 )
 
 const (
 	// headerRestoring asks, in a HEAD of a blob, whether the server is restoring the blob from a backup. If so, its 404 has
-	// the header too. Release v0.3.0 ignores it.
+	// the header too.
 	headerRestoring = "Holt-Restoring"
 	// restoreWait is how long a pull waits for a blob that is being restored. An agent waits 30 s for a response.
 	restoreWait         = 20 * time.Second

@@ -12,7 +12,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/registry/blobs"
 )
@@ -64,7 +64,7 @@ func (r *Replica) serveOwn(w http.ResponseWriter, req *http.Request, k blobs.Key
 	if err != nil {
 		return false
 	}
-	// ServeContent returns no error. Close returns a read error, and a failed write means that the client has left.
+	// Close returns a read error, and a failed write means that the client has left.
 	http.ServeContent(w, req, "", time.Time{}, content)
 	if err := content.Close(); err != nil {
 		r.Log.Error("could not read an image blob", "error", err) // the client sees that the body is short

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/server/registry/blobs"
 )
 

@@ -44,6 +44,19 @@ var reasons = map[int]metav1.StatusReason{
 	http.StatusGatewayTimeout:        metav1.StatusReasonTimeout,
 }
 
+// Respond responds with the result of an operation that only the leader can do. consensus.ErrNotLeader becomes 421, which
+// makes package forward repeat the request on the next leader.
+func (e Errors) Respond(w http.ResponseWriter, result any, err error) {
+	switch {
+	case err == nil:
+		WriteJSON(w, http.StatusOK, result)
+	case errors.Is(err, consensus.ErrNotLeader):
+		WriteStatus(w, http.StatusMisdirectedRequest, err.Error())
+	default:
+		e.Write(w, err)
+	}
+}
+
 // Write responds with the Status for err.
 func (e Errors) Write(w http.ResponseWriter, err error) {
 	if tooLarge(err) {

@@ -16,8 +16,8 @@ import (
 
 	"github.com/holt-project/holt/internal/agenttunnel"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/nodenet"
-	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/ports"
 	"github.com/holt-project/holt/internal/sites/feed"
 )
 

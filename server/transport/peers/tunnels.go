@@ -12,7 +12,7 @@ import (
 
 	"github.com/holt-project/holt/internal/agenttunnel"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/contract/cluster/usernames"
 )
 
 // tunnelHandshakeTimeout allows for a slow line that is busy with other streams.

@@ -1,43 +1,31 @@
 package relay
 
 import (
-	"io"
+	"context"
 	"net/http"
+
+	"github.com/holt-project/holt/server/transport/forward"
 )
 
-// endingUpload returns a transport for relaying r that stops reading r's body once the response is over.
-//
-// A target may respond before it has read the whole body. Go's HTTP/2 client then stops its upload without ending it, and
-// waits for the end of the response. Meanwhile, ReverseProxy closes the target's response, which waits for the pending read
-// of r's body. Neither would ever continue, because ReverseProxy keeps the transport from closing that body.
+// endingUpload returns a transport for relaying r whose response ends even if the client has not finished its upload.
+// forward.CancelOnClose explains the deadlock that this avoids.
 func endingUpload(r *http.Request, transport http.RoundTripper) http.RoundTripper {
-	// With HTTP/1, Close does not interrupt a read, and an upgrade needs the transport's own dialer.
+	// Only HTTP/2 has the deadlock, and an upgrade needs the transport's own dialer.
 	if r.ProtoMajor < 2 || r.ContentLength == 0 {
 		return transport
 	}
-	return uploadTransport{next: transport, upload: r.Body}
+	return uploadTransport{next: transport}
 }
 
-type uploadTransport struct {
-	next   http.RoundTripper
-	upload io.Closer
-}
+type uploadTransport struct{ next http.RoundTripper }
 
 func (t uploadTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := t.next.RoundTrip(r)
+	ctx, cancel := context.WithCancel(r.Context())
+	response, err := t.next.RoundTrip(r.WithContext(ctx))
 	if err != nil {
+		cancel()
 		return nil, err
 	}
-	response.Body = uploadResponse{ReadCloser: response.Body, upload: t.upload}
+	forward.CancelOnClose(response, cancel)
 	return response, nil
-}
-
-type uploadResponse struct {
-	io.ReadCloser
-	upload io.Closer
-}
-
-func (r uploadResponse) Close() error {
-	_ = r.upload.Close() // it only interrupts a read
-	return r.ReadCloser.Close()
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -136,21 +135,5 @@ func TestNodesGetTheServiceOfAnAuthURL(t *testing.T) {
 		Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 80}}}})
 	if got := string(f.feed.Line(key)); !strings.Contains(got, ingress.AllowAuthAnnotation) {
 		t.Errorf("nodes get %q", got)
-	}
-}
-
-// Agents of v0.2.0 close an Ingress that has an unknown annotation of holt.dev with the word snippet.
-func TestOldAgentsCloseWhatAServerSnippetGuards(t *testing.T) {
-	f := newFixture(t)
-	closing := regexp.MustCompile(`"holt.dev/[a-z-]*snippet":"true"`)
-	f.Put(ingresstest.New("same", "class holt", "Prefix h/b a"))
-	f.Put(ingresstest.New("elsewhere", "class holt", "Prefix g/ a"))
-	for _, c := range [][2]string{{"location /b/admin { deny all; }", "same"}, {"add_header A b;", ""}, {"if ($arg_a) { return 403; }", "same"}} {
-		f.Put(ingresstest.New("i", "class holt", "Prefix h/ a", "server-snippet: "+c[0]))
-		for _, name := range []string{"same", "elsewhere"} {
-			if line := f.feed.Line(fsm.Key{Resource: ingress.Resource, Namespace: "default", Name: name}); closing.Match(line) != (name == c[1]) {
-				t.Errorf("%s: nodes get %s", c[0], line)
-			}
-		}
 	}
 }

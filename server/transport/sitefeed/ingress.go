@@ -12,14 +12,8 @@ import (
 // IngressSource selects Holt's own Ingresses, their Secrets, and the Services of other namespaces that their auth-url names.
 func IngressSource() Source {
 	return Source{Resources: []string{ingress.Resource, ingress.ClassResource}, Select: func(v fsm.View, add Add) {
-		all := Ingresses(v)
-		guarded := ingress.Guarded(all)
-		for _, in := range all {
-			key := fsm.Key{Resource: ingress.Resource, Namespace: in.Namespace, Name: in.Name}
-			add(key, feed.Whole)
-			if guarded[in] {
-				add(key, feed.Guarded)
-			}
+		for _, in := range Ingresses(v) {
+			add(fsm.Key{Resource: ingress.Resource, Namespace: in.Namespace, Name: in.Name}, feed.Whole)
 			if name, ok := ingress.AuthService(in); ok {
 				add(fsm.Key{Resource: "services", Namespace: name.Namespace, Name: name.Name}, feed.Whole)
 			}

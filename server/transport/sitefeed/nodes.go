@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/feed"

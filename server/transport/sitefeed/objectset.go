@@ -14,7 +14,6 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/feed"
-	"github.com/holt-project/holt/internal/sites/ingress"
 )
 
 type digest = [sha256.Size]byte
@@ -139,9 +138,6 @@ func trimmed(stored fsm.Value, use feed.Use) fsm.Value {
 	if in, ok := obj.(*networkingv1.Ingress); ok { // a node that leaves changes the status of every Ingress
 		in.Status = (networkingv1.IngressStatus{})
 		in.ResourceVersion = ""
-		if use&feed.Guarded != 0 {
-			metav1.SetMetaDataAnnotation(&in.ObjectMeta, ingress.GuardedAnnotation, "true")
-		}
 	}
 	return obj
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/internal/contract/volumes/attachment"
 )
 
 // NodeName is the name of the API's only Node.

@@ -13,9 +13,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/agent/grpc"
+	"github.com/holt-project/holt/agent/grpc/grpctest"
 	"github.com/holt-project/holt/agent/plugins"
-	"github.com/holt-project/holt/internal/grpc"
-	"github.com/holt-project/holt/internal/grpc/grpctest"
 	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/testkit"
 )

@@ -3,7 +3,7 @@ package csitest
 import (
 	"context"
 
-	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/agent/grpc"
 )
 
 // Call is a request for a volume. Method is Stage, Publish, Expand, Unpublish or Unstage.

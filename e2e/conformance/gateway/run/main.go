@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/e2e/harness"
-	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
 )
 
 // namePrefix begins the names of the local clusters of this command.

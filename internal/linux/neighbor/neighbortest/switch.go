@@ -33,8 +33,6 @@ type Port struct {
 	MAC neighbor.MAC
 	// Cut loses all packets in both directions.
 	Cut bool
-	// Released makes the machine look like release v0.2.0, which has no frames and no marks.
-	Released bool
 	// Inbox has the messages that have arrived.
 	Inbox []neighbor.Message
 	// Peak is the largest number of ARP packets that the machine has sent within a second.
@@ -60,7 +58,7 @@ func (s *Switch) Plug() *Port {
 func (s *Switch) Send(from *Port, m neighbor.Message, also ...neighbor.MAC) {
 	to := m.Peer
 	m.Peer = from.MAC
-	m.Marked = !m.Frame && !from.Released && m.Kind != neighbor.Reply && m.Kind != neighbor.Pause
+	m.Marked = !m.Frame && m.Kind != neighbor.Reply && m.Kind != neighbor.Pause
 	if !m.Frame {
 		m.Sender = netip.Addr{}
 		m.Grace = 0
@@ -69,8 +67,7 @@ func (s *Switch) Send(from *Port, m neighbor.Message, also ...neighbor.MAC) {
 	}
 	flooded := m.Multicast && (m.Frame || !s.Suppresses || m.Kind == neighbor.Request)
 	for _, p := range s.ports {
-		framesPass := !s.DropsFrames && !p.Released && !from.Released
-		if p == from || p.Cut || from.Cut || (m.Frame && !framesPass) {
+		if p == from || p.Cut || from.Cut || (m.Frame && s.DropsFrames) {
 			continue
 		}
 		if flooded && rand.New(&s.random).Float64() >= s.Loss {

@@ -14,9 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/contract/localvolume"
-	"github.com/holt-project/holt/internal/contract/selectednode"
+	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/selectednode"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup/amend/totalloss"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"

@@ -2,7 +2,9 @@ package s3test
 
 import (
 	"crypto/hmac"
+	"crypto/md5"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/pem"
 	"fmt"
 	"html"
@@ -21,6 +23,12 @@ import (
 	"github.com/holt-project/holt/server/backup/s3"
 )
 
+// Path may be appended to a Store's endpoint, as for a store that shares its host with other services.
+const Path = "/storage/v1/s3"
+
+// modified is the time of all objects.
+var modified = time.Date(2026, time.January, 2, 3, 4, 5, 0, time.UTC)
+
 // Store has the bucket "bucket", for the access key "id" with the secret "secret".
 type Store struct {
 	Config s3.Config
@@ -29,11 +37,12 @@ type Store struct {
 	// Full makes every upload fail.
 	Full    atomic.Bool
 	objects sync.Map
+	uploads uploads
 }
 
 // New serves a store until the test ends.
 func New(t testing.TB) *Store {
-	s := &Store{}
+	s := &Store{uploads: uploads{byID: map[string]upload{}}}
 	dir := t.TempDir()
 	web := httptest.NewTLSServer(http.HandlerFunc(s.serve))
 	t.Cleanup(web.Close)
@@ -64,11 +73,11 @@ func (s *Store) Keys() (keys []string) {
 func (s *Store) serve(w http.ResponseWriter, r *http.Request) {
 	refuse := func(status int, code string) { http.Error(w, "<Error><Code>"+code+"</Code></Error>", status) }
 	body, err := io.ReadAll(r.Body)
-	key, inBucket := strings.CutPrefix(r.URL.Path, "/bucket/")
+	key, inBucket := strings.CutPrefix(strings.TrimPrefix(r.URL.Path, Path), "/bucket/")
 	content, exists := s.objects.Load(key)
 	switch {
 	case s.Down.Load():
-		refuse(http.StatusServiceUnavailable, "ServiceUnavailable")
+		refuse(http.StatusInternalServerError, "InternalError")
 	case err != nil || !signed(r, body):
 		refuse(http.StatusForbidden, "SignatureDoesNotMatch")
 	case !inBucket:
@@ -77,16 +86,18 @@ func (s *Store) serve(w http.ResponseWriter, r *http.Request) {
 		refuse(http.StatusLengthRequired, "MissingContentLength")
 	case r.Method == http.MethodPut && s.Full.Load():
 		refuse(http.StatusInsufficientStorage, "XMinioStorageFull")
+	case r.URL.Query().Has("uploads"), r.URL.Query().Has("uploadId"):
+		s.serveMultipart(w, r, key, body)
 	case r.Method == http.MethodPut:
 		s.Put(key, string(body))
-		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, sha256.Sum256(body)))
+		w.Header().Set("ETag", etag(body))
 	case r.Method == http.MethodDelete:
 		s.objects.Delete(key)
 		w.WriteHeader(http.StatusNoContent)
 	case r.FormValue("list-type") == "2":
 		s.list(w, r.FormValue("prefix"), r.FormValue("delimiter"), r.FormValue("continuation-token"))
 	case exists:
-		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(content.(string)))
+		http.ServeContent(w, r, "", modified, strings.NewReader(content.(string)))
 	default:
 		refuse(http.StatusNotFound, "NoSuchKey")
 	}
@@ -112,11 +123,24 @@ func (s *Store) list(w io.Writer, prefix, delimiter, from string) {
 		if delimiter != "" && strings.HasSuffix(key, delimiter) {
 			fmt.Fprintf(w, "<CommonPrefixes><Prefix>%s</Prefix></CommonPrefixes>", html.EscapeString(key))
 		} else if content, ok := s.objects.Load(key); ok {
-			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size><LastModified>2026-01-02T03:04:05.000Z</LastModified></Contents>",
-				html.EscapeString(key), len(content.(string)))
+			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size><LastModified>%s</LastModified></Contents>",
+				html.EscapeString(key), len(content.(string)), modified.Format(time.RFC3339))
 		}
 	}
 	fmt.Fprint(w, "</ListBucketResult>")
+}
+
+func etag(content []byte) string { return fmt.Sprintf(`"%x"`, md5.Sum(content)) }
+
+// payloadHash returns what stands for the body in a signature. A body may be unsigned only if a signed Content-MD5 matches it.
+func payloadHash(r *http.Request, signedHeaders string, body []byte) string {
+	const unsigned = "UNSIGNED-PAYLOAD"
+	sum := md5.Sum(body)
+	matchesMD5 := strings.Contains(signedHeaders, "content-md5") && r.Header.Get("Content-MD5") == base64.StdEncoding.EncodeToString(sum[:])
+	if r.Header.Get("X-Amz-Content-Sha256") == unsigned && (matchesMD5 || len(body) == 0) {
+		return unsigned
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(body))
 }
 
 // signed verifies Signature Version 4 over the request as it arrived.
@@ -133,7 +157,7 @@ func signed(r *http.Request, body []byte) bool {
 	for name := range strings.SplitSeq(names, ";") {
 		canonical = fmt.Appendf(canonical, "%s:%s\n", name, headers.Get(name))
 	}
-	canonical = fmt.Appendf(canonical, "\n%s\n%x", names, sha256.Sum256(body))
+	canonical = fmt.Appendf(canonical, "\n%s\n%s", names, payloadHash(r, names, body))
 	date := headers.Get("X-Amz-Date")
 	key := []byte("AWS4secret")
 	day, _, _ := strings.Cut(date, "T")

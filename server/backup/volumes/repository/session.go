@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 
 	"github.com/holt-project/holt/internal/restic"
+	"github.com/holt-project/holt/server/backup/location"
 )
 
 // Access says what a Session allows.
@@ -99,7 +100,7 @@ func (s *Session) fail(ctx context.Context, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failure == nil && ctx.Err() == nil {
-		s.failure = err
+		s.failure = &location.Error{Err: err}
 	}
 }
 

@@ -87,7 +87,7 @@ func (s *Session) uploadLarge(r *http.Request, f file) error {
 	if err != nil || hex.EncodeToString(hash.Sum(nil)) != f.name {
 		return errBrokenUpload
 	}
-	if err := s.repository.Files.Put(r.Context(), f.path(), temp); err != nil {
+	if err := s.repository.Files.Put(r.Context(), f.path(), io.NewSectionReader(temp, 0, size)); err != nil {
 		return err
 	}
 	s.sent.Add(size)

@@ -18,8 +18,7 @@ import (
 	"time"
 	"unicode/utf16"
 
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 const (
@@ -53,7 +52,7 @@ func NewSender(userAgent string) *Sender {
 }
 
 // Send makes one attempt to deliver the message. It fills in the message's title and text.
-func (s *Sender) Send(ctx context.Context, t *Target, m alertsapi.Message) error {
+func (s *Sender) Send(ctx context.Context, t *Target, m holtapi.AlertMessage) error {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	endpoint := *t.endpoint
@@ -97,12 +96,12 @@ func (s *Sender) Ping(ctx context.Context, t *Target) error {
 }
 
 // ntfyQuery adds the title, a priority and an icon. A priority or tags in the receiver's URL take precedence.
-func ntfyQuery(query url.Values, m alertsapi.Message) url.Values {
+func ntfyQuery(query url.Values, m holtapi.AlertMessage) url.Values {
 	priority := "default"
 	tag := "white_check_mark"
-	if len(m.Alerts) > 0 && (m.Alerts[0].State == alertsapi.Firing || m.Alerts[0].State == alertsapi.Worse) {
+	if len(m.Alerts) > 0 && (m.Alerts[0].State == holtapi.AlertFiring || m.Alerts[0].State == holtapi.AlertWorse) {
 		tag = "warning"
-		if m.Alerts[0].Level == whyapi.Down {
+		if m.Alerts[0].Level == holtapi.LevelDown {
 			priority = "high"
 		}
 	}
@@ -129,7 +128,7 @@ var mention = regexp.MustCompile(`(^|[^A-Za-z0-9])@`)
 
 // codeBlock returns the message as a block in which a chat service interprets no markup. It also breaks up mentions with a
 // zero-width space, for compatible servers that look for them everywhere.
-func codeBlock(m alertsapi.Message, limit int, escapes []string) string {
+func codeBlock(m holtapi.AlertMessage, limit int, escapes []string) string {
 	const fence = "```"
 	replacer := strings.NewReplacer(escapes...)
 	escape := func(line string) string { return mention.ReplaceAllString(replacer.Replace(line), "$0\u200b") }
@@ -137,7 +136,7 @@ func codeBlock(m alertsapi.Message, limit int, escapes []string) string {
 }
 
 // telegramPayload marks the whole text as preformatted, because Telegram finds mentions, commands and links even in plain text.
-func telegramPayload(t *Target, m alertsapi.Message) map[string]any {
+func telegramPayload(t *Target, m holtapi.AlertMessage) map[string]any {
 	text := titleAndBody(m, maxChatText, unescaped)
 	payload := map[string]any{"chat_id": t.chat, "text": text, "link_preview_options": map[string]any{"is_disabled": true},
 		"entities": []map[string]any{{"type": "pre", "offset": 0, "length": len(utf16.Encode([]rune(text)))}}}
@@ -147,12 +146,12 @@ func telegramPayload(t *Target, m alertsapi.Message) map[string]any {
 	return payload
 }
 
-func webhookPayload(m alertsapi.Message) alertsapi.Message {
+func webhookPayload(m holtapi.AlertMessage) holtapi.AlertMessage {
 	m.Title = title(m)
 	m.Text = body(m, maxLongText, unescaped)
 	listed := min(len(m.Alerts), maxWebhookAlerts)
 	m.Omitted = len(m.Alerts) - listed
-	m.Alerts = append([]alertsapi.Alert{}, m.Alerts[:listed]...) // never null in the JSON
+	m.Alerts = append([]holtapi.Alert{}, m.Alerts[:listed]...) // never null in the JSON
 	return m
 }
 

@@ -19,7 +19,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // encryption says how a connection to a mail server is protected.
@@ -72,7 +72,7 @@ func mailTarget(u *url.URL) (*Target, error) {
 
 var errNoStartTLS = errors.New("the mail server does not offer STARTTLS; use its port for TLS, usually 587 or 465")
 
-func (s *Sender) sendMail(ctx context.Context, t *Target, m alertsapi.Message) error {
+func (s *Sender) sendMail(ctx context.Context, t *Target, m holtapi.AlertMessage) error {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(t.endpoint.Hostname(), t.mail.port))
 	if err != nil {
 		return connectionError(ctx, err)
@@ -177,7 +177,7 @@ func (a *loginAuth) Next(_ []byte, more bool) ([]byte, error) {
 	return []byte(answer), nil
 }
 
-func mailContent(options mailOptions, m alertsapi.Message) []byte {
+func mailContent(options mailOptions, m holtapi.AlertMessage) []byte {
 	var recipients []string
 	for _, recipient := range options.to {
 		recipients = append(recipients, recipient.String())

@@ -14,8 +14,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -23,14 +22,15 @@ var noon = time.Date(2027, 1, 2, 12, 0, 0, 0, time.UTC)
 
 const hostile = "``` @everyone <!channel> <https://a.example|b> 😀\r\nBcc: c@a.example\u2028=?utf-8?q?=0A?="
 
-func messageOf(alerts ...alertsapi.Alert) alertsapi.Message {
-	return alertsapi.Message{Cluster: "prod", Server: "s1", Time: noon, Alerts: alerts}
+func messageOf(alerts ...holtapi.Alert) holtapi.AlertMessage {
+	return holtapi.AlertMessage{Cluster: "prod", Server: "s1", Time: noon, Alerts: alerts}
 }
 
-func hostileMessage(count int) alertsapi.Message {
-	alert := alertsapi.Alert{State: alertsapi.Firing, Level: whyapi.Down, Object: hostile, Namespace: hostile, Next: hostile, Command: hostile,
-		Reason: strings.Repeat(hostile, 60), AffectedCount: 1, Affected: []alertsapi.Affected{{Object: hostile}},
-		Changes: []whyapi.RecentChange{{Object: hostile, User: hostile, Summary: hostile}}, Log: &whyapi.Log{Pod: hostile, Lines: []string{hostile}}}
+func hostileMessage(count int) holtapi.AlertMessage {
+	alert := holtapi.Alert{State: holtapi.AlertFiring, Level: holtapi.LevelDown, Object: hostile, Namespace: hostile, Next: hostile, Command: hostile,
+		Reason: strings.Repeat(hostile, 60), AffectedCount: 1, Affected: []holtapi.AffectedObject{{Object: hostile}},
+		Changes: []holtapi.RecentChange{{Object: hostile, User: hostile, Summary: hostile}}, Log: &holtapi.LogExcerpt{Pod: hostile, Lines: []string{hostile}},
+		Output: hostile}
 	m := messageOf()
 	for range count {
 		m.Alerts = append(m.Alerts, alert)
@@ -81,10 +81,10 @@ func TestAnInvalidURLIsNotRepeated(t *testing.T) {
 }
 
 func TestText(t *testing.T) {
-	node := alertsapi.Alert{State: alertsapi.Firing, Level: whyapi.Down, Object: "node/agent-1", Reason: "is not responding", Next: "start it",
+	node := holtapi.Alert{State: holtapi.AlertFiring, Level: holtapi.LevelDown, Object: "node/agent-1", Reason: "is not responding", Next: "start it",
 		Command: "holt why node/agent-1", Since: noon, AffectedCount: 7,
-		Affected: []alertsapi.Affected{{Object: "deployment/web", Namespace: "shop", Level: whyapi.AtRisk}}}
-	job := alertsapi.Alert{State: alertsapi.Resolved, Object: "job/a", Namespace: "shop", Reason: "crashed", Since: noon, Until: noon.Add(time.Hour)}
+		Affected: []holtapi.AffectedObject{{Object: "deployment/web", Namespace: "shop", Level: holtapi.LevelAtRisk}}}
+	job := holtapi.Alert{State: holtapi.AlertResolved, Object: "job/a", Namespace: "shop", Reason: "crashed", Since: noon, Until: noon.Add(time.Hour)}
 	const want = `[prod] 1 problem, 1 resolved
 
 node/agent-1 is down
@@ -108,7 +108,7 @@ Sent by server s1 of the Holt cluster prod.`
 }
 
 // capture sends the message to a mock, whose address replaces HOST in the URL.
-func capture(t *testing.T, url string, m alertsapi.Message) (req *http.Request, content []byte) {
+func capture(t *testing.T, url string, m holtapi.AlertMessage) (req *http.Request, content []byte) {
 	t.Helper()
 	mock := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		req = r
@@ -186,7 +186,7 @@ func TestNtfy(t *testing.T) {
 
 func TestWebhook(t *testing.T) {
 	req, content := capture(t, "generic+http://HOST/x?@Authorization=Bearer+abc", hostileMessage(130))
-	var got alertsapi.Message
+	var got holtapi.AlertMessage
 	testkit.Must(t, json.Unmarshal(content, &got))
 	if req.Header.Get("Authorization") != "Bearer abc" || got.Title != "[prod] 130 problems" || len(got.Alerts) != 100 || got.Omitted != 30 {
 		t.Errorf("%v: %q with %d alerts, %d omitted", req.Header, got.Title, len(got.Alerts), got.Omitted)
@@ -245,7 +245,7 @@ func TestFailuresRevealNothing(t *testing.T) {
 
 func TestAnUnknownEndHasNoDuration(t *testing.T) {
 	began := time.Date(2027, 1, 2, 12, 0, 0, 0, time.UTC)
-	lines := describe(alertsapi.Alert{State: alertsapi.Resolved, Since: began, OverBy: began.Add(time.Hour)})
+	lines := describe(holtapi.Alert{State: holtapi.AlertResolved, Since: began, OverBy: began.Add(time.Hour)})
 	if want := "It began at 2027-01-02 12:00 UTC, and was over by 2027-01-02 13:00 UTC."; lines[1] != want {
 		t.Errorf("got %q, want %q", lines[1], want)
 	}
@@ -255,11 +255,11 @@ func TestATitleOnlySaysWhatIsBroken(t *testing.T) {
 	for _, c := range []struct{ id, object, reason, firing, resolved string }{
 		{"/server/a", "server/a", "is not responding", "server/a is down", "Resolved: server/a"},
 		{"/server/a#1", "server/a", "the backup failed", "server/a: the backup failed", "Resolved: server/a: the backup failed"},
-		{alertsapi.QuorumID, "cluster", "no quorum", "Quorum lost, as seen from b", "Resolved: b has a quorum again"},
+		{holtapi.QuorumAlertID, "cluster", "no quorum", "Quorum lost, as seen from b", "Resolved: b has a quorum again"},
 	} {
-		for state, want := range map[alertsapi.State]string{alertsapi.Firing: c.firing, alertsapi.Resolved: c.resolved} {
-			alert := alertsapi.Alert{ID: c.id, State: state, Level: whyapi.Down, Object: c.object, Reason: c.reason}
-			if got := title(alertsapi.Message{Cluster: "prod", Server: "b", Alerts: []alertsapi.Alert{alert}}); got != "[prod] "+want {
+		for state, want := range map[holtapi.AlertState]string{holtapi.AlertFiring: c.firing, holtapi.AlertResolved: c.resolved} {
+			alert := holtapi.Alert{ID: c.id, State: state, Level: holtapi.LevelDown, Object: c.object, Reason: c.reason}
+			if got := title(holtapi.AlertMessage{Cluster: "prod", Server: "b", Alerts: []holtapi.Alert{alert}}); got != "[prod] "+want {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		}

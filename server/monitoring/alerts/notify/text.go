@@ -7,8 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
@@ -22,7 +21,7 @@ const (
 )
 
 // title returns a single line such as "[prod] node/agent-1 is down".
-func title(m alertsapi.Message) string {
+func title(m holtapi.AlertMessage) string {
 	var summary string
 	switch {
 	case m.Test:
@@ -35,19 +34,19 @@ func title(m alertsapi.Message) string {
 	return plaintext.ShortLine("["+m.Cluster+"] "+summary, maxTitle)
 }
 
-func tally(alerts []alertsapi.Alert) string {
-	counts := map[alertsapi.State]int{}
+func tally(alerts []holtapi.Alert) string {
+	counts := map[holtapi.AlertState]int{}
 	for _, alert := range alerts {
 		counts[alert.State]++
 	}
 	var parts []string
-	switch problems := counts[alertsapi.Firing] + counts[alertsapi.Worse]; {
+	switch problems := counts[holtapi.AlertFiring] + counts[holtapi.AlertWorse]; {
 	case problems == 1:
 		parts = append(parts, "1 problem")
 	case problems > 1:
 		parts = append(parts, fmt.Sprintf("%d problems", problems))
 	}
-	for _, state := range []alertsapi.State{alertsapi.Improved, alertsapi.Resolved} {
+	for _, state := range []holtapi.AlertState{holtapi.AlertImproved, holtapi.AlertResolved} {
 		if counts[state] > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", counts[state], state))
 		}
@@ -57,27 +56,27 @@ func tally(alerts []alertsapi.Alert) string {
 
 // isAspect reports whether the alert is about one aspect of its object, such as a server's backups. Its level then says nothing
 // about the object as a whole. A report gives such problems an ID with a topic after a "#".
-func isAspect(alert alertsapi.Alert) bool { return strings.Contains(alert.ID, "#") }
+func isAspect(alert holtapi.Alert) bool { return strings.Contains(alert.ID, "#") }
 
 // headline sums up an alert that the server sends.
-func headline(alert alertsapi.Alert, server string) string {
+func headline(alert holtapi.Alert, server string) string {
 	name := objectName(alert.Object, alert.Namespace)
 	switch {
 	// A server that is cut off cannot know whether the others have a quorum, so it only speaks for itself.
-	case alert.ID == alertsapi.QuorumID && alert.State == alertsapi.Resolved:
+	case alert.ID == holtapi.QuorumAlertID && alert.State == holtapi.AlertResolved:
 		return "Resolved: " + server + " has a quorum again"
-	case alert.ID == alertsapi.QuorumID:
+	case alert.ID == holtapi.QuorumAlertID:
 		return "Quorum lost, as seen from " + server
 	case isAspect(alert):
-		prefixes := map[alertsapi.State]string{alertsapi.Worse: "Worse: ", alertsapi.Improved: "Improved: ", alertsapi.Resolved: "Resolved: "}
+		prefixes := map[holtapi.AlertState]string{holtapi.AlertWorse: "Worse: ", holtapi.AlertImproved: "Improved: ", holtapi.AlertResolved: "Resolved: "}
 		return prefixes[alert.State] + plaintext.ShortLine(name+": "+alert.Reason, maxTitle)
-	case alert.State == alertsapi.Resolved:
+	case alert.State == holtapi.AlertResolved:
 		return "Resolved: " + name
-	case alert.State == alertsapi.Improved:
+	case alert.State == holtapi.AlertImproved:
 		return name + " works again, but is still at risk"
-	case alert.Level == whyapi.Failed:
+	case alert.Level == holtapi.LevelFailed:
 		return name + " has failed"
-	case alert.State == alertsapi.Worse:
+	case alert.State == holtapi.AlertWorse:
 		return name + " is now " + alert.Level.Words()
 	}
 	return name + " is " + alert.Level.Words()
@@ -91,18 +90,21 @@ func objectName(object, namespace string) string {
 }
 
 // describe returns the lines below an alert's headline.
-func describe(alert alertsapi.Alert) []string {
-	if alert.State == alertsapi.Resolved {
+func describe(alert holtapi.Alert) []string {
+	if alert.State == holtapi.AlertResolved {
 		lines := []string{"The problem was: " + alert.Reason, describeEnd(alert)}
 		if alert.Missed {
 			lines = append(lines, "Holt could not deliver the alert at the time.")
 		}
-		if alert.Missed && alert.ID == alertsapi.QuorumID {
+		if alert.Missed && alert.ID == holtapi.QuorumAlertID {
 			lines = append(lines, "If only this server was cut off, the others may have kept their quorum.")
 		}
 		return lines
 	}
 	lines := []string{"Problem: " + alert.Reason}
+	if alert.Output != "" {
+		lines = append(lines, "Output: "+alert.Output)
+	}
 	if alert.AffectedCount > 0 {
 		lines = append(lines, describeAffected(alert))
 	}
@@ -132,7 +134,7 @@ func describe(alert alertsapi.Alert) []string {
 	return lines
 }
 
-func describeEnd(alert alertsapi.Alert) string {
+func describeEnd(alert holtapi.Alert) string {
 	if alert.Until.IsZero() {
 		return "It began at " + formatTime(alert.Since) + ", and was over by " + formatTime(alert.OverBy) + "."
 	}
@@ -140,7 +142,7 @@ func describeEnd(alert alertsapi.Alert) string {
 	return "It lasted " + lasted + " and ended at " + formatTime(alert.Until) + "."
 }
 
-func describeAffected(alert alertsapi.Alert) string {
+func describeAffected(alert holtapi.Alert) string {
 	var names []string
 	for _, affected := range alert.Affected[:min(len(alert.Affected), maxNamedAffected)] {
 		names = append(names, objectName(affected.Object, affected.Namespace)+" ("+affected.Level.Words()+")")
@@ -155,7 +157,7 @@ func formatTime(t time.Time) string { return t.UTC().Format(timeLayout) }
 
 // body returns the text below the title, in at most limit bytes. It passes every line through escape. If the alerts do not
 // fit, the first ones appear in full, the next ones as single lines, and the rest are counted.
-func body(m alertsapi.Message, limit int, escape func(string) string) string {
+func body(m holtapi.AlertMessage, limit int, escape func(string) string) string {
 	block := func(lines ...string) string {
 		var text strings.Builder
 		for _, line := range lines {
@@ -201,7 +203,7 @@ func body(m alertsapi.Message, limit int, escape func(string) string) string {
 }
 
 // titleAndBody is the whole text, for the services that have no separate title.
-func titleAndBody(m alertsapi.Message, limit int, escape func(string) string) string {
+func titleAndBody(m holtapi.AlertMessage, limit int, escape func(string) string) string {
 	head := escape(title(m)) + "\n\n"
 	return head + body(m, limit-len(head), escape)
 }

@@ -6,14 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
 // Next returns the alerts that should be sent after the last observation, as one message. The caller must report the outcome
 // with Delivered or Failed before it calls Next again.
-func (w *Watch) Next() []alertsapi.Alert {
+func (w *Watch) Next() []holtapi.Alert {
 	burstUsedUp := w.burstRestored.Sub(w.now) > w.speedup.Of((messageBurst-1)*messageInterval)
 	if w.now.Before(w.retryAt) || burstUsedUp {
 		return nil
@@ -22,12 +21,12 @@ func (w *Watch) Next() []alertsapi.Alert {
 	if isGathering {
 		return nil
 	}
-	slices.SortStableFunc(alerts, func(a, b alertsapi.Alert) int { return cmp.Compare(a.Level.Rank(), b.Level.Rank()) })
+	slices.SortStableFunc(alerts, func(a, b holtapi.Alert) int { return cmp.Compare(a.Level.Rank(), b.Level.Rank()) })
 	return slices.Concat(alerts, w.improvements(), w.resolutions())
 }
 
 // badNews returns the new and worse problems that are due. isGathering means that they should wait briefly for others.
-func (w *Watch) badNews() (alerts []alertsapi.Alert, isGathering bool) {
+func (w *Watch) badNews() (alerts []holtapi.Alert, isGathering bool) {
 	var news []*group
 	var dueTimes []time.Time
 	dueCauses := map[string]bool{}
@@ -59,7 +58,7 @@ func (w *Watch) badNews() (alerts []alertsapi.Alert, isGathering bool) {
 		case !dueTimes[i].After(w.now), sharesDueCause:
 			alert := w.alertOf(g)
 			if isOpen {
-				alert.State = alertsapi.Worse
+				alert.State = holtapi.AlertWorse
 			}
 			alerts = append(alerts, alert)
 		case dueTimes[i].Before(gatherUntil):
@@ -69,10 +68,11 @@ func (w *Watch) badNews() (alerts []alertsapi.Alert, isGathering bool) {
 	return alerts, len(alerts) > 0 && othersFollow
 }
 
-func (w *Watch) alertOf(g *group) alertsapi.Alert {
+func (w *Watch) alertOf(g *group) holtapi.Alert {
 	p := g.root
-	alert := alertsapi.Alert{ID: p.ID, State: alertsapi.Firing, Level: g.level(), Object: p.Object, Namespace: p.Namespace,
-		Reason: p.Reason, Next: p.Next, Command: p.Command, Since: p.Since, Changes: p.Changes, Log: p.Log, Observed: p.Observed}
+	alert := holtapi.Alert{ID: p.ID, State: holtapi.AlertFiring, Level: g.level(), Object: p.Object, Namespace: p.Namespace,
+		Reason: p.Reason, Next: p.Next, Command: p.Command, Since: p.Since, Changes: p.Changes, Log: p.Log, Output: p.Output,
+		Observed: p.Observed}
 	if alert.Since.IsZero() {
 		alert.Since = w.seen[p.ID][risky].since
 	}
@@ -85,7 +85,7 @@ func (w *Watch) alertOf(g *group) alertsapi.Alert {
 		counted[name] = true
 		alert.AffectedCount++
 		if len(alert.Affected) < maxAffected {
-			alert.Affected = append(alert.Affected, alertsapi.Affected{Object: member.Object, Namespace: member.Namespace, Level: member.Level})
+			alert.Affected = append(alert.Affected, holtapi.AffectedObject{Object: member.Object, Namespace: member.Namespace, Level: member.Level})
 		}
 	}
 	return alert
@@ -93,22 +93,22 @@ func (w *Watch) alertOf(g *group) alertsapi.Alert {
 
 // improvements returns the problems that were sent as harmful, and are now only a risk. Without such a message, the receiver
 // would learn neither that the outage is over nor that the next one has begun.
-func (w *Watch) improvements() []alertsapi.Alert {
-	var alerts []alertsapi.Alert
+func (w *Watch) improvements() []holtapi.Alert {
+	var alerts []holtapi.Alert
 	for _, g := range w.groups {
 		entry, isOpen := w.open(g.root.ID)
 		since, hasEased := w.easedSince[g.root.ID]
-		if isOpen && hasEased && entry.Level != whyapi.AtRisk && w.hasHeld(g.root.ID, entry, since) {
+		if isOpen && hasEased && entry.Level != holtapi.LevelAtRisk && w.hasHeld(g.root.ID, entry, since) {
 			alert := w.alertOf(g)
-			alert.State = alertsapi.Improved
+			alert.State = holtapi.AlertImproved
 			alerts = append(alerts, alert)
 		}
 	}
 	return alerts
 }
 
-func (w *Watch) resolutions() []alertsapi.Alert {
-	var alerts []alertsapi.Alert
+func (w *Watch) resolutions() []holtapi.Alert {
+	var alerts []holtapi.Alert
 	for _, id := range slices.Sorted(maps.Keys(w.absentSince)) {
 		entry, isOpen := w.open(id)
 		wasMissed := false
@@ -120,7 +120,7 @@ func (w *Watch) resolutions() []alertsapi.Alert {
 		if !isDue {
 			continue
 		}
-		alert := alertsapi.Alert{ID: id, State: alertsapi.Resolved, Level: entry.Level, Object: entry.Object,
+		alert := holtapi.Alert{ID: id, State: holtapi.AlertResolved, Level: entry.Level, Object: entry.Object,
 			Namespace: entry.Namespace, Reason: entry.Reason, Since: entry.Since, Missed: wasMissed}
 		if w.sawEnd[id] {
 			alert.Until = ended
@@ -133,7 +133,7 @@ func (w *Watch) resolutions() []alertsapi.Alert {
 }
 
 // Delivered records a message that the receiver has accepted. It replaces the Ledger, so the previous one stays unchanged.
-func (w *Watch) Delivered(alerts []alertsapi.Alert, now time.Time) {
+func (w *Watch) Delivered(alerts []holtapi.Alert, now time.Time) {
 	w.RetryNow()
 	w.burstRestored = later(w.burstRestored, now).Add(w.speedup.Of(messageInterval))
 	ledger := Ledger{}
@@ -142,7 +142,7 @@ func (w *Watch) Delivered(alerts []alertsapi.Alert, now time.Time) {
 		previous := ledger[alert.ID]
 		entry := entryOf(alert, now)
 		entry.Flaps = previous.Flaps
-		isBadNews := alert.State == alertsapi.Firing || alert.State == alertsapi.Worse
+		isBadNews := alert.State == holtapi.AlertFiring || alert.State == holtapi.AlertWorse
 		hasReturned := (previous.Resolved || previous.Improved) && isBadNews
 		switch {
 		case hasReturned && now.Sub(previous.Sent) < w.speedup.Of(flapMemory):
@@ -158,13 +158,13 @@ func (w *Watch) Delivered(alerts []alertsapi.Alert, now time.Time) {
 }
 
 // Failed records a message that did not arrive, and delays the next attempt. retryAfter is the receiver's own wish, or zero.
-func (w *Watch) Failed(alerts []alertsapi.Alert, now time.Time, retryAfter time.Duration) {
+func (w *Watch) Failed(alerts []holtapi.Alert, now time.Time, retryAfter time.Duration) {
 	w.failures++
 	delay := max(retries.After(w.failures), min(retryAfter, retries.Max))
 	w.retryAt = now.Add(w.speedup.Of(delay))
 	for _, alert := range alerts {
 		_, isKnown := w.missed[alert.ID]
-		if alert.State == alertsapi.Firing && (isKnown || len(w.missed) < maxResolved) {
+		if alert.State == holtapi.AlertFiring && (isKnown || len(w.missed) < maxResolved) {
 			w.missed[alert.ID] = entryOf(alert, now)
 		}
 	}
@@ -185,10 +185,10 @@ func (w *Watch) RetryNow() {
 	w.retryAt = time.Time{}
 }
 
-func entryOf(alert alertsapi.Alert, now time.Time) Entry {
+func entryOf(alert holtapi.Alert, now time.Time) Entry {
 	return Entry{Object: alert.Object, Namespace: alert.Namespace, Level: alert.Level, Since: alert.Since, Sent: now, Observed: alert.Observed,
 		Reason:   plaintext.ClipRunes(alert.Reason, maxStoredReason),
-		Resolved: alert.State == alertsapi.Resolved, Improved: alert.State == alertsapi.Improved}
+		Resolved: alert.State == holtapi.AlertResolved, Improved: alert.State == holtapi.AlertImproved}
 }
 
 func (w *Watch) forgetOldResolutions(ledger Ledger, now time.Time) {

@@ -1,8 +1,7 @@
 package triage
 
 import (
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // harm is a level, reduced to the differences that are worth another message.
@@ -15,13 +14,13 @@ const (
 	down
 )
 
-func harmOf(level whyapi.Level) harm {
+func harmOf(level holtapi.Level) harm {
 	switch level {
-	case whyapi.Progressing, whyapi.Healthy, whyapi.Asleep, whyapi.Idle:
+	case holtapi.LevelProgressing, holtapi.LevelHealthy, holtapi.LevelAsleep, holtapi.LevelIdle:
 		return harmless
-	case whyapi.AtRisk:
+	case holtapi.LevelAtRisk:
 		return risky
-	case whyapi.Down:
+	case holtapi.LevelDown:
 		return down
 	}
 	return impaired
@@ -29,33 +28,33 @@ func harmOf(level whyapi.Level) harm {
 
 // group is a problem that gets its own alert, together with the problems that it explains.
 type group struct {
-	root    statusapi.Problem
-	members []statusapi.Problem
+	root    holtapi.Problem
+	members []holtapi.Problem
 	// hiddenCause is the ID of the problem at the end of the root's chain of causes, if the receiver may not see that one.
 	hiddenCause string
 }
 
 // level is the level of the root. A risk that already harms other objects counts as degraded.
-func (g *group) level() whyapi.Level {
-	if g.root.Level != whyapi.AtRisk {
+func (g *group) level() holtapi.Level {
+	if g.root.Level != holtapi.LevelAtRisk {
 		return g.root.Level
 	}
 	for _, member := range g.members {
 		if harmOf(member.Level) > risky {
-			return whyapi.Degraded
+			return holtapi.LevelDegraded
 		}
 	}
-	return whyapi.AtRisk
+	return holtapi.LevelAtRisk
 }
 
 // groupByCause folds each problem into the last of its causes that can be sent to the receiver. A cause that sends no alert,
 // such as a cordoned node, therefore hides nothing. The groups are in the order of the problems.
-func groupByCause(problems []statusapi.Problem, covers func(namespace string) bool) []*group {
-	byID := make(map[string]statusapi.Problem, len(problems))
+func groupByCause(problems []holtapi.Problem, covers func(namespace string) bool) []*group {
+	byID := make(map[string]holtapi.Problem, len(problems))
 	for _, p := range problems {
 		byID[p.ID] = p
 	}
-	sendable := func(p statusapi.Problem) bool {
+	sendable := func(p holtapi.Problem) bool {
 		return !p.Advisory && harmOf(p.Level) != harmless && covers(p.Namespace)
 	}
 	var groups []*group
@@ -88,9 +87,9 @@ func groupByCause(problems []statusapi.Problem, covers func(namespace string) bo
 }
 
 // causesOf follows CausedBy for as long as it leads to listed problems. A cycle explains nothing, so it yields no causes.
-func causesOf(p statusapi.Problem, byID map[string]statusapi.Problem) []statusapi.Problem {
+func causesOf(p holtapi.Problem, byID map[string]holtapi.Problem) []holtapi.Problem {
 	const maxCauses = 16
-	var causes []statusapi.Problem
+	var causes []holtapi.Problem
 	for len(causes) < maxCauses {
 		cause, listed := byID[p.CausedBy]
 		if p.CausedBy == "" || !listed {

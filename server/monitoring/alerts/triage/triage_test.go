@@ -10,9 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holt-project/holt/internal/holtapi/alertsapi"
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -30,7 +28,7 @@ type scene struct {
 	isDown    bool // the receiver
 	attempts  int
 	messages  []string
-	last      []alertsapi.Alert
+	last      []holtapi.Alert
 }
 
 func newScene(t *testing.T) *scene {
@@ -38,7 +36,7 @@ func newScene(t *testing.T) *scene {
 }
 
 // pass observes the same problems every ten seconds.
-func (s *scene) pass(d time.Duration, problems ...statusapi.Problem) {
+func (s *scene) pass(d time.Duration, problems ...holtapi.Problem) {
 	for end := s.now.Add(d); s.now.Before(end); s.now = s.now.Add(tick) {
 		s.watch.Observe(Observation{Time: s.now, Problems: problems, Covers: s.covers, Unchecked: s.unchecked})
 		alerts := s.watch.Next()
@@ -77,30 +75,30 @@ func (s *scene) expect(want ...string) {
 }
 
 // problem takes an ID such as shop/web, or /node for a cluster-wide problem.
-func problem(id string, level whyapi.Level) statusapi.Problem {
+func problem(id string, level holtapi.Level) holtapi.Problem {
 	namespace, object, _ := strings.Cut(id, "/")
-	return statusapi.Problem{ID: id, Namespace: namespace, Object: object, Level: level, Reason: "is broken"}
+	return holtapi.Problem{ID: id, Namespace: namespace, Object: object, Level: level, Reason: "is broken"}
 }
 
-func causedBy(cause string, p statusapi.Problem) statusapi.Problem {
+func causedBy(cause string, p holtapi.Problem) holtapi.Problem {
 	p.CausedBy = cause
 	return p
 }
 
-func since(t time.Time, p statusapi.Problem) statusapi.Problem {
+func since(t time.Time, p holtapi.Problem) holtapi.Problem {
 	p.Since = t
 	return p
 }
 
-func advisory(p statusapi.Problem) statusapi.Problem {
+func advisory(p holtapi.Problem) holtapi.Problem {
 	p.Advisory = true
 	return p
 }
 
 var (
-	web     = problem("shop/web", whyapi.Down)
-	node    = problem("/node", whyapi.Down)
-	webRisk = problem("shop/web", whyapi.AtRisk)
+	web     = problem("shop/web", holtapi.LevelDown)
+	node    = problem("/node", holtapi.LevelDown)
+	webRisk = problem("shop/web", holtapi.LevelAtRisk)
 )
 
 func TestALastingProblemIsSentOnceAndResolvedOnce(t *testing.T) {
@@ -115,11 +113,11 @@ func TestALastingProblemIsSentOnceAndResolvedOnce(t *testing.T) {
 
 func TestOrdinaryWorkSendsNothing(t *testing.T) {
 	s := newScene(t)
-	cordoned := advisory(problem("/node", whyapi.Degraded))
-	s.pass(10*time.Minute, problem("shop/web", whyapi.Progressing), cordoned)
+	cordoned := advisory(problem("/node", holtapi.LevelDegraded))
+	s.pass(10*time.Minute, problem("shop/web", holtapi.LevelProgressing), cordoned)
 	s.pass(10*time.Second, since(epoch, web))
 	for i := range 3 {
-		s.pass(40*time.Second, problem(fmt.Sprint("/server-", i), whyapi.Down), problem("/versions", whyapi.AtRisk))
+		s.pass(40*time.Second, problem(fmt.Sprint("/server-", i), holtapi.LevelDown), problem("/versions", holtapi.LevelAtRisk))
 		s.changeLeader()
 	}
 	// The brief outage must not count the time in which the app was only at risk.
@@ -132,7 +130,7 @@ func TestOrdinaryWorkSendsNothing(t *testing.T) {
 }
 
 func TestWhenAProblemIsDue(t *testing.T) {
-	for want, p := range map[string]statusapi.Problem{
+	for want, p := range map[string]holtapi.Problem{
 		"10s":  since(epoch.Add(-time.Hour), web),
 		"20s":  since(epoch.Add(-25*time.Second), web),
 		"50s":  since(epoch.Add(time.Hour), web),
@@ -144,32 +142,32 @@ func TestWhenAProblemIsDue(t *testing.T) {
 	}
 }
 
-func lostNode() []statusapi.Problem {
-	return []statusapi.Problem{causedBy("/node", web), causedBy("shop/web", problem("shop/site", whyapi.Down)),
-		causedBy("/node", problem("blog/db", whyapi.Degraded)), causedBy("/node", problem("/server", whyapi.Down)), node}
+func lostNode() []holtapi.Problem {
+	return []holtapi.Problem{causedBy("/node", web), causedBy("shop/web", problem("shop/site", holtapi.LevelDown)),
+		causedBy("/node", problem("blog/db", holtapi.LevelDegraded)), causedBy("/node", problem("/server", holtapi.LevelDown)), node}
 }
 
 func TestALostNodeIsOneMessage(t *testing.T) {
 	s := newScene(t)
-	s.pass(10*time.Second, problem("/server", whyapi.Down))
+	s.pass(10*time.Second, problem("/server", holtapi.LevelDown))
 	s.pass(10*time.Minute-10*time.Second, lostNode()...)
 	if got := s.last[0]; got.AffectedCount != 4 || got.Affected[0].Object != "web" {
 		t.Errorf("affected: %+v", got)
 	}
 	// The site recovers soon after the node has returned, but web does not.
-	s.pass(30*time.Second, since(epoch, web), since(epoch, problem("shop/site", whyapi.Down)))
+	s.pass(30*time.Second, since(epoch, web), since(epoch, problem("shop/site", holtapi.LevelDown)))
 	s.pass(10*time.Minute, since(epoch, web))
 	s.expect("1m0s firing /node", "10m50s firing shop/web", "11m0s resolved /node")
 }
 
 func TestACauseThatSendsNothingHidesNothing(t *testing.T) {
-	for _, cause := range []statusapi.Problem{advisory(node), problem("/node", whyapi.Progressing), problem("/other", whyapi.Progressing)} {
+	for _, cause := range []holtapi.Problem{advisory(node), problem("/node", holtapi.LevelProgressing), problem("/other", holtapi.LevelProgressing)} {
 		s := newScene(t)
 		s.pass(time.Hour, causedBy("/node", web), cause)
 		s.expect("50s firing shop/web")
 	}
 	s := newScene(t)
-	s.pass(time.Hour, causedBy("/node", web), problem("/node", whyapi.AtRisk))
+	s.pass(time.Hour, causedBy("/node", web), problem("/node", holtapi.LevelAtRisk))
 	s.expect("50s firing /node")
 
 	s = newScene(t)
@@ -181,7 +179,7 @@ func TestALimitedReceiverHearsOfItsOwnAppsInOneMessage(t *testing.T) {
 	s := newScene(t)
 	s.covers = func(namespace string) bool { return namespace == "shop" }
 	s.pass(40*time.Second, lostNode()...)
-	s.pass(time.Hour, append(lostNode(), causedBy("/node", problem("shop/late", whyapi.Degraded)))...)
+	s.pass(time.Hour, append(lostNode(), causedBy("/node", problem("shop/late", holtapi.LevelDegraded)))...)
 	s.expect("50s firing shop/web, firing shop/late")
 	if got := s.last[0].Affected; len(got) != 1 || got[0].Object != "site" {
 		t.Errorf("affected: %+v", got)
@@ -190,7 +188,7 @@ func TestALimitedReceiverHearsOfItsOwnAppsInOneMessage(t *testing.T) {
 
 func TestProblemsThatBeginTogetherAreOneDigest(t *testing.T) {
 	s := newScene(t)
-	db := problem("shop/db", whyapi.Degraded)
+	db := problem("shop/db", holtapi.LevelDegraded)
 	s.pass(10*time.Second, db)
 	s.pass(time.Hour, db, web)
 	s.expect("1m0s firing shop/web, firing shop/db")
@@ -198,9 +196,9 @@ func TestProblemsThatBeginTogetherAreOneDigest(t *testing.T) {
 
 func TestAStreamOfProblemsIsThrottledButComplete(t *testing.T) {
 	s := newScene(t)
-	var problems []statusapi.Problem
+	var problems []holtapi.Problem
 	for i := range 180 {
-		problems = append(problems, problem(fmt.Sprint("shop/app-", i), whyapi.Down))
+		problems = append(problems, problem(fmt.Sprint("shop/app-", i), holtapi.LevelDown))
 		s.pass(20*time.Second, problems...)
 	}
 	s.pass(2*time.Minute, problems...)
@@ -230,15 +228,15 @@ func TestChangesOfTheLevel(t *testing.T) {
 	s := newScene(t)
 	s.pass(10*time.Minute, webRisk)
 	s.pass(10*time.Minute, web)
-	s.pass(10*time.Minute, problem("shop/web", whyapi.Degraded))
-	s.pass(10*time.Minute, problem("shop/web", whyapi.Progressing))
+	s.pass(10*time.Minute, problem("shop/web", holtapi.LevelDegraded))
+	s.pass(10*time.Minute, problem("shop/web", holtapi.LevelProgressing))
 	s.pass(10*time.Minute, webRisk)
 	s.pass(10*time.Minute, web)
 	s.pass(5*time.Minute, webRisk)
 	s.expect("5m0s firing shop/web", "10m50s worse shop/web", "41m0s improved shop/web", "50m50s worse shop/web")
 
 	s = newScene(t)
-	s.pass(time.Minute, problem("shop/web", whyapi.Degraded))
+	s.pass(time.Minute, problem("shop/web", holtapi.LevelDegraded))
 	s.pass(time.Hour, web)
 	s.expect("50s firing shop/web", "10m50s worse shop/web")
 }
@@ -256,7 +254,7 @@ func TestANewLeaderNeitherRepeatsNorForgets(t *testing.T) {
 
 func TestWhatIsUnknownIsNotResolved(t *testing.T) {
 	s := newScene(t)
-	backup := problem("/server/s2", whyapi.Failed)
+	backup := problem("/server/s2", holtapi.LevelFailed)
 	s.pass(5*time.Minute, web, backup)
 	s.unchecked = map[string]bool{"server/s2": true}
 	s.pass(10 * time.Second)
@@ -270,7 +268,7 @@ func TestASilenceOnlyPostpones(t *testing.T) {
 	s := newScene(t)
 	s.pass(5*time.Minute, web)
 	s.covers = func(string) bool { return false }
-	s.pass(10*time.Minute, problem("shop/brief", whyapi.Down))
+	s.pass(10*time.Minute, problem("shop/brief", holtapi.LevelDown))
 	s.pass(45*time.Minute, node)
 	s.covers = func(string) bool { return true }
 	s.pass(time.Hour, node)
@@ -296,12 +294,12 @@ func TestADeadReceiverIsRetriedWithinBoundsAndChangesNoLedger(t *testing.T) {
 
 func TestOneNamespaceCannotFillTheLedger(t *testing.T) {
 	s := newScene(t)
-	var problems []statusapi.Problem
+	var problems []holtapi.Problem
 	for i := range 2 * maxOpenNamespaced {
-		problems = append(problems, problem(fmt.Sprint("spam/app-", i), whyapi.Down))
+		problems = append(problems, problem(fmt.Sprint("spam/app-", i), holtapi.LevelDown))
 	}
 	s.pass(time.Minute, problems...)
-	s.pass(time.Minute, slices.Concat(problems, []statusapi.Problem{web, node})...)
+	s.pass(time.Minute, slices.Concat(problems, []holtapi.Problem{web, node})...)
 	if got := s.watch.Ledger.Open(); got != maxOpenPerNamespace+2 || len(s.messages) != 2 {
 		t.Errorf("%d open problems after %d messages", got, len(s.messages))
 	}
@@ -322,7 +320,7 @@ func TestAnEndThatWasNotSeenHasNoTime(t *testing.T) {
 		lookAway(s)
 		firstMissing := s.now
 		s.pass(3 * time.Minute)
-		if got := s.last[0]; got.State != alertsapi.Resolved || !got.Until.IsZero() || got.OverBy.Before(firstMissing) || got.OverBy.After(s.now) {
+		if got := s.last[0]; got.State != holtapi.AlertResolved || !got.Until.IsZero() || got.OverBy.Before(firstMissing) || got.OverBy.After(s.now) {
 			t.Errorf("after %s, the alert is %+v", name, got)
 		}
 	}
@@ -354,7 +352,7 @@ func TestARestartedLeaderWaitsForTheVisitorsOfAQuietSite(t *testing.T) {
 
 func TestASiteIsNotResolvedWhileItsAppFailsItsRequests(t *testing.T) {
 	s := newScene(t)
-	s.pass(5*time.Minute, problem("shop/site", whyapi.Down))
+	s.pass(5*time.Minute, problem("shop/site", holtapi.LevelDown))
 	failing := web
 	failing.FailingSite = "shop/site"
 	s.pass(5*time.Minute, failing)

@@ -4,8 +4,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/statusapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // Ledger is what a receiver has been told, by the ID of the problem. It is stored as JSON, so its keys must not change.
@@ -13,12 +12,12 @@ type Ledger map[string]Entry
 
 // Entry is the last message about one problem.
 type Entry struct {
-	Object    string       `json:"object"`
-	Namespace string       `json:"namespace,omitempty"`
-	Level     whyapi.Level `json:"level"`
-	Reason    string       `json:"reason,omitempty"`
-	Since     time.Time    `json:"since"`
-	Sent      time.Time    `json:"sent"`
+	Object    string        `json:"object"`
+	Namespace string        `json:"namespace,omitempty"`
+	Level     holtapi.Level `json:"level"`
+	Reason    string        `json:"reason,omitempty"`
+	Since     time.Time     `json:"since"`
+	Sent      time.Time     `json:"sent"`
 	// Resolved entries are kept for a while, to recognize a problem that returns. Improved does the same for a problem that
 	// remains as a risk.
 	Resolved bool `json:"resolved,omitempty"`
@@ -43,7 +42,7 @@ func (l Ledger) Open() int {
 // Observation is a complete list of the problems at one time.
 type Observation struct {
 	Time     time.Time
-	Problems []statusapi.Problem
+	Problems []holtapi.Problem
 	// Unchecked has the objects whose problems may be missing, such as a server that did not answer.
 	Unchecked map[string]bool
 	// Covers reports whether the receiver gets messages about a namespace now. The empty namespace means cluster-wide problems.
@@ -72,7 +71,7 @@ type Watch struct {
 	groups []*group
 	folded map[string]bool
 	seen   map[string]streaks
-	listed map[string]whyapi.Level
+	listed map[string]holtapi.Level
 	// absentSince is when an open problem was first missing. easedSince is when it was first no more than a risk.
 	absentSince map[string]time.Time
 	easedSince  map[string]time.Time
@@ -146,7 +145,7 @@ func (w *Watch) extendStreaks(g *group) streaks {
 
 func (w *Watch) noteAbsences(o Observation) {
 	// A problem that is progressing counts as listed, because a new rollout of a broken app may fail too.
-	listed := make(map[string]whyapi.Level, len(o.Problems))
+	listed := make(map[string]holtapi.Level, len(o.Problems))
 	// A site is not resolved while its requests still fail for another reason, which its app then reports.
 	failingSites := map[string]bool{}
 	for _, p := range o.Problems {
@@ -173,7 +172,7 @@ func (w *Watch) noteAbsences(o Observation) {
 				carry(id, w.absentSince, absentSince)
 				_, wasListed := w.listed[id]
 				sawEnd[id] = wasListed || w.sawEnd[id]
-			case level == whyapi.AtRisk && w.seen[id][impaired].sightings == 0:
+			case level == holtapi.LevelAtRisk && w.seen[id][impaired].sightings == 0:
 				carry(id, w.easedSince, easedSince)
 			}
 		}

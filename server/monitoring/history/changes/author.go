@@ -6,14 +6,14 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 type managerEntry = metav1.ManagedFieldsEntry
 
 // writer returns the entry of the field manager that made a write. It returns the zero entry if that cannot be determined.
 // An update that only removes fields leaves no trace of its manager.
-func writer(before, after []managerEntry, t historyapi.Type) managerEntry {
+func writer(before, after []managerEntry, t holtapi.ChangeType) managerEntry {
 	for _, e := range after {
 		i := slices.IndexFunc(before, func(old managerEntry) bool {
 			return old.Manager == e.Manager && old.Operation == e.Operation && old.Subresource == e.Subresource && old.APIVersion == e.APIVersion
@@ -31,10 +31,10 @@ func writer(before, after []managerEntry, t historyapi.Type) managerEntry {
 
 // repeatedWriter guesses the manager of a write that left the entries unchanged. That happens when a manager changes only
 // its own fields, either within the same second as its last write or through the scale subresource.
-func repeatedWriter(entries []managerEntry, t historyapi.Type) (newest managerEntry) {
+func repeatedWriter(entries []managerEntry, t holtapi.ChangeType) (newest managerEntry) {
 	for _, e := range entries {
 		switch {
-		case e.Subresource == "scale" && t == historyapi.Scaled:
+		case e.Subresource == "scale" && t == holtapi.ChangeScaled:
 			return managerEntry{Manager: e.Manager}
 		case e.Subresource != "":
 		case newest.Time == nil || newest.Time.Before(e.Time):

@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/protected"
@@ -182,7 +182,7 @@ func (b *batch) add(s stream, r *record) {
 	} else if r.Time.Before(b.seen.Add(-maxDelay)) || r.Time.After(b.now) {
 		b.skipped[stream{}] = reasonAbsent
 		r.Time = b.now
-		if r.Type != historyapi.Unhealthy && r.Type != historyapi.Healthy {
+		if r.Type != holtapi.ChangeUnhealthy && r.Type != holtapi.ChangeHealthy {
 			return
 		}
 	}

@@ -4,8 +4,7 @@ import (
 	"slices"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/objects/protected"
 )
 
@@ -15,7 +14,7 @@ import (
 //
 // Describe is a pure function, so it also describes the edits with which the servers set up a new node or fixture. The
 // recorder skips those by their time.
-func Describe(e fsm.Event) (t historyapi.Type, summary string, ok bool) {
+func Describe(e fsm.Event) (t holtapi.ChangeType, summary string, ok bool) {
 	if !mayBeWrite(e) {
 		return "", "", false
 	}
@@ -26,7 +25,7 @@ func Describe(e fsm.Event) (t historyapi.Type, summary string, ok bool) {
 	if !ok {
 		return "", "", false
 	}
-	return r.Type, clip(fielddiff.Printable(r.Summary), maxText), true
+	return r.Type, clip(holtapi.Printable(r.Summary), maxText), true
 }
 
 // mayBeWrite reports whether the recorder passes the event to batch.write.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/volumedata"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 )
 

@@ -14,7 +14,7 @@
 //   - A namespace that exceeds a limit loses its own changes first. A file is never removed because reading it failed.
 //   - A record's user comes from the log, never from an object. A deletion belongs to the user who asked for it, even if a
 //     finalizer or a grace period delays it.
-//   - No record holds a value of a Secret, or names a protected object.
+//   - No record holds a value of a Secret, or names a protected object. No answer shows the command or the labels of a Compose service.
 //   - The history never keeps a key from being dropped. A segment keeps its key in memory until it is encrypted again.
 //
 // Concurrency: Run is called once. It has one goroutine for the recorder and one for the archive, and abandons the archive

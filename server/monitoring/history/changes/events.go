@@ -11,8 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/protected"
@@ -59,17 +58,17 @@ func (b *batch) reported(e fsm.Event) {
 
 func eventRecord(event *corev1.Event) (r record) {
 	count, at := occurrence(event)
-	r.Change = historyapi.Change{Type: historyapi.Event, Time: at, Kind: strings.ToLower(event.InvolvedObject.Kind), Node: event.Source.Host,
+	r.Change = holtapi.Change{Type: holtapi.ChangeEvent, Time: at, Kind: strings.ToLower(event.InvolvedObject.Kind), Node: event.Source.Host,
 		Author: cmp.Or(event.ReportingController, event.Source.Component), Summary: event.Reason}
 	if count > 1 {
 		r.Summary += fmt.Sprintf(" (%d times)", count)
 	}
 	r.Summary += ": " + strings.Join(strings.Fields(clip(event.Message, maxText)), " ")
 	if len(r.Summary) > maxText {
-		r.diff = encodeFields([]fielddiff.Field{{Path: "message", To: clip(event.Message, 4*maxText)}})
+		r.diff = encodeFields([]holtapi.ChangedField{{Path: "message", To: clip(event.Message, 4*maxText)}})
 	}
 	if event.Type == corev1.EventTypeWarning {
-		r.Severity = historyapi.Warning
+		r.Severity = holtapi.ChangeWarning
 	}
 	return r
 }

@@ -119,7 +119,6 @@ func (d directory) read(ring encryption.Ring, number uint64, since time.Time) (c
 		if newest < since.UnixMicro() && c.head != nil {
 			continue
 		}
-		// An error from Open ends the loop, and is returned.
 		content, err = ring.Open(sealed, d.context(number, header))
 		if c.head == nil {
 			c.head = content

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 const maxGaps = 200
@@ -77,9 +77,9 @@ func gapOf(s stream, lines []string, reason string) gap {
 	return gap{s, lost.oldest, lost.newest, reason}
 }
 
-func (g gap) shown(begins time.Time) historyapi.Gap {
-	types := slices.DeleteFunc(slices.Clone(allTypes), func(t historyapi.Type) bool { return !g.Class.has(t) })
-	return historyapi.Gap{From: later(g.From, begins).UTC(), Until: g.Until.UTC(), Namespace: g.Namespace, Types: types, Reason: g.Reason}
+func (g gap) shown(begins time.Time) holtapi.HistoryGap {
+	types := slices.DeleteFunc(slices.Clone(allTypes), func(t holtapi.ChangeType) bool { return !g.Class.has(t) })
+	return holtapi.HistoryGap{From: later(g.From, begins).UTC(), Until: g.Until.UTC(), Namespace: g.Namespace, Types: types, Reason: g.Reason}
 }
 
 func (g gap) within(other gap) bool {

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/transport/admin"
@@ -27,12 +27,12 @@ func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	s := &search{query: q, may: rights.Of(r.Context(), h.cfg.Authz, user), named: q.object()}
 	switch {
 	case h.cfg.Off:
-		admin.WriteStatus(w, http.StatusNotFound, historyapi.TextHistory+" is off on this server; to turn it on, remove --history=false and restart the server")
+		admin.WriteStatus(w, http.StatusNotFound, holtapi.TextHistory+" is off on this server; to turn it on, remove --history=false and restart the server")
 	case err != nil:
 		admin.WriteStatus(w, http.StatusBadRequest, err.Error())
 	case s.named.Name != "" && !s.may("get", s.named) && !s.mayList(s.named.Resource, stream{Namespace: s.named.Namespace}):
 		admin.WriteStatus(w, http.StatusForbidden, fmt.Sprintf("user %q cannot read %s of %s without permission to get that object",
-			user.Name, historyapi.TextHistory, s.named))
+			user.Name, holtapi.TextHistory, s.named))
 	default:
 		h.answer(w, r, user, s)
 	}
@@ -48,7 +48,7 @@ func (h *History) answer(w http.ResponseWriter, r *http.Request, user auth.User,
 	defer leave()
 	ctx, cancel := context.WithTimeout(r.Context(), queryTimeout)
 	defer cancel()
-	var page historyapi.Page
+	var page holtapi.HistoryPage
 	var err error
 	select {
 	case <-h.journal.loaded:

@@ -24,7 +24,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
@@ -114,11 +114,11 @@ func (s *server) Authorize(_ context.Context, a auth.Attributes) (bool, string) 
 
 func (s *server) ask(user, query string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
-	s.history.Serve(w, httptest.NewRequest(http.MethodGet, historyapi.Path+"?"+query, nil), auth.User{Name: user})
+	s.history.Serve(w, httptest.NewRequest(http.MethodGet, holtapi.PathChanges+"?"+query, nil), auth.User{Name: user})
 	return w
 }
 
-func (s *server) page(user, query string) (p historyapi.Page) {
+func (s *server) page(user, query string) (p holtapi.HistoryPage) {
 	s.t.Helper()
 	s.pass(time.Second)
 	w := s.ask(user, query)
@@ -129,7 +129,7 @@ func (s *server) page(user, query string) (p historyapi.Page) {
 }
 
 // expect compares the changes, oldest first, and then the gaps.
-func (s *server) expect(user, query string, want ...string) historyapi.Page {
+func (s *server) expect(user, query string, want ...string) holtapi.HistoryPage {
 	s.t.Helper()
 	var got []string
 	p := s.page(user, query)

@@ -9,9 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/appid"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
@@ -26,7 +24,7 @@ const (
 )
 
 // faults has the apps and nodes whose last record is Unhealthy.
-type faults map[subject]historyapi.Severity
+type faults map[subject]holtapi.ChangeSeverity
 
 // subject is an app or a node. uid is that of the app's namespace.
 type subject struct{ uid, app, node string }
@@ -40,10 +38,10 @@ func subjectOf(s stream, r *record) subject {
 
 func (f faults) note(s stream, r *record) {
 	key := subjectOf(s, r)
-	if r.Type == historyapi.Healthy {
+	if r.Type == holtapi.ChangeHealthy {
 		delete(f, key)
-	} else if r.Type == historyapi.Unhealthy && f.hasRoom(key) {
-		f[subject{key.uid, strings.Clone(key.app), strings.Clone(key.node)}] = historyapi.Severity(strings.Clone(string(r.Severity)))
+	} else if r.Type == holtapi.ChangeUnhealthy && f.hasRoom(key) {
+		f[subject{key.uid, strings.Clone(key.app), strings.Clone(key.node)}] = holtapi.ChangeSeverity(strings.Clone(string(r.Severity)))
 	}
 }
 
@@ -67,7 +65,7 @@ func (b *batch) checkHealth() {
 	for o := range b.view.List(nodes, "") {
 		b.nodeHealth(o)
 	}
-	for _, k := range appid.Kinds {
+	for _, k := range holtapi.AppKinds {
 		for o := range b.view.List(k.Resource, "") {
 			if apps.Is(o) {
 				b.appHealth(o)
@@ -81,14 +79,14 @@ func (b *batch) checkHealth() {
 func (b *batch) appHealth(o *fsm.Object) {
 	status := apps.StatusOf(b.view, o, b.now)
 	b.checkDue = apps.Earlier(b.checkDue, status.Recheck)
-	severity := map[apps.Health]historyapi.Severity{apps.Degraded: historyapi.Warning, apps.Down: historyapi.Error}[status.Health]
+	severity := map[apps.Health]holtapi.ChangeSeverity{apps.Degraded: holtapi.ChangeWarning, apps.Down: holtapi.ChangeError}[status.Health]
 	if status.Health == apps.Progressing || !b.healthChanged(o, severity) {
 		return
 	}
 	r := b.healthRecord(o, severity, string(status.Health))
 	isJob := o.Resource == "jobs.batch" || o.Resource == "cronjobs.batch"
 	if isJob && status.Health.Faulty() {
-		r.Summary = string(whyapi.Failed)
+		r.Summary = string(holtapi.LevelFailed)
 	} else if !isJob && status.Desired > 0 {
 		r.Summary += fmt.Sprintf(": %d of %d ready", status.Ready, status.Desired)
 	}
@@ -102,19 +100,19 @@ func (b *batch) appHealth(o *fsm.Object) {
 func (b *batch) nodeHealth(o *fsm.Object) {
 	node := o.Value.(*corev1.Node)
 	ready := podrules.NodeReadyCondition(node)
-	severity := historyapi.Severity("")
+	severity := holtapi.ChangeSeverity("")
 	summary := "ready"
 	switch joined := node.CreationTimestamp.Add(setupTime); {
 	case ready == nil:
 		return
 	case ready.Status == corev1.ConditionUnknown:
-		severity = historyapi.Error
+		severity = holtapi.ChangeError
 		summary = "lost"
 	case ready.Status == corev1.ConditionFalse && b.now.Before(joined):
 		b.checkDue = apps.Earlier(b.checkDue, joined)
 		return
 	case ready.Status == corev1.ConditionFalse:
-		severity = historyapi.Warning
+		severity = holtapi.ChangeWarning
 		summary = "not ready: " + ready.Message
 	}
 	if b.healthChanged(o, severity) {
@@ -125,9 +123,9 @@ func (b *batch) nodeHealth(o *fsm.Object) {
 }
 
 // healthChanged reports whether the severity differs from the object's last record, and can be recorded now.
-func (b *batch) healthChanged(o *fsm.Object, severity historyapi.Severity) bool {
+func (b *batch) healthChanged(o *fsm.Object, severity holtapi.ChangeSeverity) bool {
 	s := b.streamOf(o, failures)
-	key := subjectOf(s, &record{Change: historyapi.Change{App: apps.ID(o.Key), Name: o.Name}})
+	key := subjectOf(s, &record{Change: holtapi.Change{App: apps.ID(o.Key), Name: o.Name}})
 	if b.journal.faults[key] == severity {
 		return false
 	}
@@ -139,10 +137,10 @@ func (b *batch) healthChanged(o *fsm.Object, severity historyapi.Severity) bool 
 	return false
 }
 
-func (b *batch) healthRecord(o *fsm.Object, severity historyapi.Severity, summary string) record {
-	r := record{part: string(severity), Change: historyapi.Change{Type: historyapi.Unhealthy, Severity: severity, Summary: summary}}
+func (b *batch) healthRecord(o *fsm.Object, severity holtapi.ChangeSeverity, summary string) record {
+	r := record{part: string(severity), Change: holtapi.Change{Type: holtapi.ChangeUnhealthy, Severity: severity, Summary: summary}}
 	if severity == "" {
-		r.Type = historyapi.Healthy
+		r.Type = holtapi.ChangeHealthy
 	}
 	b.identify(&r, o)
 	return r
@@ -164,6 +162,6 @@ func (b *batch) closeIfGone(of subject) {
 		return
 	}
 	b.add(stream{key.Namespace, of.uid, failures}, &record{revision: b.view.Revision(), part: of.app + of.node,
-		Change: historyapi.Change{Type: historyapi.Healthy,
+		Change: holtapi.Change{Type: holtapi.ChangeHealthy,
 			Resource: key.Resource, Kind: kind, Namespace: key.Namespace, Name: key.Name, App: of.app, Node: of.node, Summary: "no longer exists"}})
 }

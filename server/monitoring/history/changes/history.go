@@ -38,7 +38,7 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// History records the changes that one server sees, and serves historyapi.Path.
+// History records the changes that one server sees, and serves holtapi.PathChanges.
 type History struct {
 	cfg       Config
 	firstRing encryption.Ring

@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -54,7 +54,7 @@ func (b *batch) requestedTransition(e fsm.Event, summary string, at time.Time) {
 func (b *batch) podStatus(o *fsm.Object, old, pod *corev1.Pod) {
 	if pod.Status.Reason == podEvicted {
 		if old.Status.Reason != podEvicted {
-			b.emit(o, record{Change: historyapi.Change{Type: historyapi.Restart, Severity: historyapi.Error, Summary: evictionSummary(pod.Status.Message)}})
+			b.emit(o, record{Change: holtapi.Change{Type: holtapi.ChangeRestart, Severity: holtapi.ChangeError, Summary: evictionSummary(pod.Status.Message)}})
 		}
 		return
 	}
@@ -105,8 +105,8 @@ func isPodWrite(e fsm.Event) bool {
 	return !controlled || old.GetGeneration() != pod.GetGeneration() || !maps.Equal(old.GetLabels(), pod.GetLabels())
 }
 
-func transition(severity historyapi.Severity, summary string, at time.Time) record {
-	return record{Change: historyapi.Change{Type: historyapi.Pod, Severity: severity, Summary: summary, Time: at}}
+func transition(severity holtapi.ChangeSeverity, summary string, at time.Time) record {
+	return record{Change: holtapi.Change{Type: holtapi.ChangePod, Severity: severity, Summary: summary, Time: at}}
 }
 
 func podTransition(old, pod *corev1.Pod) record {
@@ -118,13 +118,13 @@ func podTransition(old, pod *corev1.Pod) record {
 	}
 	switch phase := pod.Status.Phase; {
 	case phase != old.Status.Phase && phase == corev1.PodFailed:
-		return transition(historyapi.Error, strings.TrimSuffix("failed: "+pod.Status.Reason, ": "), time.Time{})
+		return transition(holtapi.ChangeError, strings.TrimSuffix("failed: "+pod.Status.Reason, ": "), time.Time{})
 	case phase != old.Status.Phase && phase == corev1.PodSucceeded:
 		return transition("", "completed", time.Time{})
 	case podutil.Ready(pod) && !podutil.Ready(old):
 		return transition("", "ready", since(corev1.PodReady))
 	case !podutil.Ready(pod) && podutil.Ready(old):
-		return transition(historyapi.Warning, "not ready", since(corev1.PodReady))
+		return transition(holtapi.ChangeWarning, "not ready", since(corev1.PodReady))
 	case pod.Spec.NodeName != old.Spec.NodeName:
 		return transition("", "placed on "+pod.Spec.NodeName, since(corev1.PodScheduled))
 	}
@@ -142,12 +142,12 @@ func (b *batch) containers(o *fsm.Object, before, after []corev1.ContainerStatus
 		end := cmp.Or(now.State.Terminated, now.LastTerminationState.Terminated)
 		switch {
 		case end == nil && apps.CannotStart(now) && !apps.CannotStart(old):
-			r := transition(historyapi.Error, "container "+now.Name+" cannot start: "+now.State.Waiting.Reason, time.Time{})
+			r := transition(holtapi.ChangeError, "container "+now.Name+" cannot start: "+now.State.Waiting.Reason, time.Time{})
 			r.part = now.Name
 			b.emit(o, r)
 		case end == nil || sameEnd(end, old.State.Terminated) || sameEnd(end, old.LastTerminationState.Terminated):
 		case end.ExitCode != 0 || shouldRun(o.Value.(*corev1.Pod), now.Name):
-			b.emit(o, record{part: now.Name, Change: historyapi.Change{Type: historyapi.Restart, Severity: historyapi.Error, Time: end.FinishedAt.Time,
+			b.emit(o, record{part: now.Name, Change: holtapi.Change{Type: holtapi.ChangeRestart, Severity: holtapi.ChangeError, Time: end.FinishedAt.Time,
 				Summary: "container " + now.Name + " " + endSummary(end)}})
 		}
 	}

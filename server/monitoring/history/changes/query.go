@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -80,8 +80,8 @@ func (q *query) set(name, value string) (err error) {
 		}
 	case name == "limit":
 		q.limit, err = strconv.Atoi(value)
-		if err != nil || q.limit < 1 || q.limit > historyapi.MaxLimit {
-			return fmt.Errorf("expected a number from 1 to %d", historyapi.MaxLimit)
+		if err != nil || q.limit < 1 || q.limit > holtapi.MaxHistoryPage {
+			return fmt.Errorf("expected a number from 1 to %d", holtapi.MaxHistoryPage)
 		}
 	case name == "fields":
 		if q.fields, err = strconv.ParseBool(value); err != nil {
@@ -89,8 +89,8 @@ func (q *query) set(name, value string) (err error) {
 		}
 	case name == "type":
 		for t := range strings.SplitSeq(value, ",") {
-			q.types |= setOf(historyapi.Type(t))
-			if !q.types.has(historyapi.Type(t)) {
+			q.types |= setOf(holtapi.ChangeType(t))
+			if !q.types.has(holtapi.ChangeType(t)) {
 				return fmt.Errorf("expected one or more of these types: %s", typeNames())
 			}
 		}

@@ -9,8 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
@@ -24,17 +23,17 @@ const (
 // typeSet has one bit for each of allTypes. The bits are in the files, so new types go last.
 type typeSet uint16
 
-var allTypes = []historyapi.Type{historyapi.Created, historyapi.Edited, historyapi.Deleted, historyapi.Rollout, historyapi.Scaled,
-	historyapi.Restart, historyapi.Unhealthy, historyapi.Healthy, historyapi.Pod, historyapi.Event}
+var allTypes = []holtapi.ChangeType{holtapi.ChangeCreated, holtapi.ChangeEdited, holtapi.ChangeDeleted, holtapi.ChangeRollout, holtapi.ChangeScaled,
+	holtapi.ChangeRestart, holtapi.ChangeUnhealthy, holtapi.ChangeHealthy, holtapi.ChangePod, holtapi.ChangeEvent}
 
 // The classes of types. Each class has its own files and budget, so that a flood of Events cannot push out a rollout.
 var (
-	writes   = setOf(historyapi.Created, historyapi.Edited, historyapi.Deleted, historyapi.Rollout, historyapi.Scaled)
-	failures = setOf(historyapi.Restart, historyapi.Unhealthy, historyapi.Healthy)
-	routine  = setOf(historyapi.Pod, historyapi.Event)
+	writes   = setOf(holtapi.ChangeCreated, holtapi.ChangeEdited, holtapi.ChangeDeleted, holtapi.ChangeRollout, holtapi.ChangeScaled)
+	failures = setOf(holtapi.ChangeRestart, holtapi.ChangeUnhealthy, holtapi.ChangeHealthy)
+	routine  = setOf(holtapi.ChangePod, holtapi.ChangeEvent)
 )
 
-func setOf(types ...historyapi.Type) (set typeSet) {
+func setOf(types ...holtapi.ChangeType) (set typeSet) {
 	for _, t := range types {
 		if i := slices.Index(allTypes, t); i >= 0 {
 			set |= 1 << i
@@ -43,9 +42,9 @@ func setOf(types ...historyapi.Type) (set typeSet) {
 	return set
 }
 
-func (s typeSet) has(t historyapi.Type) bool { return s&setOf(t) != 0 }
+func (s typeSet) has(t holtapi.ChangeType) bool { return s&setOf(t) != 0 }
 
-func classOf(t historyapi.Type) typeSet {
+func classOf(t holtapi.ChangeType) typeSet {
 	switch {
 	case writes.has(t):
 		return writes
@@ -64,7 +63,7 @@ type stream struct {
 
 // record is a stored Change. Its ID and Fields are empty until a query returns it.
 type record struct {
-	historyapi.Change
+	holtapi.Change
 	revision uint64
 	// part tells the records of one revision and type apart.
 	part string
@@ -82,11 +81,11 @@ func (r *record) line() string {
 	b := strconv.AppendInt(make([]byte, 0, 512), r.Time.UnixMicro(), 36)
 	b = strconv.AppendUint(append(b, '\t'), r.revision, 36)
 	for _, text := range r.texts() {
-		b = append(append(b, '\t'), clip(fielddiff.Printable(*text), maxText)...)
+		b = append(append(b, '\t'), clip(holtapi.Printable(*text), maxText)...)
 	}
 	b = append(append(b, '\t'), r.diff...)
-	if r.User != "" { // it comes last, because v0.3.0 ignores the columns after the diff
-		b = append(append(b, '\t'), clip(fielddiff.Printable(r.User), maxText)...)
+	if r.User != "" { // the last column is optional
+		b = append(append(b, '\t'), clip(holtapi.Printable(r.User), maxText)...)
 	}
 	return string(append(b, '\n'))
 }
@@ -117,13 +116,13 @@ func (r *record) id() string {
 
 // isBy reports whether the user made the change. After an impersonation, both users count.
 func (r *record) isBy(user string) bool {
-	sender, actingAs := historyapi.SplitUser(r.User)
+	sender, actingAs := holtapi.SplitUser(r.User)
 	return user == r.User || user == sender || user == actingAs
 }
 
 // guard returns the resource that a user must be allowed to read in order to see the record.
 func (r *record) guard() string {
-	if r.Type == historyapi.Event {
+	if r.Type == holtapi.ChangeEvent {
 		return events
 	}
 	return r.Resource
@@ -134,22 +133,22 @@ func newestFirst(a, b *record) int {
 }
 
 // encodeFields fits the fields into maxDiff. It shortens long values first, and then leaves out the last fields.
-func encodeFields(fields []fielddiff.Field) string {
+func encodeFields(fields []holtapi.ChangedField) string {
 	if whole, _ := json.Marshal(fields); len(whole) <= maxDiff { // the values were decoded from JSON
 		return string(whole)
 	}
 	const reserve = 64 // for the note on further fields
-	var kept []fielddiff.Field
+	var kept []holtapi.ChangedField
 	size := reserve
 	for i, f := range fields {
 		f, _ = f.Shortened(max(100, maxDiff/16/len(fields))) // JSON takes up to six bytes for one
 		f.Path = clip(f.Path, maxText)
-		size += len(fielddiff.Text(f)) + 1
+		size += len(holtapi.ValueText(f)) + 1
 		if size > maxDiff {
-			kept = append(kept, fielddiff.Field{Path: "…", To: fmt.Sprintf("%d more fields", len(fields)-i)})
+			kept = append(kept, holtapi.ChangedField{Path: "…", To: fmt.Sprintf("%d more fields", len(fields)-i)})
 			break
 		}
 		kept = append(kept, f)
 	}
-	return fielddiff.Text(kept)
+	return holtapi.ValueText(kept)
 }

@@ -15,7 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/cli/display"
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
@@ -148,7 +148,7 @@ func TestALargeEditKeepsItsDifference(t *testing.T) {
 		var out bytes.Buffer
 		testkit.Must(t, display.History(&out, p, false))
 		text := out.String()
-		if len(fielddiff.Text(p.Changes[0])) > 16<<10 || !strings.Contains(text, "after") || !strings.Contains(text, "more fields") || strings.Contains(text, "\x1b") {
+		if len(holtapi.ValueText(p.Changes[0])) > 16<<10 || !strings.Contains(text, "after") || !strings.Contains(text, "more fields") || strings.Contains(text, "\x1b") {
 			t.Errorf("%q", text)
 		}
 	})

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // This file describes changes to a pod's references to Secrets, ConfigMaps and volumes. Field by field, a new secretKeyRef
@@ -18,7 +18,7 @@ var referenceLists = []string{"env", "volumes", "volumeMounts", "imagePullSecret
 type listItem struct {
 	list, name string
 	// fields has the changed fields by their paths within the item, such as valueFrom.secretKeyRef.key.
-	fields map[string]fielddiff.Field
+	fields map[string]holtapi.ChangedField
 }
 
 // cutListItem splits a path such as spec.volumes[data].secret.secretName after the item. ok is false outside referenceLists.
@@ -36,7 +36,7 @@ func cutListItem(path string) (itemPath, list, name, rest string, ok bool) {
 }
 
 // describeReferences returns one phrase for each changed reference, and the fields that these phrases do not cover.
-func describeReferences(fields []fielddiff.Field) (phrases []string, rest []fielddiff.Field) {
+func describeReferences(fields []holtapi.ChangedField) (phrases []string, rest []holtapi.ChangedField) {
 	var order []string
 	items := map[string]listItem{}
 	for _, f := range fields {
@@ -46,7 +46,7 @@ func describeReferences(fields []fielddiff.Field) (phrases []string, rest []fiel
 		}
 		if _, known := items[itemPath]; !known {
 			order = append(order, itemPath)
-			items[itemPath] = listItem{list: list, name: clip(name, maxValue), fields: map[string]fielddiff.Field{}}
+			items[itemPath] = listItem{list: list, name: clip(name, maxValue), fields: map[string]holtapi.ChangedField{}}
 		}
 		items[itemPath].fields[inner] = f
 	}
@@ -168,7 +168,7 @@ func (item listItem) volumePhrase(added, removed bool) string {
 }
 
 // envFromPhrases describes a change of envFrom. Its items have no names, so the whole list is one field.
-func envFromPhrases(f fielddiff.Field) (phrases []string) {
+func envFromPhrases(f holtapi.ChangedField) (phrases []string) {
 	before := envFromSources(f.From)
 	after := envFromSources(f.To)
 	for source := range after {

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit/releasedata"
 )
 
@@ -30,9 +30,14 @@ func TestChangesOfEachRelease(t *testing.T) {
 			s.start()
 			defer s.stop()
 
-			want := releasedata.Read[historyapi.Page](t, dir, "changes.json").Changes
+			want := releasedata.Read[holtapi.HistoryPage](t, dir, "changes.json").Changes
+			for _, change := range want { // the release showed a project's saved releases, with the passwords in them
+				if change.Name == "holt-deploy-notes.releases" && len(change.Fields) > 0 {
+					change.Fields[0] = change.Fields[0].WithoutValues()
+				}
+			}
 			got := s.page(admin, "namespace=notes&fields=true&limit=2000").Changes
-			got = slices.DeleteFunc(got, func(c historyapi.Change) bool { return c.Time.After(app.Time) })
+			got = slices.DeleteFunc(got, func(c holtapi.Change) bool { return c.Time.After(app.Time) })
 			if diff := cmp.Diff(want, got); diff != "" || len(want) == 0 {
 				t.Errorf("%d changes (-release +this build):\n%s", len(want), diff)
 			}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth/rights"
 )
 
@@ -34,7 +34,7 @@ type search struct {
 }
 
 // search reads the newest files first, and stops when older files cannot change the answer.
-func (h *History) search(ctx context.Context, s *search) (historyapi.Page, error) {
+func (h *History) search(ctx context.Context, s *search) (holtapi.HistoryPage, error) {
 	expiry := time.Now().Add(-retention)
 	s.since = later(s.since, expiry)
 	buffers, segments := h.journal.sources(s.since)
@@ -111,7 +111,7 @@ func (s *search) mayReadSome(file *segment) bool {
 
 func (s *search) mayRead(from stream, r *record) bool {
 	key := fsm.Key{Resource: r.Resource, Namespace: r.Namespace, Name: r.Name}
-	isNamedObject := r.Type != historyapi.Event && s.named == key
+	isNamedObject := r.Type != holtapi.ChangeEvent && s.named == key
 	return isNamedObject || s.mayList(r.guard(), from)
 }
 
@@ -139,6 +139,7 @@ func (s *search) keep(r *record) {
 	if duplicate || s.cut != nil && newestFirst(r, s.cut) >= 0 {
 		return
 	}
+	r.hideStoredVariables(s.view)
 	if !s.fields {
 		r.diff = ""
 	}
@@ -155,8 +156,8 @@ func (s *search) cutAt(i int) {
 	s.found = slices.Delete(s.found, i, len(s.found))
 }
 
-func (s *search) page(begins time.Time, gaps []gap) historyapi.Page {
-	page := historyapi.Page{Begins: begins.UTC(), Changes: make([]historyapi.Change, len(s.found)), More: s.cut != nil}
+func (s *search) page(begins time.Time, gaps []gap) holtapi.HistoryPage {
+	page := holtapi.HistoryPage{Begins: begins.UTC(), Changes: make([]holtapi.Change, len(s.found)), More: s.cut != nil}
 	for i, r := range s.found {
 		r.ID = r.id()
 		if r.diff != "" {

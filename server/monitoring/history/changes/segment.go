@@ -8,7 +8,7 @@ import (
 	"unique"
 
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 const (
@@ -53,7 +53,7 @@ func (s *segment) index(lines string) {
 		if guard := unique.Make(r.guard()); len(s.guards) < maxGuards && !slices.Contains(s.guards, guard) {
 			s.guards = append(slices.Clip(s.guards), guard)
 		}
-		sender, actingAs := historyapi.SplitUser(r.User)
+		sender, actingAs := holtapi.SplitUser(r.User)
 		for _, name := range []string{r.Resource, r.Name, r.App, r.Node, r.User, sender, actingAs} {
 			s.names.add(name)
 		}

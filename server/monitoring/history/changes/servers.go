@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // serverHealth records when servers are lost and when they return. It skips machines that also run an agent, because
@@ -28,10 +28,10 @@ func (b *batch) serverHealth() {
 		}
 		// An idle cluster keeps its revision, so the time is needed to make the record's ID unique.
 		r := record{revision: b.view.Revision(), part: name + "-" + b.now.Format("150405"),
-			Change: historyapi.Change{Type: historyapi.Healthy, Resource: nodes, Kind: "server", Name: name, Node: name, Summary: "answers again"}}
+			Change: holtapi.Change{Type: holtapi.ChangeHealthy, Resource: nodes, Kind: "server", Name: name, Node: name, Summary: "answers again"}}
 		if !alive {
-			r.Type = historyapi.Unhealthy
-			r.Severity = historyapi.Error
+			r.Type = holtapi.ChangeUnhealthy
+			r.Severity = holtapi.ChangeError
 			r.Summary = "lost"
 		}
 		b.add(stream{Class: failures}, &r)

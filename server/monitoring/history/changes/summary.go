@@ -13,8 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
 
@@ -64,11 +63,11 @@ func listed(phrases []string, total int) string {
 }
 
 // summarize classifies an edit and describes its most important fields, with images first and metadata last.
-func summarize(key fsm.Key, fields []fielddiff.Field) (historyapi.Type, string) {
+func summarize(key fsm.Key, fields []holtapi.ChangedField) (holtapi.ChangeType, string) {
 	containers, rest := describeContainers(fields)
 	references, rest := describeReferences(rest)
 	references = append(containers, references...)
-	var images, others, metadata []fielddiff.Field
+	var images, others, metadata []holtapi.ChangedField
 	for _, f := range rest {
 		switch {
 		case strings.HasSuffix(f.Path, "].name") && strings.Contains(f.Path, ".env["): // the value's field says it
@@ -85,8 +84,7 @@ func summarize(key fsm.Key, fields []fielddiff.Field) (historyapi.Type, string) 
 		others = fields
 	}
 
-	secret := key.Resource == "secrets"
-	phrases := slices.Concat(firstPhrases(images, secret), references, firstPhrases(others, secret))
+	phrases := slices.Concat(firstPhrases(images), references, firstPhrases(others))
 	return editType(key, fields), listed(phrases, len(images)+len(references)+len(others))
 }
 
@@ -94,7 +92,7 @@ func summarize(key fsm.Key, fields []fielddiff.Field) (historyapi.Type, string) 
 var containerName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(.*ontainers\[([^\]]+)\]\.)name$`) })
 
 // describeContainers returns one phrase for each added or removed container, and the fields of all other containers.
-func describeContainers(fields []fielddiff.Field) (phrases []string, rest []fielddiff.Field) {
+func describeContainers(fields []holtapi.ChangedField) (phrases []string, rest []holtapi.ChangedField) {
 	rest = slices.Clone(fields)
 	for _, f := range fields {
 		if !strings.HasSuffix(f.Path, "].name") {
@@ -113,7 +111,7 @@ func describeContainers(fields []fielddiff.Field) (phrases []string, rest []fiel
 			noun = "init container "
 		}
 		phrases = append(phrases, noun+clip(match[2], maxValue)+verb)
-		rest = slices.DeleteFunc(rest, func(other fielddiff.Field) bool { return strings.HasPrefix(other.Path, match[1]) })
+		rest = slices.DeleteFunc(rest, func(other holtapi.ChangedField) bool { return strings.HasPrefix(other.Path, match[1]) })
 	}
 	return phrases, rest
 }
@@ -126,23 +124,23 @@ func octal(decimal string) string {
 	return decimal
 }
 
-func editType(key fsm.Key, fields []fielddiff.Field) historyapi.Type {
-	t := historyapi.Edited
+func editType(key fsm.Key, fields []holtapi.ChangedField) holtapi.ChangeType {
+	t := holtapi.ChangeEdited
 	for _, f := range fields {
 		if strings.HasPrefix(f.Path, "spec.template.") && apps.ID(key) != "" {
-			return historyapi.Rollout
+			return holtapi.ChangeRollout
 		}
 		if f.Path == "spec.replicas" {
-			t = historyapi.Scaled
+			t = holtapi.ChangeScaled
 		}
 	}
 	return t
 }
 
 // firstPhrases describes as many of the fields as a summary can show.
-func firstPhrases(fields []fielddiff.Field, secret bool) (phrases []string) {
+func firstPhrases(fields []holtapi.ChangedField) (phrases []string) {
 	for _, f := range fields[:min(len(fields), maxPhrases)] {
-		phrases = append(phrases, phrase(f, secret))
+		phrases = append(phrases, phrase(f))
 	}
 	return phrases
 }
@@ -152,7 +150,7 @@ var switches = map[string][2]string{
 	"spec.unschedulable": {"cordoned", "uncordoned"}, "spec.paused": {"paused", "resumed"}, "spec.suspend": {"suspended", "resumed"},
 }
 
-func phrase(f fielddiff.Field, secret bool) string {
+func phrase(f holtapi.ChangedField) string {
 	if words, ok := switches[f.Path]; ok {
 		if f.To == true {
 			return words[0]
@@ -160,8 +158,8 @@ func phrase(f fielddiff.Field, secret bool) string {
 		return words[1]
 	}
 	name := fieldName(f.Path)
-	from := fielddiff.Plain(f.From)
-	to := fielddiff.Plain(f.To)
+	from := holtapi.PlainValue(f.From)
+	to := holtapi.PlainValue(f.To)
 	if name == "image" && shortImage(from) != shortImage(to) {
 		from = shortImage(from)
 		to = shortImage(to)
@@ -170,7 +168,7 @@ func phrase(f fielddiff.Field, secret bool) string {
 		from = octal(from)
 		to = octal(to)
 	}
-	shown := !secret && max(len(from), len(to)) <= maxValue && to != "" && from != "" && !strings.ContainsAny(from+to, "\n{")
+	shown := to != holtapi.HiddenValue && max(len(from), len(to)) <= maxValue && to != "" && from != "" && !strings.ContainsAny(from+to, "\n{")
 	switch {
 	case f.To == nil:
 		return name + " removed"

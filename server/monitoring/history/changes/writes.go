@@ -13,9 +13,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/volumebackup"
-	"github.com/holt-project/holt/internal/holtapi/fielddiff"
-	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/diff"
@@ -36,15 +36,15 @@ func lifecycleRecord(e fsm.Event) (r record, ok bool) {
 	o := e.Object
 	switch {
 	case e.Type == fsm.Added && (isPerson(e.User) || !isFixture(o)):
-		r.Type = historyapi.Created
+		r.Type = holtapi.ChangeCreated
 		r.Summary = creationSummary(o.Value)
 		r.Time = o.Value.GetCreationTimestamp().Time
-		r.Author = writer(nil, o.Value.GetManagedFields(), historyapi.Created).Manager
+		r.Author = writer(nil, o.Value.GetManagedFields(), holtapi.ChangeCreated).Manager
 	case e.Type == fsm.Deleted && (isPerson(e.User) || !isFixture(o) || o.Namespace == ""):
-		r.Type = historyapi.Deleted
+		r.Type = holtapi.ChangeDeleted
 		r.Summary = deletionSummary(e)
 	case e.Type == fsm.Modified && beginsDeletion(e):
-		r.Type = historyapi.Edited
+		r.Type = holtapi.ChangeEdited
 		r.Summary = "deletion requested"
 		r.Time = deletionTime(o.Value)
 		if e.User != "" {
@@ -144,12 +144,12 @@ func (b *batch) edit(e fsm.Event) {
 
 // editRecord compares the two versions of the object. ok is false if they differ only in their status or bookkeeping. If the
 // comparison fails, the edit still gets a record, but no fields.
-func editRecord(e fsm.Event) (r record, fields []fielddiff.Field, ok bool) {
+func editRecord(e fsm.Event) (r record, fields []holtapi.ChangedField, ok bool) {
 	fields, err := editedFields(e)
 	switch {
 	case err != nil:
 		fields = nil
-		r.Type = historyapi.Edited
+		r.Type = holtapi.ChangeEdited
 		r.Summary = "changed; the versions cannot be compared" // the error may quote a value
 	case len(fields) == 0:
 		return r, nil, false
@@ -166,7 +166,7 @@ func editRecord(e fsm.Event) (r record, fields []fielddiff.Field, ok bool) {
 }
 
 // editedFields returns the fields in which the intent of the event's object differs from that of its previous version.
-func editedFields(e fsm.Event) ([]fielddiff.Field, error) {
+func editedFields(e fsm.Event) ([]holtapi.ChangedField, error) {
 	before, err := intent(e.Prev.Value)
 	if err != nil {
 		return nil, err
@@ -175,7 +175,14 @@ func editedFields(e fsm.Event) ([]fielddiff.Field, error) {
 	if err != nil {
 		return nil, err
 	}
-	return diff.Fields(before, after, e.Object.Resource == "secrets")
+	fields, err := diff.Fields(before, after, e.Object.Resource == "secrets")
+	if isComposeService(e.Prev.Value) || isComposeService(e.Object.Value) {
+		hide(fields, composepod.MayHoldVariable)
+	}
+	if e.Object.Resource == "configmaps" {
+		hide(fields, isBinaryData)
+	}
+	return fields, err
 }
 
 // intent returns the JSON of an object without its status and the bookkeeping of controllers.

@@ -13,8 +13,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/fence"
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 )
 
 // maxValue bounds one JSON value of an answer, and maxPodValue the value of a pod. Escapes make a line up to six times as long.
@@ -24,9 +24,8 @@ const (
 )
 
 var (
-	errOldAgent = errors.New("the agent runs an older release")
-	errNoNode   = errors.New("the cluster has no such node")
-	errInvalid  = errors.New("the agent sent an invalid response")
+	errNoNode  = errors.New("the cluster has no such node")
+	errInvalid = errors.New("the agent sent an invalid response")
 )
 
 // agent makes requests to one node. It does not trust the responses to stay within their limits.
@@ -68,9 +67,6 @@ func (a agent) post(ctx context.Context, path string, request any, maxLine int, 
 		return 0, err
 	}
 	defer response.Body.Close()
-	if response.StatusCode == http.StatusNotFound {
-		return 0, errOldAgent
-	}
 	if response.StatusCode != http.StatusOK {
 		return 0, errors.New(response.Status)
 	}
@@ -103,8 +99,7 @@ func (a agent) find(ctx context.Context, find podlogs.Find, wanted func(podlogs.
 	return found, err
 }
 
-// read asks the agent for log lines. A malformed or incomplete answer is an error, and the answer must not be used on
-// error.
+// read asks the agent for log lines. A malformed or incomplete answer is an error.
 func (a agent) read(ctx context.Context, read podlogs.Read) (podlogs.Answer, error) {
 	sources := len(read.Sources)
 	room := read.Limit

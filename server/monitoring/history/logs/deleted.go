@@ -3,7 +3,6 @@ package logs
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -11,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 )
 
 // maxNodes bounds the nodes that are asked for deleted pods.
@@ -35,9 +34,7 @@ func (s *stream) findDeleted(ctx context.Context) {
 			pods, err = a.find(ctx, find, func(p podlogs.Pod) bool { return s.selects(v, p) && s.inNamespace(p) })
 			return err
 		}, func(err error) {
-			if errors.Is(err, errOldAgent) {
-				s.out.note("%s will not keep the logs of deleted pods until it is upgraded", s.nodeName(name))
-			} else if err != nil {
+			if err != nil {
 				s.noteSilence(name, err)
 			}
 			// A failure is only a note to the client, and the pods that arrived before it are still used.

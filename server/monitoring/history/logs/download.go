@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 )
 
 const (
@@ -21,7 +21,6 @@ const (
 var (
 	errDownloadTimeout = fmt.Errorf("the download took longer than %.0f minutes: specify a pod or a time range", downloadTimeout.Minutes())
 	errStalled         = fmt.Errorf("it sent nothing for %v", stallTimeout)
-	errOnlyNewest      = errors.New("it runs an older release, which sends only its newest lines")
 )
 
 // nodeDump carries one node's part of a download from the goroutine that reads it to the stream's goroutine.
@@ -50,7 +49,7 @@ func (s *stream) sendAll(ctx context.Context) error {
 		d := &nodeDump{node: node, entries: make(chan podlogs.Entry, 16)}
 		readers.Go(func() {
 			defer close(d.entries)
-			d.err = d.read(ctx, &s.Config, request, asked)
+			d.err = d.read(ctx, &s.Config, request)
 		})
 		first := len(all)
 		all = append(all, asked...)
@@ -108,7 +107,7 @@ func (s *stream) sendEntries(ctx context.Context, logs []func() (podlogs.Entry, 
 }
 
 // read passes a node's entries on until they end. It waits for as long as the client needs, but not for a silent node.
-func (d *nodeDump) read(ctx context.Context, cfg *Config, request podlogs.Read, asked []source) error {
+func (d *nodeDump) read(ctx context.Context, cfg *Config, request podlogs.Read) error {
 	a, err := cfg.agentOf(d.node)
 	if err != nil {
 		return err
@@ -128,9 +127,6 @@ func (d *nodeDump) read(ctx context.Context, cfg *Config, request podlogs.Read, 
 		}
 	}
 	err = a.dump(ctx, request, pass)
-	if errors.Is(err, errOldAgent) {
-		err = a.dumpNewest(ctx, request, asked, pass)
-	}
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -155,33 +151,4 @@ func (a agent) dump(ctx context.Context, request podlogs.Read, visit func(podlog
 		return errors.New("its answer broke off")
 	}
 	return err
-}
-
-// dumpNewest is dump for an agent of v0.3.0 or earlier, which returns no more than the request's limit.
-func (a agent) dumpNewest(ctx context.Context, request podlogs.Read, asked []source, visit func(podlogs.Entry) error) error {
-	answer, err := a.read(ctx, request)
-	if errors.Is(err, errOldAgent) {
-		answer, err = a.readOld(ctx, request, asked)
-	}
-	if err != nil {
-		return err
-	}
-	var entries []podlogs.Entry
-	for i, progress := range answer.Progress {
-		if progress.Error != "" {
-			entries = append(entries, podlogs.Entry{Line: podlogs.Line{Source: i}, Error: progress.Error})
-		}
-	}
-	for _, line := range answer.Lines {
-		entries = append(entries, podlogs.Entry{Line: line})
-	}
-	for _, entry := range entries {
-		if err := visit(entry); err != nil {
-			return err
-		}
-	}
-	if answer.Cut {
-		return errOnlyNewest
-	}
-	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -26,8 +25,8 @@ import (
 	"github.com/holt-project/holt/agent/shim/crilog"
 	"github.com/holt-project/holt/agent/streams"
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/podlogs"
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
@@ -51,11 +50,9 @@ type node struct {
 	streams.Source
 	*logstore.Store
 	paths    nodepaths.Paths
-	old      atomic.Bool
 	delay    atomic.Int64
 	requests atomic.Int64
 	answer   string // replaces the answer to a read or a dump
-	noSearch bool   // the agent runs v0.3.0
 }
 
 func resource[T any](name string) fsm.Resource {
@@ -113,15 +110,8 @@ func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	cfg := streams.Config{LogDir: n.paths.PodLogs(), Allow: func(*http.Request) bool { return true }}
+	cfg.PodLogs = n.Handler(func() []podlogs.Pod { return nil })
 	w := httptest.NewRecorder()
-	if !n.old.Load() {
-		cfg.PodLogs = n.Handler(func() []podlogs.Pod { return nil })
-	}
-	if n.noSearch {
-		body, _ := io.ReadAll(r.Body)
-		r.Body = io.NopCloser(strings.NewReader(strings.Replace(string(body), `"search":`, `"unknown":`, 1)))
-		r.URL.Path = strings.Replace(r.URL.Path, "dump", "unknown", 1)
-	}
 	if n.answer != "" && (r.URL.Path == podlogs.ReadPath || r.URL.Path == podlogs.DumpPath) {
 		fmt.Fprint(w, n.answer)
 	} else {
@@ -194,7 +184,7 @@ type client struct {
 	*httptest.ResponseRecorder
 	t        *testing.T
 	mu       sync.Mutex
-	got      logsapi.Batch
+	got      holtapi.LogBatch
 	messages atomic.Int32
 }
 
@@ -204,7 +194,7 @@ func (c *cluster) open(query string) *client {
 
 func (c *cluster) openAs(handler *logs.Handler, user auth.User, query string) *client {
 	w := &client{ResponseRecorder: httptest.NewRecorder(), t: c.T}
-	go handler.Serve(w, httptest.NewRequestWithContext(c.Context(), http.MethodGet, logsapi.Path+"?"+query, nil), user)
+	go handler.Serve(w, httptest.NewRequestWithContext(c.Context(), http.MethodGet, holtapi.PathLogs+"?"+query, nil), user)
 	synctest.Wait()
 	return w
 }
@@ -212,7 +202,7 @@ func (c *cluster) openAs(handler *logs.Handler, user auth.User, query string) *c
 func (w *client) Write(message []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var b logsapi.Batch
+	var b holtapi.LogBatch
 	err := json.Unmarshal(message, &b)
 	b.Lines = append(w.got.Lines, b.Lines...)
 	b.Notes = append(w.got.Notes, b.Notes...)
@@ -222,13 +212,13 @@ func (w *client) Write(message []byte) (int, error) {
 }
 
 // after returns what has come since the last call, and wants exactly these notes in it.
-func (w *client) after(d time.Duration, notes ...string) (got logsapi.Batch) {
+func (w *client) after(d time.Duration, notes ...string) (got holtapi.LogBatch) {
 	w.t.Helper()
 	pass(d)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	got = w.got
-	w.got = logsapi.Batch{}
+	w.got = holtapi.LogBatch{}
 	ok := len(got.Notes) == len(notes)
 	for _, note := range notes {
 		ok = ok && strings.Contains(strings.Join(got.Notes, "\n"), note)
@@ -240,7 +230,7 @@ func (w *client) after(d time.Duration, notes ...string) (got logsapi.Batch) {
 }
 
 // want compares the texts of the next second. A star marks a deleted pod.
-func (w *client) want(lines string, notes ...string) logsapi.Batch {
+func (w *client) want(lines string, notes ...string) holtapi.LogBatch {
 	w.t.Helper()
 	got := w.after(time.Second, notes...)
 	var texts []string

@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/transport/admin"
@@ -29,7 +29,7 @@ type Config struct {
 	NoHistory bool
 }
 
-// Handler serves logsapi.Path.
+// Handler serves holtapi.PathLogs.
 type Handler struct {
 	cfg Config
 	// A stream holds a seat in streams for as long as it is open. It holds one in backlogs only while it sends the backlog,
@@ -87,7 +87,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 		admin.WriteStatus(w, http.StatusForbidden, s.forbidden().Error())
 	case s.namespace == nil:
 		admin.WriteStatus(w, http.StatusNotFound, fmt.Sprintf("%s %q does not exist: check the name; the logs of a deleted namespace are not kept",
-			logsapi.TextNamespace, q.app.Namespace))
+			holtapi.TextNamespace, q.app.Namespace))
 	default:
 		// The connection must outlast an eviction, so that the client gets the reason in the last message.
 		jsonstream.Serve(w, r, func(connected context.Context, send jsonstream.Send) { s.run(connected, seated, send, backlogSent) })

@@ -17,7 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 	"github.com/holt-project/holt/server/auth"
 )
 
@@ -131,7 +131,7 @@ func (s *stream) lastOfKept(ctx context.Context, src *source, n int) (container 
 	return container, last.lines, nil
 }
 
-// lastOfRun uses the route of kubectl logs, which tells a container's runs apart, and which agents of every release have.
+// lastOfRun uses the route of kubectl logs, which tells a container's runs apart.
 func (a agent) lastOfRun(ctx context.Context, pod fsm.Key, container string, previous bool, n int) ([]string, error) {
 	to := a.base.JoinPath("logs", pod.Namespace, pod.Name, url.PathEscape(container))
 	tail := min(max(n, 0), maxLastLines)

@@ -21,22 +21,19 @@ func (c *cluster) wantLast(pod string, previous bool, n int, want ...string) {
 }
 
 func TestLastTellsRunsApart(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		inCluster(t, 1, func(c *cluster) {
-			c.nodes["n1"].old.Store(old)
-			c.cfg.NoHistory = true
-			c.only.Store(new("another pod"))
-			a := c.pod("a", "n1")
-			c.print(a, "main", 0, strings.Repeat("x", 50_000)+"\npanic")
-			c.print(a, "main", 1, "restarted")
-			c.wantLast("a", true, 2, strings.Repeat("x", 2048), "panic")
-			c.wantLast("a", false, 2, "restarted")
-			c.print(a, "main", 1, strings.Repeat("x", 3<<20))
-			if got, err := logs.New(c.cfg).Last(c.Context(), "ns", "a", "main", false, 2); err == nil {
-				c.Errorf("a huge log gives %.40q", got)
-			}
-		})
-	}
+	inCluster(t, 1, func(c *cluster) {
+		c.cfg.NoHistory = true
+		c.only.Store(new("another pod"))
+		a := c.pod("a", "n1")
+		c.print(a, "main", 0, strings.Repeat("x", 50_000)+"\npanic")
+		c.print(a, "main", 1, "restarted")
+		c.wantLast("a", true, 2, strings.Repeat("x", 2048), "panic")
+		c.wantLast("a", false, 2, "restarted")
+		c.print(a, "main", 1, strings.Repeat("x", 3<<20))
+		if got, err := logs.New(c.cfg).Last(c.Context(), "ns", "a", "main", false, 2); err == nil {
+			c.Errorf("a huge log gives %.40q", got)
+		}
+	})
 }
 
 func TestLastReadsDeletedPods(t *testing.T) {

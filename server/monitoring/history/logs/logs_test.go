@@ -104,40 +104,21 @@ func TestASilentNodeHoldsUpNoLines(t *testing.T) {
 	})
 }
 
-func TestAnOldAgentServesLivingPods(t *testing.T) {
+func TestHugeLinesComeInPieces(t *testing.T) {
 	inCluster(t, 1, func(c *cluster) {
-		c.nodes["n1"].old.Store(true)
-		a := c.pod("a", "n1")
-		c.print(a, "main", 1, "restarted")
-		w := c.open(follow)
-		w.want("a restarted", "until it is upgraded")
-		for _, text := range []string{"old", "upgraded"} {
-			c.print(a, "main", 1, text)
-			pass(2 * time.Second)
-			w.want(text)
-			c.nodes["n1"].old.Store(false)
+		huge := strings.Repeat("\x01", 100_000)
+		c.print(c.pod("a", "n1"), "main", 0, huge+"\xff")
+		var got string
+		for _, l := range c.open(shop).after(time.Second).Lines {
+			got += l.Text[:min(len(l.Text), 16<<10)]
+			if !l.Partial {
+				got += "\n"
+			}
+		}
+		if got != "a\n"+huge+"\uFFFD\n" {
+			c.Errorf("got %d other bytes", len(got))
 		}
 	})
-}
-
-func TestHugeLinesComeInPieces(t *testing.T) {
-	for old, notes := range map[bool][]string{false: nil, true: {"upgraded"}} {
-		inCluster(t, 1, func(c *cluster) {
-			c.nodes["n1"].old.Store(old)
-			huge := strings.Repeat("\x01", 100_000)
-			c.print(c.pod("a", "n1"), "main", 0, huge+"\xff")
-			var got string
-			for _, l := range c.open(shop).after(time.Second, notes...).Lines {
-				got += l.Text[:min(len(l.Text), 16<<10)]
-				if !l.Partial {
-					got += "\n"
-				}
-			}
-			if got != "a\n"+huge+"\uFFFD\n" {
-				c.Errorf("old agent %v: got %d other bytes", old, len(got))
-			}
-		})
-	}
 }
 
 func TestRights(t *testing.T) {

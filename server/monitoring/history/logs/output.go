@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/transport/jsonstream"
 )
@@ -28,7 +28,7 @@ const (
 // output gathers the lines and notes of a round, and sends them.
 type output struct {
 	send  jsonstream.Send
-	lines []logsapi.Line
+	lines []holtapi.LogLine
 	notes []string
 
 	noted   map[string]time.Time
@@ -56,7 +56,7 @@ func (o *output) note(format string, args ...any) {
 }
 
 func (o *output) sort() {
-	slices.SortStableFunc(o.lines, func(a, b logsapi.Line) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(o.lines, func(a, b holtapi.LogLine) int { return a.Time.Compare(b.Time) })
 }
 
 // keepLast drops all but the newest n lines, and reports whether it has dropped any.
@@ -92,7 +92,7 @@ func (o *output) flushInOrder(ctx context.Context) error {
 		}
 		// If ctx ends during the sleep, write returns its error.
 		sleep.For(ctx, time.Until(o.sent.Add(messageInterval)))
-		if err := o.write(ctx, logsapi.Batch{Lines: lines[:n], Notes: notes, Several: o.several && n > 0}); err != nil {
+		if err := o.write(ctx, holtapi.LogBatch{Lines: lines[:n], Notes: notes, Several: o.several && n > 0}); err != nil {
 			return err
 		}
 		lines = lines[n:]
@@ -101,18 +101,18 @@ func (o *output) flushInOrder(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (o *output) writeHeartbeat(ctx context.Context) error { return o.write(ctx, logsapi.Batch{}) }
+func (o *output) writeHeartbeat(ctx context.Context) error { return o.write(ctx, holtapi.LogBatch{}) }
 
 // end sends the last message, by which a client tells a whole log from a stream that broke off.
 func (o *output) end(ctx context.Context, failure error, incomplete bool) {
-	last := logsapi.Batch{Last: true, Failed: failure != nil, Incomplete: incomplete}
+	last := holtapi.LogBatch{Last: true, Failed: failure != nil, Incomplete: incomplete}
 	if failure != nil {
 		last.Notes = []string{failure.Error()}
 	}
 	_ = o.write(ctx, last) // fails only if the client has left, or the server stops
 }
 
-func (o *output) write(ctx context.Context, b logsapi.Batch) error {
+func (o *output) write(ctx context.Context, b holtapi.LogBatch) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}

@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/podlogs"
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
 
@@ -62,7 +62,7 @@ func (q *query) subject() string {
 }
 
 func parseQuery(values url.Values) (query, error) {
-	q := query{tail: logsapi.DefaultTail}
+	q := query{tail: holtapi.DefaultTail}
 	for name := range values {
 		if value := values.Get(name); value != "" {
 			if ok, want := q.set(name, value); !ok {

@@ -2,11 +2,10 @@ package logs
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -14,8 +13,7 @@ const (
 	// roundBytes bounds a round after the backlog. The nodes share it, but each may send minBytes, which fits any line.
 	roundBytes = 2 << 20
 	minBytes   = 64 << 10
-	// retryDelay is the delay before reading again from a node that failed, or from an old agent, which scans the whole log
-	// for each request.
+	// retryDelay is the delay before reading again from a node that failed.
 	retryDelay = 2 * time.Second
 )
 
@@ -59,27 +57,20 @@ func (s *stream) read(ctx context.Context, node string, sources []*source, limit
 		}
 	}
 	var answer podlogs.Answer
-	var old bool
 	s.call(ctx, node, func(ctx context.Context, a agent) (err error) {
 		answer, err = a.read(ctx, request)
-		old = errors.Is(err, errOldAgent)
-		if old {
-			answer, err = a.readOld(ctx, request, asked)
-		}
 		return err
 	}, func(err error) {
-		if old || err != nil {
-			s.calls.nodes[node].nextRead = time.Now().Add(retryDelay)
-		}
 		if err != nil {
+			s.calls.nodes[node].nextRead = time.Now().Add(retryDelay)
 			s.noteSilence(node, err)
 			return
 		}
 		for i, progress := range answer.Progress {
 			s.advance(sources[i], asked[i], progress)
 		}
-		if s.search != "" {
-			s.checkSearch(node, &answer)
+		if answer.TimedOut {
+			s.out.note("the search on %s stopped after %v, so matches may be missing: specify a pod or a time range", node, searchTimeout)
 		}
 		s.emit(node, asked, answer)
 	})

@@ -2,10 +2,7 @@ package logs
 
 import (
 	"context"
-	"slices"
 	"time"
-
-	"github.com/holt-project/holt/internal/contract/podlogs"
 )
 
 // searchTimeout is how long a node may search. The rest of callTimeout is left for its answer.
@@ -48,22 +45,4 @@ func (s *stream) sendMatches(ctx context.Context) error {
 		s.noteTail()
 	}
 	return s.out.flush(ctx)
-}
-
-// checkSearch tells the client if a node has not searched everything. An agent of v0.3.0 ignores the search and returns its
-// newest lines, so checkSearch filters those.
-func (s *stream) checkSearch(node string, answer *podlogs.Answer) {
-	if answer.TimedOut {
-		s.out.note("the search on %s stopped after %v, so matches may be missing: specify a pod or a time range", node, searchTimeout)
-	}
-	if answer.Searched {
-		return
-	}
-	matcher := podlogs.NewMatcher(s.search)
-	answer.Lines = slices.DeleteFunc(answer.Lines, func(l podlogs.Line) bool { return !matcher.Match([]byte(l.Text)) })
-	for i := range answer.Lines {
-		answer.Lines[i].Partial = false
-	}
-	answer.Cut = false
-	s.out.note("%s runs an older release, so only its newest lines were searched: upgrade it to search all of them", node)
 }

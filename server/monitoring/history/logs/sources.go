@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/podlogs"
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
+	"github.com/holt-project/holt/internal/contract/workloads/podlogs"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -51,8 +51,8 @@ func (src *source) isGone() bool { return !src.gone.IsZero() }
 func (src *source) isRead() bool { return src.stage == backlog || src.stage == following }
 
 // line converts a node's line of this pod for the client.
-func (src *source) line(l podlogs.Line) logsapi.Line {
-	return logsapi.Line{Time: l.Time, Pod: src.Name, Container: l.Container, Text: l.Text, Deleted: src.isGone(), Partial: l.Partial}
+func (src *source) line(l podlogs.Line) holtapi.LogLine {
+	return holtapi.LogLine{Time: l.Time, Pod: src.Name, Container: l.Container, Text: l.Text, Deleted: src.isGone(), Partial: l.Partial}
 }
 
 func (src *source) isOver() bool {

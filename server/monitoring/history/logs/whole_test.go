@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/internal/holtapi/logsapi"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/monitoring/history/logs"
 )
@@ -17,7 +17,7 @@ const all = shop + "&all=true"
 
 func search(text string) string { return shop + "&search=" + url.QueryEscape(text) }
 
-func (c *cluster) wantEnd(got logsapi.Batch, incomplete bool) {
+func (c *cluster) wantEnd(got holtapi.LogBatch, incomplete bool) {
 	c.Helper()
 	if !got.Last || got.Failed || got.Incomplete != incomplete {
 		c.Errorf("the stream ends with last=%v, failed=%v and incomplete=%v", got.Last, got.Failed, got.Incomplete)
@@ -40,15 +40,6 @@ func TestSearchAndDownloadCoverTheWholeLog(t *testing.T) {
 		c.wantEnd(c.open(all+"&container=side").want("error(3)"), false)
 		whole := "a gone* Error(1) error(2)* error(3) " + strings.Repeat("ok ", 25_000) + "end"
 		c.wantEnd(c.open(all).want(whole), false)
-
-		c.nodes["n1"].noSearch = true
-		c.wantEnd(c.open(search("error")).want("error(2)*", "n1 runs an older release"), true)
-		c.wantEnd(c.open(search("end")).want("end", "n1 runs an older release"), true)
-		got := c.open(all).after(time.Second, "lines from n1 are missing: it runs an older release")
-		c.wantEnd(got, true)
-		if len(got.Lines) != 20_002 {
-			c.Errorf("got %d lines", len(got.Lines))
-		}
 	})
 }
 

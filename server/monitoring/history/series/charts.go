@@ -125,7 +125,7 @@ func notes(last *outcome, full, traffic bool) (all []string) {
 		all = append(all, fmt.Sprintf("In a cluster of this size, metrics are collected every %d minutes.", period/time.Minute))
 	}
 	if traffic && last.uncounted > 0 && !last.first {
-		all = append(all, "Traffic from some nodes is missing, because their agents are not responding or need an upgrade.")
+		all = append(all, "Traffic from some nodes is missing, because their agents are not responding.")
 	}
 	return all
 }

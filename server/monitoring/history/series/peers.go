@@ -55,7 +55,7 @@ func (h *History) copyFrom(ctx context.Context, peer string) error {
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("it responded with %s; it may be starting or running an older release, or its history may be turned off", answer.Status)
+		return fmt.Errorf("it responded with %s; it may be starting, or its history may be turned off", answer.Status)
 	}
 	return h.table.Merge(answer.Body, h.cfg.Now())
 }

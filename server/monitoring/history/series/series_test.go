@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
@@ -92,18 +92,6 @@ func TestAPodWithoutARateLeavesNoGap(t *testing.T) {
 		w.pass(time.Minute)
 		s.stop()
 		s.expect("hour", app, "cpu", "1 0.5")
-	})
-}
-
-func TestOldAgentsGiveUseWithoutTraffic(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.old = "n2"
-		s := w.start()
-		w.pass(time.Minute)
-		s.expect("hour", app, "cpu", "2.5")
-		s.expect("hour", "node/n2", "disk", "9")
-		notes := fmt.Sprint(s.charts(administrator, "hour", site).Notes)
-		w.check(strings.Contains(notes, "upgrade"), "a note", notes)
 	})
 }
 
@@ -231,7 +219,7 @@ func TestPeersFillGaps(t *testing.T) {
 		var reachable atomic.Bool
 		reachable.Store(true)
 		s := w.start(func(c *series.Config) {
-			c.Peers = func() []string { return []string{"https://old", "https://peer"} }
+			c.Peers = func() []string { return []string{"https://off", "https://peer"} }
 			c.Transport = transport(func(out http.ResponseWriter, r *http.Request) {
 				if r.Host == "peer" && reachable.Load() {
 					peer.ServeCopy(out, r, auth.User{Groups: []string{auth.ServersGroup}, Trusted: true})

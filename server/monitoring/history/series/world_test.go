@@ -21,7 +21,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
@@ -48,7 +48,6 @@ type world struct {
 
 	mu          sync.Mutex                   // pass releases it for the agents
 	samples     map[string]*nodestats.Sample // a node without a sample hangs
-	old         string
 	asked, open int
 	mostOpen    int
 }
@@ -112,12 +111,8 @@ func (w *world) serveAgent(out http.ResponseWriter, r *http.Request) {
 		<-r.Context().Done()
 		w.mu.Lock()
 		w.open--
-	case r.Host != w.old:
-		_ = json.NewEncoder(out).Encode(sample)
-	case r.URL.Path == "/stats/summary":
-		fmt.Fprint(out, `{"node":{"fs":{"usedBytes":9}},"pods":[{"podRef":{"namespace":"default","name":"on-n2"},"cpu":{"usageNanoCores":2000000000}}]}`)
 	default:
-		http.NotFound(out, r)
+		_ = json.NewEncoder(out).Encode(sample)
 	}
 }
 

@@ -1,6 +1,0 @@
-// Package nodepeer is what every node needs of the other nodes: each Node's addresses, subnets, labels and readiness, and the
-// endpoints of each EndpointSlice.
-//
-// An agent asks for these views with a query parameter of the list and the watch. A view is the object with fewer fields. Older
-// servers ignore the parameter and send whole objects, which serve the agent as well.
-package nodepeer

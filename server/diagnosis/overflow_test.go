@@ -1,0 +1,47 @@
+package diagnosis_test
+
+import (
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/volumes/overflow"
+	"github.com/holt-project/holt/internal/holtapi"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
+)
+
+func TestAStoppedVolumeExplainsWhyItsPodWaits(t *testing.T) {
+	stops := overflow.Stops{"v": {Time: time.Unix(0, 0), Used: overflow.Amount{Bytes: 235 << 20}}}
+	all := objects{
+		object("v1", "Node", "a, annotations: {"+overflow.StopsAnnotation+": '"+stops.Encode()+"'}", `status: {conditions: [{type: Ready, status: "True"}]}`),
+		object("v1", "PersistentVolume", "v, annotations: {pv.kubernetes.io/provisioned-by: holt.dev/local, holt.dev/node: a}",
+			"spec: {local: {path: /volumes/v}, capacity: {storage: 16Mi}, claimRef: {namespace: default, name: data, uid: PersistentVolumeClaim}}"),
+		pod("nodeName: a, " + usesData),
+		boundClaim("16Mi", ""),
+	}
+	wantFinding(t, nil, all, "was filling the disk of node a: it requests 16Mi, and has grown to 235 MiB => free up space.* "+
+		"kubectl annotate --overwrite pvc/data -n default volumes.holt.dev/resume=1970-01-01T00:00:00Z")
+}
+
+func TestAResumedVolumeIsStillAWarning(t *testing.T) {
+	c := ct.New(t)
+	node := &corev1.Node{}
+	node.Name = "a"
+	node.Annotations = map[string]string{overflow.StopsAnnotation: overflow.Stops{"v": {Time: time.Unix(0, 0)}}.Encode()}
+	node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
+	claim := myClaim()
+	claim.UID = "mine"
+	claim.Annotations = map[string]string{overflow.ResumeAnnotation: "1970-01-01T00:00:00Z"}
+	pv := &corev1.PersistentVolume{}
+	pv.Name = "v"
+	pv.Annotations = map[string]string{"pv.kubernetes.io/provisioned-by": "holt.dev/local", "holt.dev/node": "a"}
+	pv.Spec.Local = &corev1.LocalVolumeSource{Path: "/volumes/v"}
+	pv.Spec.ClaimRef = &corev1.ObjectReference{Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID}
+	c.Put(node)
+	c.Put(claim)
+	c.Put(pv)
+	if f := findingWith(t, c, nil, "persistentvolumeclaims", "the disk is still short of space"); f.Severity != holtapi.SeverityWarning {
+		t.Errorf("the finding is %+v", f)
+	}
+}
