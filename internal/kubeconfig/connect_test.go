@@ -3,7 +3,9 @@ package kubeconfig
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
@@ -229,6 +231,20 @@ func TestErrorsQuoteNoCredentials(t *testing.T) {
 		_, err := Load(f.write("config", "users: "+users))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: got %v", users, err)
+		}
+	}
+}
+
+func TestASecretInPlaceOfItsFileIsNotQuoted(t *testing.T) {
+	f := newFixture(t, pki.ServersGroup)
+	for user, want := range map[string]string{
+		"client-certificate: ann.pem, client-key: hunter2": "client-key-data",
+		"client-certificate: hunter2, client-key: ann.pem": "client-certificate-data",
+		"tokenFile: hunter2": "tokenFile",
+	} {
+		_, err := Connect(t.Context(), f.config("", user), "test")
+		if !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: got %v", user, err)
 		}
 	}
 }

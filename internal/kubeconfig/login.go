@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"strings"
@@ -108,7 +109,20 @@ func storedCredential(u *clientcmdapi.AuthInfo) (credential, error) {
 		token = u.AuthProvider.Config["id-token"]
 	}
 	c := credential{Token: strings.TrimSpace(token), Certificate: string(certificate), Key: string(key)}
-	return c, errors.Join(certificateErr, keyErr, tokenErr)
+	return c, errors.Join(
+		withoutPath(certificateErr, "client-certificate", "client-certificate-data"),
+		withoutPath(keyErr, "client-key", "client-key-data"),
+		withoutPath(tokenErr, "tokenFile", "token"),
+	)
+}
+
+// withoutPath names a field of the kubeconfig instead of the path in it, because people paste the secret itself there.
+func withoutPath(err error, pathField, inlineField string) error {
+	failed, ok := errors.AsType[*fs.PathError](err)
+	if !ok {
+		return err
+	}
+	return fmt.Errorf("cannot read the file in %s: %w; correct that path, or put the content into %s", pathField, failed.Err, inlineField)
 }
 
 func impersonation(u *clientcmdapi.AuthInfo) http.Header {
