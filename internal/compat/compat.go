@@ -40,7 +40,7 @@ func CheckDowngrade(binary string, features []string) error {
 	return nil
 }
 
-// CheckFeatures checks a running server or agent by the features that it reports.
+// CheckFeatures checks a server, or the binary that a machine is running, by the features that it reports.
 func CheckFeatures[Feature ~string](program string, features []Feature) error {
 	if !slices.Contains(features, requiredFeature) {
 		return TooOld(program)
