@@ -140,6 +140,14 @@ func (c Cluster) users(ctx context.Context) (map[nodestats.ClaimRef][]string, er
 // claimIndex has claims by their namespace and name. It is nil if they are unknown.
 type claimIndex map[nodestats.ClaimRef]*corev1.PersistentVolumeClaim
 
+// of returns the claim that ref points to. Both may be nil.
+func (c claimIndex) of(ref *corev1.ObjectReference) *corev1.PersistentVolumeClaim {
+	if ref == nil {
+		return nil
+	}
+	return c[nodestats.ClaimRef{Namespace: ref.Namespace, Name: ref.Name}]
+}
+
 // claimsByName returns all claims. If they cannot be listed, it prints a note and returns nil, because the rest of the list
 // is still useful.
 func (c Cluster) claimsByName(ctx context.Context) claimIndex {
@@ -228,7 +236,7 @@ func (r *Row) showImport(claim *corev1.PersistentVolumeClaim) {
 // row would repeat the name, the pods and the usage of another row, or show a claim that does not exist.
 func (r *Row) showClaim(v stored, claims claimIndex) {
 	ref := v.claim()
-	claim := claims[nodestats.ClaimRef{Namespace: ref.Namespace, Name: ref.Name}]
+	claim := claims.of(ref)
 	isOnlyReserved := claims != nil && v.pv.Status.Phase != corev1.VolumeBound
 	reserved := "it is reserved for PVC " + ref.Namespace + "/" + ref.Name
 	switch {
@@ -250,7 +258,7 @@ func (r Row) formerKey() nodestats.ClaimRef {
 
 func (v stored) row(disks survey, claims claimIndex) Row {
 	row := Row{Volume: v.name, Nodes: v.nodes()}
-	verdict := disks.Health(v.records())
+	verdict := disks.HealthForPods(v.records(), claims.of(v.claim()))
 	row.setVerdict(verdict)
 	var label volumedata.Label
 	if v.pv != nil {
@@ -272,7 +280,7 @@ func (v stored) row(disks survey, claims claimIndex) Row {
 		if (unfinished || row.Claim == "") && !disks.Lost(v.records()) {
 			row.Next = "finish attaching it to PVC " + ref.Namespace + "/" + ref.Name
 			row.Command = adopt
-			row.replaceIfTaken(claims[nodestats.ClaimRef{Namespace: ref.Namespace, Name: ref.Name}])
+			row.replaceIfTaken(claims.of(ref))
 		}
 		return row
 	}

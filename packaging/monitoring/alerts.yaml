@@ -141,7 +141,7 @@ groups:
     for: 5m
     labels: {severity: critical}
     annotations:
-      summary: A volume has no usable copy.
+      summary: Pods cannot use a volume.
       description: Run holt status. It names the claim and the next step.
   - alert: HoltVolumeDegraded
     expr: max by (cluster) (holt_volumes{health="Degraded"}) > 0

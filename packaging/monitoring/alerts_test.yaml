@@ -341,11 +341,11 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, cluster: down}
       exp_annotations:
-        summary: A volume has no usable copy.
+        summary: Pods cannot use a volume.
         description: Run holt status. It names the claim and the next step.
     - exp_labels: {severity: critical, cluster: missing}
       exp_annotations:
-        summary: A volume has no usable copy.
+        summary: Pods cannot use a volume.
         description: Run holt status. It names the claim and the next step.
 - name: HoltVolumeDegraded
   interval: 1m

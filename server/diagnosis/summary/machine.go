@@ -84,7 +84,7 @@ func VolumeOf(x *diagnosis.Examiner, c *corev1.PersistentVolumeClaim, usage Usag
 	out := Volume{Phase: string(c.Status.Phase), Class: volumeutil.ClassName(c), Node: c.Annotations[selectednode.Annotation],
 		Size: Amount{Requested: c.Spec.Resources.Requests.Storage().AsApproximateFloat64(), Limit: c.Status.Capacity.Storage().AsApproximateFloat64()}}
 	if volume := recordsOf(v, c); volume.Exists() {
-		out.Health = string(volumebackup.HealthOfClaim(c, x.Disks().Health(volume).Health))
+		out.Health = string(volumebackup.HealthOfClaim(c, x.Disks().HealthForPods(volume, c).Health))
 		out.Node = mainNode(volume.Spec())
 	}
 	if verdict := x.Backups().VisibleTo(may).Judge(c, x.Now); verdict.State != "" {

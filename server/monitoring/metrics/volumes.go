@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/volumes/copies"
@@ -45,12 +46,11 @@ func collectVolumes(v fsm.View, to chan<- prometheus.Metric) {
 
 // healthOf returns the health that holt volume list shows.
 func healthOf(v fsm.View, disks volumedata.Disks, volume volumedata.Volume) copies.Health {
-	health := disks.Health(volume).Health
-	ref := volume.Claim()
-	if ref == nil {
-		return health
+	var claim *corev1.PersistentVolumeClaim
+	if ref := volume.Claim(); ref != nil {
+		claim = volumeutil.Claim(v, ref.Namespace, ref.Name)
 	}
-	return volumebackup.HealthOfClaim(volumeutil.Claim(v, ref.Namespace, ref.Name), health)
+	return volumebackup.HealthOfClaim(claim, disks.HealthForPods(volume, claim).Health)
 }
 
 func sendByHealth(to chan<- prometheus.Metric, d *prometheus.Desc, counts map[copies.Health]float64) {

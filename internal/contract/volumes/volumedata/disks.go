@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/overflow"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules"
 )
@@ -62,6 +63,7 @@ type Disks struct {
 	ready   map[string]bool
 	byName  map[string][]Found
 	missing map[place]bool
+	stops   map[place]overflow.Stop
 }
 
 // place is a volume's name on one node.
@@ -69,9 +71,18 @@ type place struct{ node, volume string }
 
 // NewDisks reads the reports of the nodes.
 func NewDisks(nodes iter.Seq[*corev1.Node]) Disks {
-	d := Disks{reports: map[string]Report{}, ready: map[string]bool{}, byName: map[string][]Found{}, missing: map[place]bool{}}
+	d := Disks{
+		reports: map[string]Report{},
+		ready:   map[string]bool{},
+		byName:  map[string][]Found{},
+		missing: map[place]bool{},
+		stops:   map[place]overflow.Stop{},
+	}
 	for node := range nodes {
 		d.ready[node.Name] = podrules.NodeReady(node)
+		for volume, stop := range overflow.StopsOf(node) {
+			d.stops[place{node.Name, volume}] = stop
+		}
 		report, reported := ReportOf(node)
 		if !reported {
 			continue

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
 	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 )
 
@@ -75,6 +76,24 @@ func (d Disks) Health(v Volume) Verdict {
 		verdict.Command = command
 		verdict.ResolvesItself = false
 	}
+	return verdict
+}
+
+// HealthForPods is like Health, but a volume is also Unavailable while its pods are stopped because it was filling the disk.
+// claim is the volume's claim, or nil.
+func (d Disks) HealthForPods(v Volume, claim *corev1.PersistentVolumeClaim) Verdict {
+	verdict := d.Health(v)
+	if verdict.Health != copies.Healthy || claim == nil || v.Claim() == nil {
+		return verdict
+	}
+	node := localvolume.NodeOf(v.PV)
+	stop, isStopped := d.stops[place{node, v.Name}]
+	if !isStopped || stop.IsResumedBy(claim) {
+		return verdict
+	}
+	verdict.Health = copies.Unavailable
+	verdict.Reason = "its pods are stopped, because it " + stop.Cause(node, v.PV)
+	verdict.Next, verdict.Command = stop.Advice(v.PV)
 	return verdict
 }
 
