@@ -299,6 +299,7 @@ func TestReports(t *testing.T) {
 	old := node("a", volumedata.Report{Missing: []string{"old"}})
 	usedUntilNow := directory
 	usedUntilNow.Claimed = now
+	unlabeled := volumedata.Data{Volume: volumeName, Kind: transfer.Directory}
 	for _, test := range []struct {
 		name            string
 		backup, present state
@@ -310,6 +311,9 @@ func TestReports(t *testing.T) {
 		{"no cluster and no report", state{silentNode("a")}, nil, nil},
 		{"no cluster and a released volume", state{local("a")}, nil, &volumedata.Report{Data: []volumedata.Data{directory}}},
 		{"orphaned on a node that is down", state{}, state{downNode("a"), claim(), local("a")}, &volumedata.Report{Data: []volumedata.Data{usedUntilNow}}},
+		{"adopted since the report", state{}, state{reporting("a", unlabeled), claim(), local("a")}, &volumedata.Report{Data: []volumedata.Data{usedUntilNow}}},
+		{"adopted in the backup too", state{claim(), local("a")}, state{reporting("a", unlabeled), claim(), local("a")}, &volumedata.Report{}},
+		{"being deleted", state{}, state{reporting("a", trashed), deleting(local("a"))}, &volumedata.Report{Data: []volumedata.Data{trashed}}},
 		{"moved here", state{claim(), local("b")}, state{claim(), local("a")}, &volumedata.Report{Data: []volumedata.Data{usedUntilNow}}},
 		{"moved away", state{claim(), local("a")}, state{claim(), local("b")}, &volumedata.Report{Missing: []string{volumeName}}},
 		{"in place", state{claim(), local("a")}, state{claim(), local("a")}, &volumedata.Report{}},

@@ -86,6 +86,16 @@ func (p *present) reported(name string) []volumedata.Found {
 	return p.disks.Unused(volumedata.Volume{Name: name})
 }
 
+// adoptedSinceReport reports whether a record uses data that the node still lists as unused. The record then knows better which
+// claim the data belongs to. Data in the trash does not count, because an adoption has it reported as kept first.
+func (p *present) adoptedSinceReport(node string, data volumedata.Data) bool {
+	if data.InTrash() || !holds(inUse(p.recorded(data.Volume)), node) {
+		return false
+	}
+	isOnNode := func(f volumedata.Found) bool { return f.Node == node }
+	return !slices.ContainsFunc(p.disks.Unused(p.volume(data.Volume)), isOnNode)
+}
+
 // holdings returns what the nodes hold for a volume, with at most one entry for each node.
 func (p *present) holdings(name string) []holding {
 	record := p.records[name]

@@ -23,6 +23,9 @@ func (a *amendment) updateReports(now time.Time) {
 			delete(node.Annotations, volumedata.ReportAnnotation)
 			continue
 		}
+		report.Data = slices.DeleteFunc(slices.Clone(report.Data), func(data volumedata.Data) bool {
+			return a.present.adoptedSinceReport(name, data)
+		})
 		listed := map[string]bool{}
 		for _, data := range report.Data {
 			listed[data.Volume] = true
