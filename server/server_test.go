@@ -14,7 +14,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/google/uuid"
 	"go.uber.org/goleak"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -38,8 +37,7 @@ func TestMain(m *testing.M) {
 func config(t *testing.T, name string) server.Config {
 	t.Helper()
 	testkit.Slow(t)
-	id := uuid.New()
-	bind := netip.AddrFrom4([4]byte{127, 100 + id[0]%100, id[1], 1 + id[2]%250})
+	bind := testkit.OwnLoopback()
 	return server.Config{
 		Name: name, DataDir: filepath.Join(t.TempDir(), "data"), Bind: bind, Port: free(t, bind), GossipPort: 17946,
 		ClusterCIDR: netip.MustParsePrefix(server.DefaultClusterCIDR), ServiceCIDR: netip.MustParsePrefix(server.DefaultServiceCIDR),

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -55,15 +54,10 @@ webhooks:
 // serve runs the real server that the stand-in for systemd does not start.
 func (m *machine) serve() *client.Client {
 	m.put(configFile("server"), "data-dir: /data\n")
-	c := server.Config{Name: "one", DataDir: m.Root + "/data", Bind: netip.MustParseAddr("127.0.0.1"), MinVoters: 1, NoSites: true,
+	c := server.Config{Name: "one", DataDir: m.Root + "/data", MinVoters: 1, NoSites: true,
+		Bind: testkit.OwnLoopback(), Port: 16443, GossipPort: 17946,
 		HeartbeatTimeout: server.DefaultHeartbeatTimeout, ElectionTimeout: server.DefaultElectionTimeout, Log: slog.New(slog.DiscardHandler),
 		ClusterCIDR: netip.MustParsePrefix(server.DefaultClusterCIDR), ServiceCIDR: netip.MustParsePrefix(server.DefaultServiceCIDR)}
-	for _, port := range []*uint16{&c.Port, &c.GossipPort} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		m.must(err)
-		*port = l.Addr().(*net.TCPAddr).AddrPort().Port()
-		m.must(l.Close())
-	}
 	var running sync.WaitGroup
 	started := make(chan error, 2)
 	c.Ready = func() { started <- nil }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -39,15 +38,10 @@ const dataSize = 32 << 20
 
 // startServer runs a real server without nodes until the test finishes.
 func startServer(t *testing.T) *client.Client {
-	c := server.Config{Name: "one", DataDir: t.TempDir() + "/data", Bind: netip.MustParseAddr("127.0.0.1"), MinVoters: 1, NoSites: true,
+	c := server.Config{Name: "one", DataDir: t.TempDir() + "/data", MinVoters: 1, NoSites: true,
+		Bind: testkit.OwnLoopback(), Port: 16443, GossipPort: 17946,
 		HeartbeatTimeout: server.DefaultHeartbeatTimeout, ElectionTimeout: server.DefaultElectionTimeout, Log: slog.New(slog.DiscardHandler),
 		ClusterCIDR: netip.MustParsePrefix(server.DefaultClusterCIDR), ServiceCIDR: netip.MustParsePrefix(server.DefaultServiceCIDR)}
-	for _, port := range []*uint16{&c.Port, &c.GossipPort} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		testkit.Must(t, err)
-		*port = l.Addr().(*net.TCPAddr).AddrPort().Port()
-		testkit.Must(t, l.Close())
-	}
 	var running sync.WaitGroup
 	started := make(chan error, 2)
 	c.Ready = func() { started <- nil }
