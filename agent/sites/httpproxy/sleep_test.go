@@ -194,18 +194,19 @@ func answerSlowly(c net.Conn) {
 
 func TestHowAWaitEnds(t *testing.T) {
 	for name, c := range map[string]struct {
-		change     func(*site)
-		status     int
-		after      time.Duration
-		retryAfter string
-		text       string
+		change       func(*site)
+		status       int
+		after        time.Duration
+		retryAfter   string
+		text         string
+		repeatsWakes bool
 	}{
-		"the app stays asleep": {func(*site) {}, 503, appsleep.MaxWait, "5", "did not start in time"},
-		"scaled to zero":       {func(s *site) { s.proxy.SetMark(webService, "") }, 503, 0, "", "no ready endpoint"},
+		"the app stays asleep": {func(*site) {}, 503, appsleep.MaxWait, "5", "did not start in time", true},
+		"scaled to zero":       {func(s *site) { s.proxy.SetMark(webService, "") }, 503, 0, "", "no ready endpoint", false},
 		"the pod never listens": {func(s *site) {
 			s.endpoints("web", netip.MustParseAddrPort("127.0.0.1:1")) // newPipeSite's Dial opens no socket
 			s.proxy.SetMark(webService, appsleep.MarkAwake)
-		}, 502, appsleep.MaxWait, "", "valid response"},
+		}, 502, appsleep.MaxWait, "", "valid response", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -217,7 +218,7 @@ func TestHowAWaitEnds(t *testing.T) {
 				got := answer().want(c.status, "Retry-After: "+c.retryAfter)
 				equal(t, got.body, strings.Contains(got.body, c.text), true)
 				equal(t, "the wait", time.Since(began), c.after)
-				equal(t, "the wake was repeated", wakes.Load() > 50, s.activity() != nil && s.activity().Mark == asleep)
+				equal(t, "the wake was repeated", wakes.Load() > 50, c.repeatsWakes)
 				equal(t, "waiters", s.waiters(), 0)
 			})
 		})
