@@ -9,7 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/volumes/overflow"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/diagnosis/observed"
@@ -86,16 +85,16 @@ func isRecurring(times []time.Time, minTimes int, now time.Time) bool {
 	return now.Sub(last) < 2*interval+lossSlack
 }
 
-// evictionAdvice returns the next step for the message of an eviction, which has the kubelet's wording unless
-// a local volume has caused it.
+// evictionAdvice returns the next step for the message of an eviction. It knows only the kubelet's messages. Holt's own, for a
+// volume that fills the disk, contains its next step.
 func evictionAdvice(message string) string {
-	switch lower := strings.ToLower(message); {
-	case strings.Contains(message, overflow.ResumeAnnotation):
-		return "run holt why on that PVC to see whether its pods are still stopped"
-	case strings.Contains(lower, "emptydir"):
+	switch {
+	case strings.Contains(message, "Usage of EmptyDir volume"):
 		return "raise the sizeLimit of that emptyDir, or make the program write less to it"
-	case strings.Contains(lower, "exceed") && strings.Contains(lower, "limit"):
+	case strings.Contains(message, "Pod ephemeral local storage usage"), strings.Contains(message, "its local ephemeral storage limit"):
 		return "raise the ephemeral-storage limit, make the program write less, or give it a PVC for its data"
+	case strings.Contains(message, "The node was low on resource"), strings.Contains(message, "The node had condition"):
+		return "raise the pod's requests for that resource, or free up that resource on the node"
 	}
-	return "raise the pod's requests for that resource, or free up that resource on the node"
+	return "fix the cause that the message gives; if it names a PVC, run holt why on that PVC to see whether its pods are still stopped"
 }

@@ -45,3 +45,19 @@ func TestAResumedVolumeIsStillAWarning(t *testing.T) {
 		t.Errorf("the finding is %+v", f)
 	}
 }
+
+func TestTheAdviceFitsTheCauseOfAnEviction(t *testing.T) {
+	const stopped = "PVC default/emptydir was filling the disk of node a. Next: "
+	for message, advice := range map[string]string{
+		stopped + "kubectl annotate pvc/emptydir " + overflow.ResumeAnnotation + "=now": "holt why on that PVC",
+		stopped + "delete files on the node":                                            "holt why on that PVC",
+		`Usage of EmptyDir volume "cache" exceeds the limit "1Mi".`:                     "raise the sizeLimit",
+		"Pod ephemeral local storage usage exceeds the total limit of containers 5Mi.":  "raise the ephemeral-storage limit",
+		`Container emptydir exceeded its local ephemeral storage limit "5Mi".`:          "raise the ephemeral-storage limit",
+		"The node was low on resource: memory. Container emptydir was using 1Gi.":       "raise the pod's requests",
+		"Pod was rejected: The node had condition: [DiskPressure].":                     "free up that resource",
+	} {
+		evicted := namespaced("v1", "Pod", "p", "status: {phase: Failed, reason: Evicted, message: '"+message+"'}")
+		wantFinding(t, nil, objects{evicted}, " => .*"+advice)
+	}
+}
