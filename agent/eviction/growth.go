@@ -12,7 +12,7 @@ import (
 const (
 	// maxSurveys covers a disk that fills from empty to full.
 	maxSurveys = 64
-	// paceInterval is the time between the readings that show how fast the disk fills.
+	// paceInterval is the shortest time over which the pace of a filling disk is measured.
 	paceInterval = 5 * time.Minute
 )
 
@@ -25,6 +25,11 @@ func partOf(a overflow.Amount, resource corev1.ResourceName) int64 {
 		return a.Inodes
 	}
 	return a.Bytes
+}
+
+// mostOf returns the larger amount of each resource.
+func mostOf(a, b overflow.Amount) overflow.Amount {
+	return overflow.Amount{Bytes: max(a.Bytes, b.Bytes), Inodes: max(a.Inodes, b.Inodes)}
 }
 
 // Disk is a reading of the file system that has the local volumes. Its inodes are zero if it has no limit on them.
@@ -126,22 +131,22 @@ func (h history) baseline(resource corev1.ResourceName) (s survey, found bool) {
 	return survey{}, false
 }
 
-// pace remembers a reading of the disk that is between one and two paceIntervals old.
+// pace remembers the most that the disk has had free during the last one to two paceIntervals. A single old reading would not
+// do, because a cleanup since then would hide how fast the disk is filling now.
 type pace struct {
-	older, newer Disk
-	newerAt      time.Time
+	previous, current overflow.Amount // the most in each of the two intervals
+	currentSince      time.Time
 }
 
 func (p *pace) observe(disk Disk, now time.Time) {
-	switch {
-	case p.newerAt.IsZero():
-		*p = pace{older: disk, newer: disk, newerAt: now}
-	case now.Sub(p.newerAt) >= paceInterval:
-		*p = pace{older: p.newer, newer: disk, newerAt: now}
+	if now.Sub(p.currentSince) >= paceInterval {
+		*p = pace{previous: p.current, currentSince: now}
 	}
+	p.current = mostOf(p.current, disk.Free)
 }
 
 // isFast reports whether the disk will be full in about an hour or less.
 func (p *pace) isFast(disk Disk, resource corev1.ResourceName) bool {
-	return disk.lostSince(p.older, resource) >= disk.step(resource)
+	emptiest := Disk{Free: mostOf(p.previous, p.current)}
+	return disk.lostSince(emptiest, resource) >= disk.step(resource)
 }

@@ -57,8 +57,7 @@ func (m *Manager) watchResumed(ctx context.Context, disk Disk) (hasStopped bool)
 		m.mostFree = disk.Free
 		return false
 	}
-	m.mostFree.Bytes = max(m.mostFree.Bytes, disk.Free.Bytes)
-	m.mostFree.Inodes = max(m.mostFree.Inodes, disk.Free.Inodes)
+	m.mostFree = mostOf(m.mostFree, disk.Free)
 	var hasShrunk, isFinal bool
 	for _, resource := range diskResources {
 		free := partOf(disk.Free, resource)

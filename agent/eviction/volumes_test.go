@@ -312,6 +312,25 @@ func TestTheTrashGivesWayToASlowVolume(t *testing.T) {
 	})
 }
 
+func TestAFastVolumeCostsNoTrashIfSpaceWasFreedLately(t *testing.T) {
+	for _, sinceCleanup := range []time.Duration{10 * time.Second, 3 * time.Minute, 7 * time.Minute, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			m := withDatabase()
+			m.trash = 1
+			m.disk = 2*gib + 500*mib // just above the threshold
+			m.watch(t, diskDefaults)
+			after(time.Hour + time.Minute)
+			m.set(func() { m.disk = 0 })
+			after(sinceCleanup)
+			m.writeUntilStopped(t, "log", overflow.Amount{Bytes: 50 * mib}, time.Second)
+			m.wantGone(t, "log")
+			if m.trashed() != 1 {
+				t.Errorf("the trash was erased for a writer that began %s after a cleanup", sinceCleanup)
+			}
+		})
+	}
+}
+
 func TestADatabaseIsNotBlamedForOtherGrowth(t *testing.T) {
 	for name, c := range map[string]struct {
 		fill func(m *machine)
