@@ -30,6 +30,9 @@ func (c Cluster) checkUnused(ctx context.Context, namespace, claim string) error
 // howToStop returns advice that stops a pod without deleting any claim. It completes the words "stop the pod first,".
 func (c Cluster) howToStop(ctx context.Context, pod *corev1.Pod) string {
 	owner := metav1.GetControllerOf(pod)
+	if owner != nil && owner.Kind == "Job" {
+		return fmt.Sprintf("by suspending its CronJob if it has one, and then running: kubectl delete job/%s -n %s", owner.Name, pod.Namespace)
+	}
 	if owner == nil || owner.Kind != "StatefulSet" {
 		return "for example with kubectl scale --replicas=0"
 	}

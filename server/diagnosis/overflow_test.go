@@ -21,7 +21,7 @@ func TestAStoppedVolumeExplainsWhyItsPodWaits(t *testing.T) {
 		boundClaim("16Mi", ""),
 	}
 	wantFinding(t, nil, all, "was filling the disk of node a: it requests 16Mi, and has grown to 235 MiB => free up space.* "+
-		"kubectl annotate --overwrite pvc/data -n default volumes.holt.dev/resume=1970-01-01T00:00:00Z")
+		"suspend a CronJob and delete its Jobs.* kubectl annotate --overwrite pvc/data -n default volumes.holt.dev/resume=1970-01-01T00:00:00Z")
 }
 
 func TestAResumedVolumeIsStillAWarning(t *testing.T) {

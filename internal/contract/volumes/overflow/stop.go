@@ -71,14 +71,15 @@ func (s Stop) IsResumedBy(claim *corev1.PersistentVolumeClaim) bool {
 // Advice says how to get the volume's pods running again. It leads up to the command that resumes them, which a final stop lacks.
 func (s Stop) Advice(pv *corev1.PersistentVolume) (next, command string) {
 	const makeRoom = "free up space on the node, and the pods start by themselves; " +
-		"or scale their workload to 0, and have an administrator move the volume with holt volume move"
+		"or stop their workload (scale it to 0, or suspend a CronJob and delete its Jobs), " +
+		"and have an administrator move the volume with holt volume move"
 	if s.Final {
 		return makeRoom + "; or delete files in " + pv.Spec.Local.Path + " on the node", ""
 	}
 	claim := pv.Spec.ClaimRef
 	command = fmt.Sprintf("kubectl annotate --overwrite pvc/%s -n %s %s=%s", claim.Name, claim.Namespace, ResumeAnnotation, s.id())
-	// Without the scaling, a Deployment would also start its old pod, and keep it until the fixed one is ready.
-	return makeRoom + "; or scale the workload to 0, fix what writes so much, scale it up again, and resume the pods to delete files " +
+	// Unless the workload is stopped first, its waiting pods would start with the old template, and go on writing.
+	return makeRoom + "; or stop the workload, fix what writes so much, start it again, and only then resume the pods to delete files " +
 		"(if the volume keeps growing, this try may be your last)", command
 }
 
