@@ -214,7 +214,8 @@ func (a *adopter) choose() ([]volumedata.Found, error) {
 	case len(candidates) == 0 && hasData:
 		return nil, fmt.Errorf("node %s reports no data for volume %s; to use the data that the volume has, omit --node", a.Node, a.Volume)
 	case len(candidates) == 0:
-		return nil, fmt.Errorf("no node reports data for volume %s; see holt volume list, and start any node that is off", a.Volume)
+		return nil, fmt.Errorf("no node reports data for volume %s; see holt volume list, and start any node that is off\n"+
+			"If the data was in the trash, it may have been erased: kubectl get events -A --field-selector reason=VolumeTrashErased", a.Volume)
 	case usable && !a.Replace:
 		return nil, fmt.Errorf("volume %s is using its data on node %s; to use the data on node %s instead, pass --replace, which keeps both",
 			a.Volume, a.v.node(), a.Node)

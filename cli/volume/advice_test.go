@@ -45,6 +45,15 @@ func TestNextSteps(t *testing.T) {
 			}
 		},
 		"a full disk": (*scene).adoptOnAFullDisk,
+		"replacing data without access to the nodes": func(s *scene) {
+			s.use(s.data("local"), "a")
+			claim := s.boundClaim()
+			s.locked(func() { s.denied = true })
+			testkit.Must(s.t, s.replacing(s.context(), claim, func() error { return nil }))
+			if !strings.Contains(s.notes.String(), "a cluster administrator can bring") {
+				s.t.Errorf("the notes are %q", s.notes.String())
+			}
+		},
 		"an import into a Pending claim without access to agents": func(s *scene) {
 			s.pendingClaim(func(*corev1.PersistentVolumeClaimSpec) {})
 			s.wantImportForbidden()

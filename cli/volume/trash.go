@@ -194,11 +194,15 @@ func describeData(f volumedata.Found) string {
 
 // replacing calls replace, and then says how to get the claim's old data back if its node has put that into the trash. It goes by
 // the node's report, because the trash may be off, and a disk image does not keep replaced data.
-// It says nothing to a user who may not read the reports.
+// A user who may not read the reports learns who can.
 func (c Cluster) replacing(ctx context.Context, claim *corev1.PersistentVolumeClaim, replace func() error) error {
 	before, surveyErr := c.survey(ctx)
-	if err := replace(); err != nil || surveyErr != nil {
+	if err := replace(); err != nil {
 		return err
+	}
+	if surveyErr != nil {
+		c.Note("If the old data was in a local volume and the trash is on, a cluster administrator can bring it back; see holt volume trash.")
+		return nil
 	}
 	after, _ := c.survey(ctx) // after an error, it has no reports
 	for _, f := range after.trash("", "") {
