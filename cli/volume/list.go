@@ -26,7 +26,7 @@ type Row struct {
 	Class     string   `json:"class"`
 	Nodes     []string `json:"nodes"`
 	Bytes     int64    `json:"bytes"`
-	// UsedBytes is known while a pod has the volume mounted, and its node answers.
+	// UsedBytes is known for data in the trash, and while a pod has the volume mounted and its node answers.
 	UsedBytes *uint64       `json:"usedBytes,omitempty"`
 	Pods      []string      `json:"pods,omitempty"`
 	Health    copies.Health `json:"health"`
@@ -94,7 +94,7 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 	// If a node does not answer, usage prints a note, and UsedBytes stays nil for its volumes.
 	used := c.usage(ctx, slices.Collect(maps.Keys(mountedOn)))
 	for i := range rows {
-		rows[i].UsedBytes = used[rows[i].key()]
+		rows[i].UsedBytes = cmp.Or(rows[i].UsedBytes, used[rows[i].key()])
 	}
 	slices.SortStableFunc(rows, compareRows)
 	c.noteIncompleteReports(disks)
@@ -340,6 +340,9 @@ func unusedRows(disks survey, all []stored, claims claimIndex) ([]Row, volumedat
 				FormerNamespace: f.Namespace, FormerClaim: f.Claim, Expires: f.Expires, Deleted: f.Deleted, Discarded: f.WasDiscarded()}
 			if f.Image != nil {
 				row.Bytes = f.Image.Size
+			}
+			if f.Used > 0 {
+				row.UsedBytes = new(uint64(f.Used))
 			}
 			row.setVerdict(disks.Judge(v.records(), f))
 			if v.claim() == nil && !v.snapshot() {

@@ -152,6 +152,14 @@ func TestTheRowsOfTheList(t *testing.T) {
 				s.t.Errorf("got %+v", row)
 			}
 		},
+		"a directory in the trash": func(s *scene) {
+			data := trashed(s.data("local"))
+			data.Used = 5 * dataSize
+			s.report("a", data)
+			if row := s.row(volumedata.Trashed); row.Bytes != dataSize || row.UsedBytes == nil || *row.UsedBytes != 5*dataSize {
+				s.t.Errorf("got %+v", row)
+			}
+		},
 		"an interrupted adoption": func(s *scene) {
 			s.interruptAdoption()
 			row := s.row(copies.Unavailable)

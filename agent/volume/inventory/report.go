@@ -225,6 +225,7 @@ func (i *Inventory) describe(k key, found disk) (volumedata.Data, error) {
 		RecordDeleted: t.RecordDeleted, Unclaimed: t.Unclaimed, Claimed: t.Claimed}
 	if item := i.trashed[k]; item != nil {
 		data.Deleted = reportedTime(item.Deleted)
+		data.Used = item.Bytes
 		data.Discarded = item.Discarded
 		data.Expires = reportedTime(item.deadline)
 	}

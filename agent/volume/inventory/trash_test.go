@@ -171,6 +171,9 @@ func TestAShortDiskErasesTheOldestTrashFirst(t *testing.T) {
 		if got := n.Bytes(n.dir); got != 8*mib {
 			t.Errorf("the trash takes %d bytes", got)
 		}
+		if published, _ := volumedata.ReportOf(n.node()); published.Data[1].Used != 2*mib {
+			t.Errorf("the report is %s", n.report)
+		}
 
 		n.MakeRoom(t.Context(), t.TempDir(), func() bool { return false }) // another disk
 		n.wantEvents()

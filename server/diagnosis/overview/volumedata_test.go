@@ -35,10 +35,13 @@ func TestUnclaimedDataIsOneWarningForEachNode(t *testing.T) {
 func TestTheTrashIsNoProblem(t *testing.T) {
 	deleted := directory("pvc-1")
 	deleted.Deleted = now
-	report := volumedata.Report{Data: []volumedata.Data{deleted}}
-	in := input(cluster(t, reportingNode("a", report), reportingNode("b", report)))
+	measured := deleted
+	measured.Used = 5 << 30
+	in := input(cluster(t,
+		reportingNode("a", volumedata.Report{Data: []volumedata.Data{deleted}}),
+		reportingNode("b", volumedata.Report{Data: []volumedata.Data{measured}})))
 	wantProblems(t, in)
-	if text := clusterstatus.Text(&Build(t.Context(), in).Overview, false); !strings.Contains(text, "Volume trash    1 deleted, 2.0 GiB in total") {
+	if text := clusterstatus.Text(&Build(t.Context(), in).Overview, false); !strings.Contains(text, "Volume trash    1 deleted, 6.0 GiB in total") {
 		t.Error(text)
 	}
 }

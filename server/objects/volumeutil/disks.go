@@ -36,10 +36,14 @@ type UnusedData struct {
 	Verdict volumedata.Verdict
 }
 
-// Size returns the bytes that a disk image reserves. For a directory, it returns the capacity that its volume had.
+// Size returns the bytes that a disk image reserves. For a directory, it returns the space that it takes, or, if its node has
+// not reported that, the capacity that its volume had.
 func (u UnusedData) Size() int64 {
 	if u.Image != nil {
 		return max(u.Image.Size, 0)
+	}
+	if u.Used > 0 {
+		return u.Used
 	}
 	return max(u.Bytes, 0)
 }

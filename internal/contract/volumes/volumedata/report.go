@@ -53,6 +53,8 @@ type Data struct {
 	Deleted time.Time `json:"deleted,omitzero"`
 	// Expires is the earliest time at which the data leaves the trash, unless the node runs short of space.
 	Expires time.Time `json:"expires,omitzero"`
+	// Used is the disk space in bytes that data in the trash takes. Agents of v0.4.0 do not report it.
+	Used int64 `json:"used,omitempty"`
 	// Discarded is set if an administrator has put this copy into the trash although its volume has data elsewhere.
 	Discarded bool `json:"discarded,omitempty"`
 	// RecordDeleted is when the deletion of the data's record began. It is well before Deleted if the node was down.
