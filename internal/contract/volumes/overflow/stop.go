@@ -70,22 +70,29 @@ func (s Stop) IsResumedBy(claim *corev1.PersistentVolumeClaim) bool {
 
 // Advice says how to get the volume's pods running again. It leads up to the command that resumes them, which a final stop lacks.
 func (s Stop) Advice(pv *corev1.PersistentVolume) (next, command string) {
-	const makeRoom = "free up space on the node, and the pods start by themselves; " +
-		"or stop their workload (scale it to 0, or suspend a CronJob and delete its Jobs), " +
-		"and have an administrator move the volume with holt volume move"
+	short := "space"
+	if s.isOnlyForInodes() {
+		short = "inodes"
+	}
+	makeRoom := "free up " + short + " on the node, and the pods start by themselves; " +
+		"or have an administrator move the volume with holt volume move"
 	if s.Final {
 		return makeRoom + "; or delete files in " + pv.Spec.Local.Path + " on the node", ""
 	}
 	claim := pv.Spec.ClaimRef
 	command = fmt.Sprintf("kubectl annotate --overwrite pvc/%s -n %s %s=%s", claim.Name, claim.Namespace, ResumeAnnotation, s.id())
-	// Unless the workload is stopped first, its waiting pods would start with the old template, and go on writing.
-	return makeRoom + "; or stop the workload, fix what writes so much, start it again, and only then resume the pods to delete files " +
-		"(if the volume keeps growing, this try may be your last)", command
+	// The waiting pods would start with the old template, and go on writing. Never advise scaling a StatefulSet down, because
+	// its retention policy may delete the claim.
+	return makeRoom + "; or fix what writes so much, remove the pods of the old version " +
+		"(scale a Deployment to 0 and back, delete a CronJob's Jobs, or delete a StatefulSet's pod), " +
+		"and only then resume the pods to delete files (if the volume keeps growing, this try may be your last)", command
 }
+
+func (s Stop) isOnlyForInodes() bool { return s.Threshold.Bytes == 0 && s.Threshold.Inodes > 0 }
 
 // Cause says why the volume's pods were stopped. It completes a sentence whose subject is the claim.
 func (s Stop) Cause(node string, pv *corev1.PersistentVolume) string {
-	if s.Threshold.Bytes == 0 && s.Threshold.Inodes > 0 {
+	if s.isOnlyForInodes() {
 		return fmt.Sprintf("was using up the inodes of node %s: it has grown to %d files", node, s.Used.Inodes)
 	}
 	used := fmt.Sprintf("%d MiB", s.Used.Bytes>>20)
