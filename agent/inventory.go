@@ -20,7 +20,7 @@ const unsettledInterval = 2 * time.Second
 const maxInventoryPause = 500 * time.Millisecond
 
 // newInventory wires the inventory of the node's volumes, except for Images and RenameImage.
-func newInventory(cluster *cluster, images *sizedVolumes, headroom func(capacity int64) int64) *inventory.Inventory {
+func newInventory(cluster *cluster, images *sizedVolumes) *inventory.Inventory {
 	api := inventory.API{Client: cluster.api, Node: cluster.node}
 	return &inventory.Inventory{
 		Node:      cluster.node,
@@ -33,7 +33,6 @@ func newInventory(cluster *cluster, images *sizedVolumes, headroom func(capacity
 		},
 		CachedNode:    cluster.ownNode,
 		CachedHasNode: func(name string) bool { return cluster.nodes.Get("", name) != nil },
-		Headroom:      headroom,
 		Event:         cluster.recordNode,
 		Log:           cluster.log,
 	}

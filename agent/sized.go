@@ -38,7 +38,7 @@ func newSizedVolumes(cfg *Config, cluster *cluster, addresses replicated.Address
 	}
 	thresholds, _ := cfg.Eviction.Thresholds() // validate has checked them
 	headroom := func(capacity int64) int64 { return eviction.DiskHeadroom(thresholds, capacity) }
-	cluster.inventory = newInventory(cluster, s, headroom)
+	cluster.inventory = newInventory(cluster, s)
 	s.Manager, err = sized.Open(sized.Config{
 		Node: cfg.Name, Dir: cfg.data(copies.DirName), MountDir: filepath.Join(cfg.RunDir, copies.DirName),
 		API: recordsAPI{cluster.api, cfg.Name}, Synced: s.records.Synced(), Cached: cluster.ownNode, Event: cluster.events.Record, Log: cfg.Log,

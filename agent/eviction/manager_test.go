@@ -40,7 +40,21 @@ type machine struct {
 	volumeDisk
 }
 
+// filledDisk measures the disk that has the machine's files and volumes.
+func (m *machine) filledDisk() *nodestats.FS {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	capacity := uint64(10 * gib)
+	free := 10*gib - m.disk - m.unused - m.logs - m.trash*gib - uint64(m.volumesUse().Bytes)
+	return &nodestats.FS{AvailableBytes: &free, CapacityBytes: &capacity,
+		Inodes: new(uint64(totalInodes)), InodesFree: new(uint64(totalInodes - m.volumesUse().Inodes))}
+}
+
 func (m *machine) Node() nodestats.Node {
+	disk := m.filledDisk()
+	if m.isOwnDisk { // the node's signals are about another disk, which is empty
+		disk.AvailableBytes = disk.CapacityBytes
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	used := uint64(m.others)
@@ -48,10 +62,6 @@ func (m *machine) Node() nodestats.Node {
 		used += uint64(p.memory << 20)
 	}
 	available := 10*gib - used
-	capacity := uint64(10 * gib)
-	free := 10*gib - m.disk - m.unused - m.logs - m.trash*gib - uint64(m.volumesUse().Bytes)
-	disk := &nodestats.FS{AvailableBytes: &free, CapacityBytes: &capacity,
-		Inodes: new(uint64(totalInodes)), InodesFree: new(uint64(totalInodes - m.volumesUse().Inodes))}
 	return nodestats.Node{Memory: &nodestats.Memory{AvailableBytes: &available, WorkingSetBytes: &used},
 		FS: disk, Runtime: &nodestats.Runtime{ImageFS: disk}}
 }

@@ -81,10 +81,22 @@ func (m *Manager) guardVolumes(ctx context.Context) (isBusy bool) {
 		m.shortSince = now
 	}
 	surveys, isRecent := m.surveyor.observe(disk, m.shortSince)
-	if len(short) > 0 && !isRecent {
-		return now.Sub(m.shortSince) < surveyTimeout
+	switch {
+	case len(short) == 0:
+		return false
+	case !isRecent && now.Sub(m.shortSince) < surveyTimeout:
+		return true
+	case isRecent && m.restrainFastest(ctx, disk, surveys):
+		return true
 	}
-	for _, resource := range short {
+	m.relieveOwnDisk(ctx)
+	return false
+}
+
+// restrainFastest finds the volume that is filling a short disk, and stops it unless space can be reclaimed instead. It reports
+// false if no volume is to blame.
+func (m *Manager) restrainFastest(ctx context.Context, disk Disk, surveys history) bool {
+	for _, resource := range m.shortOf(disk) {
 		pv, used := surveys.fastestGrowing(m.stoppableVolumes(), resource)
 		if pv == nil {
 			continue
@@ -98,6 +110,21 @@ func (m *Manager) guardVolumes(ctx context.Context) (isBusy bool) {
 		return true
 	}
 	return false
+}
+
+// relieveOwnDisk erases trash if the volumes have a disk to themselves, which none of the node's signals is about. No pod is
+// evicted for that disk, so the trash can stay until only half of the threshold is free.
+func (m *Manager) relieveOwnDisk(ctx context.Context) {
+	files := m.parts.VolumeFiles
+	isShared := files.ShareDiskWith(NodeFSAvailable) || files.ShareDiskWith(ImageFSAvailable)
+	if isShared || m.parts.EmptyTrash == nil || time.Since(m.ownDiskRelieved) < stuckDelay {
+		return
+	}
+	m.parts.EmptyTrash(ctx, LocalVolumeRequest, func() bool {
+		disk, err := files.Disk()
+		return err != nil || disk.Free.Bytes >= m.thresholdOf(disk, corev1.ResourceEphemeralStorage)/2
+	})
+	m.ownDiskRelieved = time.Now()
 }
 
 // keepSpareInodes sets inodes aside once half of them are used. A stop frees them, so that a pod can start to delete files even if
@@ -126,13 +153,15 @@ func (m *Manager) headroom(disk Disk) (kept overflow.Amount) {
 	return kept
 }
 
+// thresholdOf returns how much of a resource must be free on the disk, which is less than the headroom while a volume is stopped.
+func (m *Manager) thresholdOf(disk Disk, resource corev1.ResourceName) int64 {
+	return lowerThreshold(partOf(m.headroom(disk), resource), partOf(m.stops.threshold(), resource))
+}
+
 // shortOf returns the resources of which the disk has too little.
 func (m *Manager) shortOf(disk Disk) (short []corev1.ResourceName) {
-	headroom := m.headroom(disk)
-	lowered := m.stops.threshold()
 	for _, resource := range diskResources {
-		threshold := lowerThreshold(partOf(headroom, resource), partOf(lowered, resource))
-		if partOf(disk.Free, resource) < threshold {
+		if partOf(disk.Free, resource) < m.thresholdOf(disk, resource) {
 			short = append(short, resource)
 		}
 	}

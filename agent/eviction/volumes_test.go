@@ -32,6 +32,7 @@ type volumeDisk struct {
 	walkTime  time.Duration
 	published string
 	offline   bool
+	isOwnDisk bool
 	warnings  []string
 }
 
@@ -57,7 +58,7 @@ func localVolume(name string) *corev1.PersistentVolume {
 }
 
 func (v machineVolumes) AwaitRecords(context.Context) bool  { return true }
-func (v machineVolumes) ShareDiskWith(eviction.Signal) bool { return true }
+func (v machineVolumes) ShareDiskWith(eviction.Signal) bool { return !v.m.isOwnDisk }
 
 func (v machineVolumes) List() (all []*corev1.PersistentVolume) {
 	names, _ := v.Directories()
@@ -74,7 +75,7 @@ func (v machineVolumes) Node() *corev1.Node {
 }
 
 func (v machineVolumes) Disk() (eviction.Disk, error) {
-	fs := v.m.Node().FS
+	fs := v.m.filledDisk()
 	return eviction.Disk{Free: overflow.Amount{Bytes: int64(*fs.AvailableBytes), Inodes: int64(*fs.InodesFree)},
 		Capacity: overflow.Amount{Bytes: int64(*fs.CapacityBytes), Inodes: totalInodes}}, nil
 }
@@ -329,6 +330,44 @@ func TestAFastVolumeCostsNoTrashIfSpaceWasFreedLately(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestASecondFastVolumeCostsNoTrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := withDatabase()
+		m.trash = 1
+		m.pods = append(m.pods, taker{name: "second", claim: "second"})
+		m.volumes["second"] = overflow.Amount{Bytes: gib}
+		m.watch(t, diskDefaults)
+		m.writeUntilStopped(t, "log", overflow.Amount{Bytes: 50 * mib}, time.Second)
+		after(time.Hour)
+		m.writeUntilStopped(t, "second", overflow.Amount{Bytes: 5 * mib}, time.Second)
+		m.wantGone(t, "log", "second")
+		if m.trashed() != 1 {
+			t.Error("the trash was erased")
+		}
+	})
+}
+
+func TestTheTrashGivesWayOnTheOwnDiskOfTheVolumes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := withDatabase()
+		m.isOwnDisk = true
+		m.trash = 2
+		m.watch(t, diskDefaults)
+		after(time.Minute)
+		m.set(func() { m.disk = 2 * gib }) // below the threshold, but above half of it
+		after(time.Minute)
+		if m.trashed() != 2 {
+			t.Fatal("the trash was erased although nothing depends on that room")
+		}
+		m.set(func() { m.disk += gib / 2 })
+		after(time.Minute)
+		m.wantGone(t)
+		if m.trashed() != 1 {
+			t.Errorf("the trash has %d volumes, want 1", m.trashed())
+		}
+	})
 }
 
 func TestADatabaseIsNotBlamedForOtherGrowth(t *testing.T) {

@@ -44,8 +44,7 @@ var errAway = errors.New("no server answers")
 type node struct {
 	*testing.T
 	*inventory.Inventory
-	dir      string
-	headroom int64
+	dir string
 
 	volumes map[string]*corev1.PersistentVolume
 	records map[string]*copies.VolumeCopies
@@ -92,7 +91,6 @@ func (n *node) restart() {
 		Node: here, Dirs: volume.LocalDirs{Dir: dir, Node: here}, Images: images, Transfers: &transfers.Service{Node: here, Dir: dir},
 		Reader: n, Writer: n, Cached: n.cached, CachedNode: n.node, Event: n.event, Log: log,
 		CachedHasNode: func(name string) bool { return name != removed },
-		Headroom:      func(int64) int64 { return n.headroom },
 	}
 }
 

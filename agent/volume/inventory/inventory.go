@@ -53,8 +53,6 @@ type Inventory struct {
 	CachedNode func() *corev1.Node
 	// CachedHasNode reports without a request whether the cluster has a Node with this name.
 	CachedHasNode func(name string) bool
-	// Headroom returns how many bytes must stay free on a disk of this capacity.
-	Headroom func(capacity int64) int64
 	// Event records an Event about the Node.
 	Event func(kind, reason, message string)
 	Log   *slog.Logger

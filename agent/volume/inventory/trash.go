@@ -261,7 +261,7 @@ func (i *Inventory) keepRestored(ctx context.Context) error {
 	return nil
 }
 
-// tidyTrash erases the data whose time is up, and makes room on a disk that is short of space. It reports whether the trash
+// tidyTrash erases the data whose time is up, and makes room on a disk that is almost full. It reports whether the trash
 // has changed.
 func (i *Inventory) tidyTrash(ctx context.Context) (changed bool) {
 	before := i.trash()
@@ -284,18 +284,17 @@ func (i *Inventory) tidyTrash(ctx context.Context) (changed bool) {
 		return false
 	}
 	for _, dir := range []string{i.Dirs.Dir, i.Images.Dir("")} {
-		i.MakeRoom(ctx, dir, func() bool { return i.hasRoom(dir) })
+		i.MakeRoom(ctx, dir, func() bool { return hasRoom(dir) })
 	}
 	return len(i.trash()) != len(before)
 }
 
-// hasRoom reports whether the disk of dir is not about to fill up. Its limit is below the eviction threshold, where the eviction
-// manager first removes unused images. It matters if eviction is off, or if the volumes have their own disk. If the disk cannot
-// be measured, it counts as having room, so that an error erases nothing.
-func (i *Inventory) hasRoom(dir string) bool {
+// hasRoom reports whether 1% of the disk of dir is free. Above that, the eviction manager decides when the trash gives way,
+// because only it knows whether a volume that is filling the disk can be stopped instead. If the disk cannot be measured, it
+// counts as having room, so that an error erases nothing.
+func hasRoom(dir string) bool {
 	free, size, err := datadir.Space(dir)
-	onePercent := int64(size / 100)
-	return err != nil || int64(free) >= max(i.Headroom(int64(size))/2, onePercent)
+	return err != nil || free >= size/100
 }
 
 // saveInterval is short at first, so that the data also expires if the agent keeps restarting or crashing. It then grows to

@@ -177,9 +177,11 @@ func TestAShortDiskErasesTheOldestTrashFirst(t *testing.T) {
 
 		n.MakeRoom(t.Context(), t.TempDir(), func() bool { return false }) // another disk
 		n.wantEvents()
-		n.headroom = 12 * mib // the inventory keeps half of it free
-		n.wantReport("unclaimed orphan", "trashed a", "trashed d")
-		n.wantEvents("Warning VolumeTrashErased: Erased the deleted volume c of PVC shop/c from the trash early", "volume b")
+		n.write(filepath.Join(n.dir, "most of the rest"), make([]byte, 11*mib/4))
+		n.wantReport("unclaimed orphan", "trashed a", "trashed b", "trashed c", "trashed d")
+		n.fillDisk()
+		n.wantReport("unclaimed orphan", "trashed a", "trashed b", "trashed d")
+		n.wantEvents("Warning VolumeTrashErased: Erased the deleted volume c of PVC shop/c from the trash early")
 	})
 }
 
