@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -35,7 +36,12 @@ func TestAProcessThatEndsSaysWhy(t *testing.T) {
 
 func TestStopEndsWhatRuns(t *testing.T) {
 	dir := t.TempDir()
-	c, err := side.Kubernetes(script(t, dir, "exec sleep 1000"), filepath.Join(dir, "program"), dir, 3)
+	// The shell itself has to wait, because the memory of a process cannot be read during an exec.
+	silence := filepath.Join(dir, "silence")
+	if err := syscall.Mkfifo(silence, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c, err := side.Kubernetes(script(t, dir, "read line < "+silence), filepath.Join(dir, "program"), dir, 3)
 	if err != nil {
 		t.Fatal(err)
 	}
