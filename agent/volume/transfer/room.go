@@ -47,12 +47,13 @@ func (s *Service) ensureRoom(ctx context.Context, needed int64) error {
 // mebibytes rounds up.
 func mebibytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
-// noRoomError completes problem with the room that the node has, and with the next steps.
+// noRoomError completes problem with the room that the node has, and with the next steps. The caller has tried takeRoom, which
+// would have erased the trash if that helped.
 func (s *Service) noRoomError(problem string, room int64) error {
 	advice := fmt.Sprintf("free up space on the disk of %s, or use another node", s.Dir)
 	trash := s.Inventory.Bytes(s.Dir)
 	if trash > 0 {
-		advice += fmt.Sprintf(". The trash holds %d MiB; to erase it, run: holt volume trash empty --node %s", trash>>20, s.Node)
+		advice += fmt.Sprintf(". Erasing the %d MiB in its trash would not be enough", trash>>20)
 	}
 	return transfer.Conflictf("%s, but node %s has room for only %d MiB before it gets too close to its eviction threshold; %s",
 		problem, s.Node, max(room, 0)>>20, advice)

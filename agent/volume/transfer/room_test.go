@@ -53,7 +53,7 @@ func TestAMoveKeepsTheEvictionHeadroom(t *testing.T) {
 	w.crowdWithHeadroom(w.b)
 	w.addLargeFile()
 	w.announce()
-	wantConflict(t, w.tryReceive(), "needs 31 MiB", "room for only 0 MiB", "holds 80 MiB", "holt volume trash empty --node b")
+	wantConflict(t, w.tryReceive(), "needs 31 MiB", "room for only 0 MiB", "Erasing the 80 MiB in its trash would not be enough")
 	w.wantTrash(4)
 
 	w.emptyTrash()
