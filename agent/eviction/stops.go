@@ -86,6 +86,30 @@ func (l *stopList) threshold() (lowest overflow.Amount) {
 	return lowest
 }
 
+// raiseThresholds keeps the threshold of each stop at half of the most that has been free since then. Otherwise a volume that
+// has left nothing would leave the disk unguarded, however much is freed later.
+func (l *stopList) raiseThresholds(free overflow.Amount) {
+	for name, stop := range l.all() {
+		raised := overflow.Amount{Bytes: raise(stop.Threshold.Bytes, free.Bytes), Inodes: raise(stop.Threshold.Inodes, free.Inodes)}
+		if raised == stop.Threshold {
+			continue
+		}
+		l.change(func(stops overflow.Stops) {
+			current := stops[name] // a pod may have resumed it in the meantime
+			current.Threshold = raised
+			stops[name] = current
+		})
+	}
+}
+
+// raise leaves zero as it is, because that resource was not short. It ignores small gains, each of which would write the Node.
+func raise(threshold, free int64) int64 {
+	if threshold == 0 || free/2 <= threshold+threshold/8 {
+		return threshold
+	}
+	return free / 2
+}
+
 // lowerThreshold returns the lower of two thresholds, where zero means that there is none.
 func lowerThreshold(a, b int64) int64 {
 	if a == 0 || b == 0 {

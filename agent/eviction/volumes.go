@@ -65,6 +65,7 @@ func (m *Manager) guardVolumes(ctx context.Context) (isBusy bool) {
 		return false
 	}
 	m.releaseStops(disk)
+	m.stops.raiseThresholds(disk.Free)
 	if m.headroom(disk) == (overflow.Amount{}) { // eviction is off for disks
 		return false
 	}

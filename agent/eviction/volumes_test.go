@@ -349,6 +349,24 @@ func TestASecondFastVolumeCostsNoTrash(t *testing.T) {
 	})
 }
 
+func TestTheRoomThatIsFreedAfterAStopIsGuardedToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := withDatabase()
+		m.disk = gib
+		m.pods = append(m.pods, taker{name: "second", claim: "second"})
+		m.volumes["second"] = overflow.Amount{Bytes: gib}
+		delete(m.volumes, "log")
+		m.watch(t, diskDefaults)
+		after(time.Minute)
+		m.grow("log", overflow.Amount{Bytes: 3 * gib}) // all that is free
+		after(time.Minute)
+		m.set(func() { m.disk = 0 })
+		after(time.Minute)
+		m.writeUntilStopped(t, "second", overflow.Amount{Bytes: 5 * mib}, time.Second)
+		m.wantGone(t, "log", "second")
+	})
+}
+
 func TestTheTrashGivesWayOnTheOwnDiskOfTheVolumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := withDatabase()

@@ -29,7 +29,8 @@ type Stop struct {
 	Time time.Time `json:"time"`
 	// Used is what the volume took at that time.
 	Used Amount `json:"used"`
-	// Threshold replaces the node's eviction thresholds during the stop. It is zero for a resource that was not short.
+	// Threshold replaces the node's eviction thresholds during the stop, and rises when space is freed. It is zero
+	// for a resource that was not short.
 	Threshold Amount `json:"threshold"`
 	// Resumed is set once a pod has mounted the volume again.
 	Resumed bool `json:"resumed,omitempty"`
