@@ -24,7 +24,7 @@
 //   - A pod is evicted for a disk only if that frees space, or if its volume is filling the disk.
 //   - Volumes are walked only when their disk runs short, or when its free space has changed by an eighth.
 //   - A condition stays for the transition period after its threshold was last met, so it does not flap. Only a change of the
-//     stopped volumes ends that period early.
+//     stopped volumes, or of their lowered threshold, ends that period early.
 //   - A signal that cannot be measured meets no threshold.
 //
 // Run belongs to one goroutine. Any goroutine may call Admit, AdmitVolume and Conditions.

@@ -12,7 +12,7 @@ import (
 const (
 	// maxSurveys covers a disk that fills from empty to full.
 	maxSurveys = 64
-	// paceInterval is the shortest time over which the pace of a filling disk is measured.
+	// paceInterval is the length of each of the two intervals that pace remembers.
 	paceInterval = 5 * time.Minute
 )
 

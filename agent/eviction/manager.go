@@ -99,16 +99,16 @@ type Manager struct {
 	stops    *stopList
 
 	// These belong to Run.
-	pressure        *pressure
-	reported        map[corev1.ResourceName]bool // the resources whose present shortage has had its Event
-	stuck           map[Signal]stuck
-	limitsChecked   time.Time       // when the pods' own limits were last checked
-	lowered         overflow.Amount // the threshold that the stops had at the last check
-	shortSince      time.Time       // when the disk of the volumes ran short; zero while it has room
-	pace            pace
-	mostFree        overflow.Amount // the most that this disk has had free since a volume was resumed
-	hasSpareInodes  bool
-	ownDiskRelieved time.Time // when the trash was last asked to give way on the volumes' own disk
+	pressure         *pressure
+	reported         map[corev1.ResourceName]bool // the resources whose present shortage has had its Event
+	stuck            map[Signal]stuck
+	limitsChecked    time.Time       // when the pods' own limits were last checked
+	lowered          overflow.Amount // the threshold that the stops had at the last check
+	shortSince       time.Time       // when the disk of the volumes ran short; zero while it has room
+	pace             pace
+	mostFree         overflow.Amount // the most that this disk has had free since a volume was resumed
+	hasSpareInodes   bool
+	trashLastEmptied time.Time // when the trash was last asked to give way on the volumes' own disk
 
 	evictions *prometheus.CounterVec
 

@@ -90,7 +90,10 @@ func (l *stopList) threshold() (lowest overflow.Amount) {
 // has left nothing would leave the disk unguarded, however much is freed later.
 func (l *stopList) raiseThresholds(free overflow.Amount) {
 	for name, stop := range l.all() {
-		raised := overflow.Amount{Bytes: raise(stop.Threshold.Bytes, free.Bytes), Inodes: raise(stop.Threshold.Inodes, free.Inodes)}
+		raised := overflow.Amount{
+			Bytes:  raisedThreshold(stop.Threshold.Bytes, free.Bytes),
+			Inodes: raisedThreshold(stop.Threshold.Inodes, free.Inodes),
+		}
 		if raised == stop.Threshold {
 			continue
 		}
@@ -102,9 +105,12 @@ func (l *stopList) raiseThresholds(free overflow.Amount) {
 	}
 }
 
-// raise leaves zero as it is, because that resource was not short. It ignores small gains, each of which would write the Node.
-func raise(threshold, free int64) int64 {
-	if threshold == 0 || free/2 <= threshold+threshold/8 {
+// raisedThreshold returns half of the free amount, if that is well above the threshold. Each change writes the Node, so small
+// gains are ignored.
+func raisedThreshold(threshold, free int64) int64 {
+	wasShort := threshold > 0
+	isWorthAWrite := free/2 > threshold+threshold/8
+	if !wasShort || !isWorthAWrite {
 		return threshold
 	}
 	return free / 2

@@ -90,7 +90,7 @@ func (m *Manager) guardVolumes(ctx context.Context) (isBusy bool) {
 	case isRecent && m.restrainFastest(ctx, disk, surveys):
 		return true
 	}
-	m.relieveOwnDisk(ctx)
+	m.emptyTrashOnOwnDisk(ctx)
 	return false
 }
 
@@ -113,19 +113,19 @@ func (m *Manager) restrainFastest(ctx context.Context, disk Disk, surveys histor
 	return false
 }
 
-// relieveOwnDisk erases trash if the volumes have a disk to themselves, which none of the node's signals is about. No pod is
+// emptyTrashOnOwnDisk erases trash if the volumes have a disk to themselves, which none of the node's signals is about. No pod is
 // evicted for that disk, so the trash can stay until only half of the threshold is free.
-func (m *Manager) relieveOwnDisk(ctx context.Context) {
+func (m *Manager) emptyTrashOnOwnDisk(ctx context.Context) {
 	files := m.parts.VolumeFiles
 	isShared := files.ShareDiskWith(NodeFSAvailable) || files.ShareDiskWith(ImageFSAvailable)
-	if isShared || m.parts.EmptyTrash == nil || time.Since(m.ownDiskRelieved) < stuckDelay {
+	if isShared || m.parts.EmptyTrash == nil || time.Since(m.trashLastEmptied) < stuckDelay {
 		return
 	}
 	m.parts.EmptyTrash(ctx, LocalVolumeRequest, func() bool {
 		disk, err := files.Disk()
 		return err != nil || disk.Free.Bytes >= m.thresholdOf(disk, corev1.ResourceEphemeralStorage)/2
 	})
-	m.ownDiskRelieved = time.Now()
+	m.trashLastEmptied = time.Now()
 }
 
 // keepSpareInodes sets inodes aside once half of them are used. A stop frees them, so that a pod can start to delete files even if

@@ -21,7 +21,8 @@ func TestAStoppedVolumeExplainsWhyItsPodWaits(t *testing.T) {
 		boundClaim("16Mi", ""),
 	}
 	wantFinding(t, nil, all, "was filling the disk of node a: it requests 16Mi, and has grown to 235 MiB => free up space.*"+
-		"scale a Deployment to 0 and back, delete a CronJob's Jobs, or delete a StatefulSet's pod.* kubectl annotate --overwrite pvc/data -n default volumes.holt.dev/resume=1970-01-01T00:00:00Z")
+		"scale a Deployment to 0 and back, delete a CronJob's Jobs, or delete a StatefulSet's pod.* "+
+		"kubectl annotate --overwrite pvc/data -n default volumes.holt.dev/resume=1970-01-01T00:00:00Z")
 }
 
 func TestAResumedVolumeIsStillAWarning(t *testing.T) {

@@ -182,6 +182,9 @@ func TestAShortDiskErasesTheOldestTrashFirst(t *testing.T) {
 		n.fillDisk()
 		n.wantReport("unclaimed orphan", "trashed a", "trashed b", "trashed d")
 		n.wantEvents("Warning VolumeTrashErased: Erased the deleted volume c of PVC shop/c from the trash early")
+		n.fillDisk()
+		n.wantReport("unclaimed orphan", "trashed a", "trashed d")
+		n.wantEvents("volume c", "volume b")
 	})
 }
 
