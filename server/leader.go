@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/acme"
+	"github.com/holt-project/holt/server/controllers/agreedfeatures"
 	"github.com/holt-project/holt/server/controllers/externalhosts"
 	"github.com/holt-project/holt/server/controllers/nodehealth"
 	"github.com/holt-project/holt/server/controllers/sleepwake"
@@ -22,6 +23,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/writer"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/monitoring/metrics"
+	"github.com/holt-project/holt/server/objects/features"
 	"github.com/holt-project/holt/server/objects/managedfields"
 	"github.com/holt-project/holt/server/sites"
 	"github.com/holt-project/holt/server/transport/peers"
@@ -56,10 +58,12 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		}
 		detector := nodehealth.NewDetector(c.agentPool)
 		defaultsSupport := controllers.NewAgreement()
+		standInSupport := controllers.NewAgreement()
+		agreements := map[consensus.Feature]*controllers.Agreement{consensus.SafeDefaults: defaultsSupport, consensus.StandIns: standInSupport}
 		wg.Go(func() { detector.Run(ctx) })
-		wg.Go(func() { followSupport(ctx, m.raft, consensus.SafeDefaults, defaultsSupport) })
+		wg.Go(func() { followSupport(ctx, m.raft, agreements) })
 		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, c.agentPool)...)
-		run(newWriter(chain.Builtin()), upgradedefaults.New(defaultsSupport))
+		run(newWriter(chain.Builtin()), upgradedefaults.New(defaultsSupport), agreedfeatures.New(features.StandIns, standInSupport))
 		run(newWriter(chain), workloadControllers(m.kinds)...)
 		run(waker.Writer, sleepwake.New(ctx, waker, c.usage.Activity, newNextPodCheck(ctx, diagnoses)))
 		run(newWriter(chain), otherControllers(ctx, cfg, m.kinds, issuer, chain.Dynamic, c, meters.Scheduler())...)
@@ -106,11 +110,13 @@ func serverAddresses(members []consensus.Member, virtualIP netip.Addr) (addrs []
 // leader notices the first older server.
 const supportInterval = time.Second
 
-// followSupport keeps the agreement on a feature up to date until ctx is canceled.
-func followSupport(ctx context.Context, raft *consensus.Server, feature consensus.Feature, agreement *controllers.Agreement) {
+// followSupport keeps the agreements on features up to date until ctx is canceled.
+func followSupport(ctx context.Context, raft *consensus.Server, agreements map[consensus.Feature]*controllers.Agreement) {
 	for ctx.Err() == nil {
 		members := raft.Group().Observe(ctx)
-		agreement.Set(supportOf(members, feature))
+		for feature, agreement := range agreements {
+			agreement.Set(supportOf(members, feature))
+		}
 		sleep.UntilBeat(ctx, supportInterval)
 	}
 }

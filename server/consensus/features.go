@@ -14,9 +14,12 @@ type Feature string
 // SafeDefaults means that a server protects the marker of package safedefaults, and continues a switch to encryption.
 const SafeDefaults Feature = "safe-defaults"
 
+// StandIns means that a server starts stand-ins, and counts them in place of their originals.
+const StandIns Feature = "stand-ins"
+
 // features are the features of this build. No rule here waits for those that v0.4.0 has, but they must stay in the list,
 // because a leader of v0.4.0 turns a rule off when a server does not report it. For example, it wakes all sleeping apps.
-var features = slices.Concat(released.Features, []Feature{SafeDefaults})
+var features = slices.Concat(released.Features, []Feature{SafeDefaults, StandIns})
 
 // Knows reports whether the server has the feature.
 func (h *Health) Knows(feature Feature) bool {
