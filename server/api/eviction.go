@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -19,12 +20,17 @@ import (
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/failover"
 	"github.com/holt-project/holt/server/objects/pdb"
+	"github.com/holt-project/holt/server/objects/podmove"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 	"github.com/holt-project/holt/server/objects/writepath"
 )
 
-// eviction deletes one pod if its PodDisruptionBudget allows that.
+// standInTimeout is how long a drain waits for a stand-in. It is shorter than the default timeout of holt reset's drain.
+const standInTimeout = 3 * time.Minute
+
+// eviction deletes one pod if its PodDisruptionBudget allows that, and if waiting would not save its app from an outage.
 type eviction struct {
 	store    *storage.Store
 	proposer proposer
@@ -35,6 +41,8 @@ type eviction struct {
 	dry      bool
 	// charged is the pod that has been charged to its budget, so a retry does not charge it twice. It starts as nil.
 	charged *corev1.Pod
+	// warning tells the client that the eviction takes the app down.
+	warning string
 }
 
 // evict deletes the pod that r names. It first charges the budget and then deletes the pod, each under a precondition on its
@@ -51,6 +59,9 @@ func evict(ctx context.Context, wr *writer, r *request) (response, error) {
 	_, err = wr.modify(ctx, r, r.key(), e.dry, func(old *fsm.Object) (change, error) { return e.plan(ctx, old) })
 	if err != nil {
 		return response{}, err
+	}
+	if e.warning != "" {
+		r.warnings = append(r.warnings, e.warning)
 	}
 	return response{code: http.StatusCreated, value: successStatus(r, "")}, nil
 }
@@ -107,15 +118,66 @@ func (e *eviction) plan(ctx context.Context, old *fsm.Object) (change, error) {
 	}
 	alreadyCharged := e.charged != nil && e.charged.UID == pod.UID
 	if pdb.Guarded(pod) && !alreadyCharged {
-		if err := keepVolumesAvailable(e.store.View(), pod); err != nil {
-			return change{}, err
-		}
-		if err := e.chargeBudget(ctx, pod); err != nil {
+		if err := e.protectApp(ctx, old); err != nil {
 			return change{}, err
 		}
 	}
 	return change{object: d.Object, remove: d.Remove, operation: admission.Delete}, nil
 }
+
+// protectApp fails if the eviction must wait. Otherwise it charges the pod's budget, unless a stand-in has taken the pod's place.
+func (e *eviction) protectApp(ctx context.Context, stored *fsm.Object) error {
+	v := e.store.View()
+	pod := stored.Value.(*corev1.Pod)
+	if podmove.IsCovered(v, pod, e.now()) {
+		return nil
+	}
+	if failover.DrainsWithStandIn(v, pod) {
+		if e.dry {
+			return nil // a 429 would make kubectl drain wait for a stand-in that a dry run does not start
+		}
+		if err := e.awaitStandIn(ctx, v, stored); err != nil {
+			return err
+		}
+	} else if failover.DrainTakesAppDown(v, pod) && failover.IsStrandedByDrain(v, pod) {
+		e.warn("pod %s/%s cannot run on any other node, so its app is down until you uncordon node %s or move its volumes",
+			pod.Namespace, pod.Name, pod.Spec.NodeName)
+	}
+	if err := keepVolumesAvailable(v, pod); err != nil {
+		return err
+	}
+	return e.chargeBudget(ctx, pod)
+}
+
+// awaitStandIn starts the pod's move, and fails with 429 for as long as there is hope that its stand-in becomes available.
+func (e *eviction) awaitStandIn(ctx context.Context, v fsm.View, stored *fsm.Object) error {
+	pod := stored.Value.(*corev1.Pod)
+	move := podmove.Of(pod)
+	standIn := podmove.StandInOf(v, pod)
+	var obstacle string
+	switch {
+	case move.Cause != podmove.Drain:
+		// After a conflict, the client's next attempt starts the move.
+		if _, err := e.write(ctx, e.r.kind, stored, podmove.Start(pod, podmove.Drain, e.now())); err != nil {
+			return err
+		}
+	case standIn == nil && move.Rejection != "":
+		obstacle = "was rejected (" + move.Rejection + ")"
+	case standIn != nil && podmove.HasNoRoom(standIn, e.now()):
+		obstacle = "fits on no other node"
+	case e.now().Sub(move.Since) >= standInTimeout:
+		obstacle = "has not become ready in time"
+	}
+	if obstacle == "" {
+		return apierrors.NewTooManyRequests("Cannot evict pod yet: its app has no ready pod elsewhere, so its replacement is starting first. "+
+			"Wait, or delete the pod if downtime is acceptable.", 0)
+	}
+	e.warn("the replacement of pod %s/%s %s, so its app is down until a new pod is ready", pod.Namespace, pod.Name, obstacle)
+	return nil
+}
+
+// warn replaces the warning of an earlier attempt.
+func (e *eviction) warn(format string, args ...any) { e.warning = fmt.Sprintf(format, args...) }
 
 // keepVolumesAvailable rejects the eviction of a pod from a cordoned node if the pod could not use its replicated volumes
 // on any other node. kubectl drain retries after a 429, so it waits for the resync.
@@ -150,7 +212,7 @@ func (e *eviction) chargeBudget(ctx context.Context, pod *corev1.Pod) error {
 		if e.dry {
 			return nil
 		}
-		retry, err := e.writeBudget(ctx, budgets[0], b)
+		retry, err := e.write(ctx, e.budgets, budgets[0], b)
 		if err != nil {
 			return err
 		}
@@ -162,9 +224,9 @@ func (e *eviction) chargeBudget(ctx context.Context, pod *corev1.Pod) error {
 	return apierrors.NewTimeoutError("couldn't update PodDisruptionBudget due to conflicts", retrySeconds)
 }
 
-// writeBudget stores the budget b, unless it has changed since it was read as old. In that case it asks for a retry.
-func (e *eviction) writeBudget(ctx context.Context, old *fsm.Object, b *policyv1.PodDisruptionBudget) (retry bool, err error) {
-	op, err := writepath.UpdateOp(e.budgets, old, b)
+// write stores obj, unless it has changed since it was read as old. In that case it asks for a retry.
+func (e *eviction) write(ctx context.Context, k *kinds.Kind, old *fsm.Object, obj fsm.Value) (retry bool, err error) {
+	op, err := writepath.UpdateOp(k, old, obj)
 	if err != nil {
 		return false, err
 	}

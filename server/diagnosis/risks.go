@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -10,13 +11,16 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/diagnosis/observed"
+	"github.com/holt-project/holt/server/objects/failover"
 	"github.com/holt-project/holt/server/objects/pdb"
+	"github.com/holt-project/holt/server/objects/podmove"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 	"github.com/holt-project/holt/server/scheduler"
 )
@@ -92,7 +96,7 @@ func (v visit) shortages(pod *corev1.Pod) {
 
 // sharedNode warns about a workload whose replicas all run on one node, although another node would take them.
 func (v visit) sharedNode(app *fsm.Object, all []*corev1.Pod) {
-	running := slices.DeleteFunc(slices.Clone(all), func(p *corev1.Pod) bool { return !podutil.Active(p) })
+	running := podmove.Replicas(all)
 	if len(running) < 2 || app.Resource != deployments && app.Resource != statefulSets {
 		return
 	}
@@ -126,6 +130,22 @@ func (v visit) sharedNode(app *fsm.Object, all []*corev1.Pod) {
 	v.addFinding(f)
 }
 
+// unfencedPods names the StatefulSet pods that will not fail over, only because they are older than the cluster's second node.
+func (v visit) unfencedPods(all []*corev1.Pod) {
+	var names []string
+	for _, pod := range all {
+		if pod.Annotations[fence.UnfencedAnnotation] == fence.OnlyNode && podutil.Active(pod) && failover.IsReplaceable(v.View, pod) {
+			names = append(names, pod.Name)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	slices.Sort(names)
+	v.advise("Holt cannot replace "+strings.Join(names, ", ")+" if the node is lost, because pods that start on a cluster's only node are not fenced",
+		"restart the StatefulSet when it suits you, so that its new pods can fail over", v.change("rollout restart"))
+}
+
 func (v visit) hasSeveralNodes() bool {
 	count := 0
 	for range v.View.List(nodes, "") {
@@ -141,7 +161,7 @@ func (v visit) hasSeveralNodes() bool {
 func (v visit) blockedDrain(all []*corev1.Pod) {
 	for _, pod := range all {
 		node := volumeutil.Node(v.View, pod.Spec.NodeName)
-		if node == nil || !node.Spec.Unschedulable || !podutil.Active(pod) || v.key.Resource == daemonSets {
+		if node == nil || !node.Spec.Unschedulable || !podutil.Active(pod) || v.key.Resource == daemonSets || failover.DrainsWithStandIn(v.View, pod) {
 			continue
 		}
 		for _, o := range pdb.Of(v.View, pod) {

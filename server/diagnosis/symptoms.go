@@ -24,6 +24,7 @@ func (v visit) symptoms(app *fsm.Object) {
 	}
 	all := apps.Pods(v.View, app)
 	v.blockedDrain(all)
+	v.unfencedPods(all)
 	v.staleSettings(all)
 	v.oversights(all)
 	v.governingService(app)

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/replicaset"
 	"github.com/holt-project/holt/server/controllers/statefulset"
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 const nextMatchNodes = "fix the template's nodeSelector, affinity or tolerations, or label a node"
@@ -42,7 +43,8 @@ func (v visit) workload(obj metav1.Object, r replicas, all []*corev1.Pod, causes
 		causes()
 	}
 	v.pods(slices.DeleteFunc(slices.Clone(all), func(p *corev1.Pod) bool {
-		return podrules.HasEnded(p) || p.DeletionTimestamp != nil && r.complete()
+		isLeaving := p.DeletionTimestamp != nil || podmove.IsMoving(p) && !podutil.Ready(p)
+		return podrules.HasEnded(p) || isLeaving && r.complete()
 	}), anyFinding)
 	if !r.complete() && len(v.d.Findings) == before { // the node may reject each new pod
 		v.pods(lastFailed(all), anyFinding)

@@ -8,6 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 // podCountsBytes bounds the memory of all podCounts. Each has four bytes per slot.
@@ -37,10 +39,10 @@ func newPodAffinityIndex(cache *clusterCache) podAffinityIndex {
 
 // podCounts is the number of pods on each node that match all of some terms. Pods with equal terms share the counts.
 type podCounts struct {
-	terms           []podMatcher
-	skipTerminating bool    // terminating pods do not count
-	on              []int32 // by slot
-	all             int     // on all nodes
+	terms       []podMatcher
+	skipLeaving bool    // pods that are leaving their node do not count
+	on          []int32 // by slot
+	all         int     // on all nodes
 }
 
 // affinityTerm is an affinity or anti-affinity term of placed pods. It counts the pods that have the term, by domain.
@@ -54,15 +56,15 @@ type affinityTerm struct {
 }
 
 // podCounts returns the counts for the terms. The first call for these terms scans all pods, or those of their controller.
-func (c *podAffinityIndex) podCounts(skipTerminating bool, terms ...podMatcher) *podCounts {
-	id := podCountsID(skipTerminating, terms)
+func (c *podAffinityIndex) podCounts(skipLeaving bool, terms ...podMatcher) *podCounts {
+	id := podCountsID(skipLeaving, terms)
 	if t := c.counted[id]; t != nil {
 		return t
 	}
 	if len(c.counted)*4*(c.slots+1) > podCountsBytes {
 		c.forget()
 	}
-	t := &podCounts{terms: terms, skipTerminating: skipTerminating, on: make([]int32, c.slots)}
+	t := &podCounts{terms: terms, skipLeaving: skipLeaving, on: make([]int32, c.slots)}
 	pods := maps.Values(c.cache.pods)
 	if terms[0].owner != "" {
 		pods = maps.Keys(c.owned[terms[0].owner])
@@ -84,12 +86,12 @@ func (c *podAffinityIndex) podCounts(skipTerminating bool, terms ...podMatcher) 
 	return t
 }
 
-func podCountsID(skipTerminating bool, terms []podMatcher) string {
+func podCountsID(skipLeaving bool, terms []podMatcher) string {
 	ids := make([]string, 0, len(terms)+1)
 	for _, t := range terms {
 		ids = append(ids, t.id)
 	}
-	if skipTerminating {
+	if skipLeaving {
 		ids = append(ids, "living")
 	}
 	return strings.Join(ids, "+")
@@ -112,9 +114,12 @@ func (c *podAffinityIndex) grow(slots int) {
 	}
 }
 
+// isLeaving reports whether the pod is terminating or is to be replaced by a stand-in. The spread must hold without such pods.
+func isLeaving(pod *corev1.Pod) bool { return pod.DeletionTimestamp != nil || podmove.IsMoving(pod) }
+
 // counts reports whether t counts the pod.
 func (c *podAffinityIndex) counts(t *podCounts, p *placed) bool {
-	if t.skipTerminating && p.pod.DeletionTimestamp != nil {
+	if t.skipLeaving && isLeaving(p.pod) {
 		return false
 	}
 	for i := range t.terms {

@@ -246,7 +246,7 @@ func (cache *clusterCache) changePod(p *placed, pod *corev1.Pod) event {
 	if old.pod.UID != pod.UID || old.on != p.on || needsLess(p.need, old.need) {
 		what |= podGone
 	}
-	if !labels.Equals(old.pod.Labels, pod.Labels) || (old.pod.DeletionTimestamp == nil) != (pod.DeletionTimestamp == nil) {
+	if !labels.Equals(old.pod.Labels, pod.Labels) || isLeaving(old.pod) != isLeaving(pod) {
 		what |= podChanged
 	}
 	return what

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/objects/owners"
 )
 
 // conflicts describes the filters by which a Deployment's old pods can keep its new pods from every node.
@@ -24,7 +25,7 @@ var conflicts = map[string]string{
 // node that it could use without them. For other pods, it returns empty strings. It takes time in proportion to the cluster
 // only for the pod of a rolling update that may not stop an old pod first.
 func RolloutHelp(v fsm.View, pod *corev1.Pod) (node, help string) {
-	deployment := deploymentOf(v, pod)
+	deployment := owners.DeploymentOf(v, pod)
 	if deployment == nil || deployment.Status.UpdatedReplicas == deployment.Status.Replicas || !keepsOldPods(deployment) {
 		return "", ""
 	}
@@ -76,29 +77,6 @@ func isOldPod(v fsm.View, other, pod *corev1.Pod, deployment *appsv1.Deployment)
 	if other.Namespace != pod.Namespace || other.DeletionTimestamp != nil {
 		return false
 	}
-	owner := deploymentOf(v, other)
+	owner := owners.DeploymentOf(v, other)
 	return owner != nil && owner.UID == deployment.UID && metav1.GetControllerOfNoCopy(other).UID != metav1.GetControllerOfNoCopy(pod).UID
-}
-
-// deploymentOf returns nil if the pod does not belong to a Deployment.
-func deploymentOf(v fsm.View, pod *corev1.Pod) *appsv1.Deployment {
-	replicaSet := controllerOf(v, pod, "replicasets.apps")
-	if replicaSet == nil {
-		return nil
-	}
-	deployment, _ := controllerOf(v, replicaSet, "deployments.apps").(*appsv1.Deployment)
-	return deployment
-}
-
-// controllerOf returns the object's controller, or nil if it has none of this resource.
-func controllerOf(v fsm.View, owned metav1.Object, resource string) metav1.Object {
-	ref := metav1.GetControllerOfNoCopy(owned)
-	if ref == nil {
-		return nil
-	}
-	o, ok := v.Get(fsm.Key{Resource: resource, Namespace: owned.GetNamespace(), Name: ref.Name})
-	if !ok || o.Value.GetUID() != ref.UID {
-		return nil
-	}
-	return o.Value
 }

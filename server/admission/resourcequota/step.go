@@ -84,7 +84,7 @@ func (l *Ledger) try(a *admission.Attributes, term uint64) (unsure []*reservatio
 	}
 	c := &reservation{account: account, key: a.Kind.Key(a.Namespace, name(a)), object: a.Object, old: a.Old, term: term}
 	if err := account.admit(c); err != nil {
-		return account.unsure(), a.Forbid(err)
+		return account.unsure(), rejection{a.Forbid(err), err}
 	}
 	if len(c.charges) > 0 && !a.DryRun {
 		account.reservations[c] = true
@@ -94,6 +94,14 @@ func (l *Ledger) try(a *admission.Attributes, term uint64) (unsure []*reservatio
 	}
 	return nil, nil
 }
+
+// rejection is the API's error, in which errors.Is also finds its cause.
+type rejection struct {
+	error
+	cause error
+}
+
+func (r rejection) Unwrap() []error { return []error{r.error, r.cause} }
 
 // name returns the object's name, which may have been generated for a creation.
 func name(a *admission.Attributes) string {
@@ -157,7 +165,7 @@ func (t *usage) admit(name string, c *reservation) error {
 		}
 	}
 	if len(exceeded) > 0 {
-		return fmt.Errorf("%s: %s, requested: %s, used: %s, limited: %s", problem.TextQuotaExceeded, name,
+		return fmt.Errorf("%w: %s, requested: %s, used: %s, limited: %s", quota.ErrExceeded, name,
 			quota.Show(more, exceeded), quota.Show(used, exceeded), quota.Show(t.spec.Hard, exceeded))
 	}
 	t.reserve(c, more)

@@ -22,6 +22,7 @@ import (
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/admission/resourcequota"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/quota"
 )
 
 // world is a store and a log of one server, with the step in front of it.
@@ -166,7 +167,10 @@ func newService(name string, ports int) *corev1.Service {
 func refused(t *testing.T, err error, want string) {
 	t.Helper()
 	if !apierrors.IsForbidden(err) || !strings.HasSuffix(err.Error(), want) {
-		t.Errorf("got %v, want %q", err, want)
+		t.Fatalf("got %v, want %q", err, want)
+	}
+	if isFull := strings.Contains(err.Error(), "exceeded quota"); errors.Is(err, quota.ErrExceeded) != isFull {
+		t.Errorf("%v matches ErrExceeded: %t", err, !isFull)
 	}
 }
 

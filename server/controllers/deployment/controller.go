@@ -14,7 +14,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/owners"
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 const (
@@ -161,16 +162,13 @@ func (r *observed) maxPods(rs *appsv1.ReplicaSet) int32 {
 
 type podCounts struct{ active, available int32 }
 
-// count counts the pods of a ReplicaSet. It reads them only once per plan.
+// count counts the replicas of a ReplicaSet. It reads them only once per plan.
 func (r *observed) count(rs *appsv1.ReplicaSet) podCounts {
 	n, counted := r.counts[rs.UID]
 	if counted {
 		return n
 	}
-	for _, pod := range r.pods(rs) {
-		if !podutil.Active(pod) {
-			continue
-		}
+	for _, pod := range podmove.Replicas(r.pods(rs)) {
 		n.active++
 		if podutil.Available(pod, rs.Spec.MinReadySeconds, r.now) {
 			n.available++
@@ -182,11 +180,5 @@ func (r *observed) count(rs *appsv1.ReplicaSet) podCounts {
 
 // pods returns the pods that a ReplicaSet controls, including terminating ones.
 func (r *observed) pods(rs *appsv1.ReplicaSet) []*corev1.Pod {
-	var pods []*corev1.Pod
-	for o := range r.view.ByIndex("", kinds.ByOwner, string(rs.UID)) {
-		if pod, ok := o.Value.(*corev1.Pod); ok {
-			pods = append(pods, pod)
-		}
-	}
-	return pods
+	return owners.Pods(r.view, rs)
 }

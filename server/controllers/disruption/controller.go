@@ -8,12 +8,15 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/pdb"
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 const pods = "pods"
@@ -146,12 +149,13 @@ func (k *budgetPlanner) pendingEvictions(all []*corev1.Pod) map[string]metav1.Ti
 	return pending
 }
 
+// healthy counts an original and its stand-in once, because one of them is about to be deleted without an eviction.
 func (k *budgetPlanner) healthy(all []*corev1.Pod) int32 {
-	var n int32
+	slots := sets.New[types.UID]()
 	for _, pod := range all {
 		if _, evicted := k.budget.Status.DisruptedPods[pod.Name]; !evicted && pod.DeletionTimestamp == nil && podutil.Ready(pod) {
-			n++
+			slots.Insert(podmove.SlotID(pod))
 		}
 	}
-	return n
+	return int32(slots.Len())
 }

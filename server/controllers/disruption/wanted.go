@@ -9,9 +9,11 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 // desiredCounts returns how many pods are expected, and how many of them must be healthy.
@@ -31,7 +33,11 @@ func (k *budgetPlanner) desiredCounts(all []*corev1.Pod) (expected, healthy int3
 	case spec.MinAvailable == nil:
 		return 0, 0, nil
 	case spec.MinAvailable.Type == intstr.Int:
-		return int32(len(all)), spec.MinAvailable.IntVal, nil
+		slots := sets.New[types.UID]()
+		for _, pod := range all {
+			slots.Insert(podmove.SlotID(pod))
+		}
+		return int32(slots.Len()), spec.MinAvailable.IntVal, nil
 	}
 	expected, err = k.expected(all)
 	if err != nil {

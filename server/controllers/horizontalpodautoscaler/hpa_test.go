@@ -192,6 +192,7 @@ func TestIgnoresTheExtraPodOfAMove(t *testing.T) {
 		old := ct.List[*corev1.Pod](w.Cluster)[0]
 		extra := controllers.PodFromTemplate(&ct.Get[*appsv1.ReplicaSet](w.Cluster, "web").Spec.Template, old.OwnerReferences[0], old.Namespace, "extra")
 		extra.Annotations = map[string]string{podmove.ReplacesAnnotation: string(old.UID)}
+		ct.Edit(w.Cluster, old.Name, func(p *corev1.Pod) { *p = *podmove.Start(p, podmove.Drain, time.Now()) })
 		w.Create(extra)
 		w.settle()
 		time.Sleep(time.Minute)

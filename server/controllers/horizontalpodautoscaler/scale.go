@@ -116,8 +116,8 @@ func (t *planner) propose() (replicas int32, metric string, err error) {
 	for o := range kinds.SelectedPods(t.view, t.hpa.Namespace, selector) {
 		t.pods = append(t.pods, o.Value.(*corev1.Pod))
 	}
-	// The extra pod of a move would raise the proposal for a metric that does not fall with more pods, such as memory.
-	t.pods, _ = podmove.Split(t.pods, t.scale.Spec.Replicas, t.now)
+	// A stand-in beside its original would raise the proposal for a metric that does not fall with more pods, such as memory.
+	t.pods = podmove.Replicas(t.pods)
 	var firstFailure *metricError
 	invalid := 0
 	t.next.CurrentMetrics = nil

@@ -92,7 +92,7 @@ func replaceUnstarted(v fsm.View, p *controllers.Plan, node *corev1.Node) {
 	for o := range v.ByIndex("pods", kinds.ByNode, node.Name) {
 		pod := o.Value.(*corev1.Pod)
 		isUnstarted := pod.Status.StartTime == nil && pod.DeletionTimestamp == nil && !podrules.HasEnded(pod)
-		if !isUnstarted || fence.Exclusive(pod) || slices.ContainsFunc(pod.Spec.Tolerations, tolerates) || !failover.Movable(v, pod, node) {
+		if !isUnstarted || fence.Exclusive(pod) || slices.ContainsFunc(pod.Spec.Tolerations, tolerates) || !failover.Movable(v, pod) {
 			continue
 		}
 		p.Delete("pods", pod)

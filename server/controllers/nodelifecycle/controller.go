@@ -76,14 +76,17 @@ func (l *lifecycle) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pla
 	}
 	switch {
 	case !found: // pods of a missing node are left to garbage collection
-	case fence.Fenced(pod) && !failover.Movable(v, pod, node):
-		unfence(&p, pod)
+	case fence.Fenced(pod) && !failover.IsReplaceable(v, pod):
+		unfence(v, &p, pod)
 	case fence.Lost(node) && podutil.Ready(pod):
 		markNotReady(&p, pod, now) // a plan changes an object only once, so any eviction waits for the next plan
 	case fence.Lost(node) && fence.Fenced(pod) && node.Annotations[fence.Annotation] != "":
 		l.replace(v, &p, pod, node, now)
 	default:
 		l.evict(v, &p, pod, node, time.Time{}, now)
+		if len(p.Changes) == 0 && podutil.Active(pod) {
+			l.planMove(v, &p, pod, node, now)
+		}
 	}
 	return p
 }
@@ -114,8 +117,7 @@ func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node
 	if pod.DeletionTimestamp != nil || podrules.HasEnded(pod) {
 		return
 	}
-	hold := func() time.Time { return later(notBefore, l.outages.holdUntil(v, node, now)) }
-	deadline, evicted := ToleratedUntil(v, pod, node, l.defaultSeconds, hold, l.outages.lostAt(node), now)
+	deadline, evicted := l.toleratedUntil(v, pod, node, notBefore, now)
 	switch {
 	case !evicted:
 	case now.Before(deadline):
@@ -127,6 +129,11 @@ func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node
 		p.Delete("pods", disrupted(pod, now))
 		p.Report("pods", pod, corev1.EventTypeNormal, "TaintManagerEviction", "Deleting pod from node "+node.Name)
 	}
+}
+
+func (l *lifecycle) toleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, notBefore, now time.Time) (time.Time, bool) {
+	hold := func() time.Time { return later(notBefore, l.outages.holdUntil(v, node, now)) }
+	return ToleratedUntil(v, pod, node, l.defaultSeconds, hold, l.outages.lostAt(node), now)
 }
 
 // disrupted returns a copy of the pod with the DisruptionTarget condition, so that a Job's podFailurePolicy can tell the
@@ -159,6 +166,10 @@ func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, no
 	}
 
 	dead := later(loss.confirmed.Add(fence.Dead(pod)), hold)
+	if pod.DeletionTimestamp == nil && failover.CourseOf(v, pod, node) == failover.Wait { // its files survive if the node returns
+		toleratedUntil, _ := l.toleratedUntil(v, pod, node, dead, now)
+		dead = later(dead, toleratedUntil)
+	}
 	switch {
 	case now.Before(dead):
 		p.At(dead)
@@ -176,27 +187,17 @@ func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, no
 }
 
 // unfence tells the agent and all later leaders that killing the pod would not help, because nothing could replace it.
-func unfence(p *controllers.Plan, pod *corev1.Pod) {
+func unfence(v fsm.View, p *controllers.Plan, pod *corev1.Pod) {
+	isOtherNode := func(node *corev1.Node) bool { return node.Name != pod.Spec.NodeName }
 	reason := "BoundToNode"
 	if !failover.Replica(pod) {
 		reason = "ForeignController"
+	} else if !anyNode(v, isOtherNode) {
+		reason = fence.OnlyNode
 	}
 	next := pod.DeepCopy()
 	metav1.SetMetaDataAnnotation(&next.ObjectMeta, fence.UnfencedAnnotation, reason)
 	p.Update("pods", next)
-}
-
-// replacedQuickly reports whether an eviction would lead to an immediate replacement. That is not so on a lost node if the
-// pod is exclusive, or if its replacement would wait for a volume to be unmounted. A replicated volume must also be usable
-// on another node.
-func replacedQuickly(v fsm.View, pod *corev1.Pod, node *corev1.Node) bool {
-	if fence.Lost(node) && (fence.Exclusive(pod) || blocksVolume(v, pod)) {
-		return false
-	}
-	if fence.Exclusive(pod) && !fence.Fenced(pod) {
-		return false
-	}
-	return failover.Movable(v, pod, node) && volumeutil.CanLeave(v, pod) == nil
 }
 
 // ToleratedUntil returns when the pod must leave its node. It reports false if the pod may stay forever.
@@ -205,12 +206,11 @@ func ToleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, defaultSecon
 	lostAt, now time.Time) (deadline time.Time, evicted bool) {
 	for i := range node.Spec.Taints {
 		taint := &node.Spec.Taints[i]
-		outdated := (failover.HealthTaint(taint.Key) && podrules.NodeReady(node)) ||
-			(taint.Key == corev1.TaintNodeUnreachable && !fence.Lost(node))
-		if taint.Effect != corev1.TaintEffectNoExecute || outdated { // package nodehealth is about to remove an outdated taint
+		if !evicts(taint, node) {
 			continue
 		}
-		at, forever := tolerates(pod, taint, defaultSeconds, replacedQuickly(v, pod, node), addedAt(taint, lostAt, now))
+		quick := failover.CourseOf(v, pod, node) == failover.Evict
+		at, forever := tolerates(pod, taint, defaultSeconds, quick, addedAt(taint, lostAt, now))
 		if failover.HealthTaint(taint.Key) {
 			at = later(at, hold())
 		}
@@ -220,4 +220,12 @@ func ToleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, defaultSecon
 		}
 	}
 	return deadline, evicted
+}
+
+// evicts reports whether the taint is a NoExecute taint that still holds. Package nodehealth is about to remove one that the
+// node's Ready condition contradicts.
+func evicts(taint *corev1.Taint, node *corev1.Node) bool {
+	outdated := (failover.HealthTaint(taint.Key) && podrules.NodeReady(node)) ||
+		(taint.Key == corev1.TaintNodeUnreachable && !fence.Lost(node))
+	return taint.Effect == corev1.TaintEffectNoExecute && !outdated
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/server/admission"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
 )
 
@@ -72,6 +73,25 @@ func tolerating(seconds int64) trait {
 	}
 }
 
+func mounting(source corev1.VolumeSource, readOnly bool) trait {
+	return func(_ *ct.Cluster, p *corev1.Pod) {
+		p.Spec.Volumes = append(p.Spec.Volumes, corev1.Volume{Name: "files", VolumeSource: source})
+		p.Spec.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "files", MountPath: "/files", ReadOnly: readOnly}}
+	}
+}
+
+// ofDeployment makes the pod a replica of a Deployment, in a cluster whose servers do not all know stand-ins.
+func ofDeployment(strategy appsv1.DeploymentStrategyType) trait {
+	return func(c *ct.Cluster, p *corev1.Pod) {
+		d := web(1)
+		d.Spec.Strategy.Type = strategy
+		c.Create(d)
+		c.Settle(nil, c.Loop(deployment.New()))
+		set := ct.List[*appsv1.ReplicaSet](c)[0]
+		p.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(set, appsv1.SchemeGroupVersion.WithKind("ReplicaSet"))}
+	}
+}
+
 func withoutGrace(_ *ct.Cluster, p *corev1.Pod) { p.Spec.TerminationGracePeriodSeconds = new(int64(0)) }
 
 func silentWitness(c *ct.Cluster, _ *corev1.Pod) {
@@ -92,6 +112,10 @@ func namedInTemplate(c *ct.Cluster, _ *corev1.Pod) {
 var (
 	replica        = of("apps/v1", "ReplicaSet")
 	stateful       = of("apps/v1", "StatefulSet")
+	rolling        = ofDeployment(appsv1.RollingUpdateDeploymentStrategyType)
+	recreating     = ofDeployment(appsv1.RecreateDeploymentStrategyType)
+	emptyDir       = mounting(corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}, false)
+	hostDirectory  = corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: "/srv"}}
 	sharedVolume   = claiming(corev1.PersistentVolumeSpec{})
 	hostPathVolume = claiming(corev1.PersistentVolumeSpec{PersistentVolumeSource: corev1.PersistentVolumeSource{
 		HostPath: &corev1.HostPathVolumeSource{Path: "/data"}}})
@@ -173,6 +197,18 @@ func TestFailover(t *testing.T) {
 		"a replica with two Current copies":   {[]trait{replica, diskImage(copies.Current), admitted}, 2, false},
 		"a replica on the only Current copy":  {[]trait{replica, diskImage(copies.Stale), admitted}, 300, false},
 		"of a StatefulSet, with two copies":   {[]trait{stateful, diskImage(copies.Current), admitted}, 12, true},
+		"a replica that writes a hostPath":    {[]trait{replica, mounting(hostDirectory, false), admitted}, 300, false},
+		"a replica that reads a hostPath":     {[]trait{replica, mounting(hostDirectory, true), admitted}, 2, false},
+		"a replica with an emptyDir":          {[]trait{replica, emptyDir, admitted}, 300, false},
+		"an emptyDir beside a shared volume":  {[]trait{replica, sharedVolume, emptyDir, admitted}, 2, false},
+		"of a Deployment, during an upgrade":  {[]trait{rolling, admitted}, 2, false},
+		"Recreate":                            {[]trait{recreating, admitted}, 300, false},
+		"Recreate with a shared volume":       {[]trait{recreating, sharedVolume, admitted}, 300, false},
+		"Recreate with two Current copies":    {[]trait{recreating, diskImage(copies.Current), admitted}, 2, false},
+		"of a StatefulSet, with a hostPath":   {[]trait{stateful, mounting(hostDirectory, false), admitted}, 300, false},
+		"of a StatefulSet, with an emptyDir":  {[]trait{stateful, emptyDir, admitted}, 300, true},
+		"the same, tolerating":                {[]trait{stateful, emptyDir, tolerating(60), admitted}, 62, true},
+		"an emptyDir beside two copies":       {[]trait{stateful, diskImage(copies.Current), emptyDir, admitted}, 12, true},
 		"of a Job":                            {[]trait{of("batch/v1", "Job"), admitted}, 300, false},
 		"of an operator":                      {[]trait{of("postgresql.cnpg.io/v1", "Cluster"), admitted}, 300, false},
 		"of a foreign StatefulSet":            {[]trait{of("apps.kruise.io/v1beta1", "StatefulSet"), admitted}, 300, false},
@@ -230,13 +266,23 @@ func TestAPodLeavesALostNodeForACopyThatWasToMove(t *testing.T) {
 	}
 }
 
-// The first node of a cluster binds only the pods that would not fit a second node of its kind.
-func TestClusterOfOneNode(t *testing.T) {
-	if !with(t, []string{"n1"}, stateful, selecting(corev1.LabelOSStable, "linux")).fenced() {
-		t.Error("a pod that fits any node is not fenced")
+func TestAPodOnTheOnlyNodeIsNotFenced(t *testing.T) {
+	w := with(t, []string{"n1"}, stateful)
+	if reason := ct.Get[*corev1.Pod](w.Cluster, "p").Annotations[fence.UnfencedAnnotation]; reason != "OnlyNode" {
+		t.Errorf("the reason for not fencing is %q", reason)
 	}
-	if with(t, []string{"n1"}, stateful, selecting(corev1.LabelHostname, "n1")).fenced() {
-		t.Error("a pod that names its node is fenced")
+}
+
+// Only the default toleration waits for the pod's files.
+func TestDeletingAFencedPodWithFilesFreesItsName(t *testing.T) {
+	w := with(t, twoNodes, stateful, emptyDir, admitted)
+	w.loseNode()
+	w.settle()
+	w.Delete(ct.Get[*corev1.Pod](w.Cluster, "p"))
+	w.Now = w.Now.Add(12 * time.Second)
+	w.settle()
+	if w.there() {
+		t.Error("the pod still exists")
 	}
 }
 

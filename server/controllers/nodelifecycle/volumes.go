@@ -1,8 +1,6 @@
 package nodelifecycle
 
 import (
-	"slices"
-
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
@@ -21,15 +19,4 @@ func releaseVolumes(v fsm.View, p *controllers.Plan, pod *corev1.Pod) {
 			p.Update(volumeutil.Attachments, next)
 		}
 	}
-}
-
-// blocksVolume reports whether the pod's node has a volume attached that its replacement would need and cannot share.
-func blocksVolume(v fsm.View, pod *corev1.Pod) bool {
-	return slices.ContainsFunc(pod.Spec.Volumes, func(volume corev1.Volume) bool {
-		if volume.PersistentVolumeClaim == nil { // a replacement gets ephemeral volumes of its own
-			return false
-		}
-		pv := volumeutil.CSIVolume(v, pod.Namespace, volume.PersistentVolumeClaim.ClaimName)
-		return pv != nil && volumeutil.SingleNode(pv) && volumeutil.Attachment(v, pv, pod.Spec.NodeName) != nil
-	})
 }

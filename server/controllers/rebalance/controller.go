@@ -15,7 +15,11 @@ import (
 
 const (
 	deployments = "deployments.apps"
-	replicaSets = "replicasets.apps"
+
+	// OptOutAnnotation keeps the pods of a Deployment where they are if it has any value other than "true".
+	OptOutAnnotation = "holt.dev/rebalance"
+	// startedAnnotation on a pod has the time at which its move started. A pod that outlives its move shows that the move failed.
+	startedAnnotation = "holt.dev/move-started"
 
 	// stableAfter is how long a node must have been Ready before pods move to it.
 	stableAfter = 5 * time.Minute
@@ -36,18 +40,16 @@ type Predictor func(fsm.View) func(*corev1.Pod) string
 // rebalancer remembers only what saves work. A move itself is stored in the annotations of its pods.
 type rebalancer struct {
 	predictor Predictor
-	// replacements has the pods that may be the replacement in an unfinished move.
-	replacements map[fsm.Key]bool
-	// marked is the move whose old pod the previous plan has annotated. It may be nil.
-	marked   *markedPod
-	nextScan time.Time
+	// originals has the pods whose move may be unfinished.
+	originals map[fsm.Key]bool
+	nextScan  time.Time
 	// lastTried is the Deployment after which the next scan continues, so that no Deployment can hold up the others.
 	lastTried fsm.Key
 }
 
 // New returns the controller. It has a single key.
 func New(predictor Predictor) controllers.Controller {
-	r := &rebalancer{predictor: predictor, replacements: map[fsm.Key]bool{}}
+	r := &rebalancer{predictor: predictor, originals: map[fsm.Key]bool{}}
 	return controllers.Controller{
 		Name: "rebalance-controller",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
@@ -66,26 +68,21 @@ func settingChanged(_ fsm.View, o *fsm.Object) []fsm.Key {
 }
 
 func (r *rebalancer) podChanged(_ fsm.View, o *fsm.Object) []fsm.Key {
-	if o.Value.GetAnnotations()[podmove.ReplacesAnnotation] == "" {
+	if podmove.Of(o.Value.(*corev1.Pod)).Cause != podmove.Rebalancing {
 		return nil
 	}
-	r.replacements[o.Key] = true
+	r.originals[o.Key] = true
 	return []fsm.Key{podmove.SettingKey}
 }
 
 func (r *rebalancer) plan(v fsm.View, _ fsm.Key, now time.Time) controllers.Plan {
 	var p controllers.Plan
 	_, enabled := v.Get(podmove.SettingKey)
-	marked := r.marked
-	r.marked = nil
 	switch {
 	case r.continueMoves(&p, v, enabled, now):
 		r.nextScan = now.Add(pause)
 		p.At(now.Add(pollInterval))
 	case !enabled:
-	case marked != nil:
-		r.createReplacement(&p, v, marked, now)
-		p.At(now.Add(pollInterval))
 	case now.Before(r.nextScan):
 		p.At(r.nextScan)
 	default:
@@ -98,10 +95,10 @@ func (r *rebalancer) plan(v fsm.View, _ fsm.Key, now time.Time) controllers.Plan
 
 // continueMoves plans the next step of each unfinished move, and reports whether it has found any.
 func (r *rebalancer) continueMoves(p *controllers.Plan, v fsm.View, enabled bool, now time.Time) (found bool) {
-	for _, key := range slices.SortedFunc(maps.Keys(r.replacements), compareKeys) {
+	for _, key := range slices.SortedFunc(maps.Keys(r.originals), compareKeys) {
 		m := findMove(v, key, now)
 		if m == nil {
-			delete(r.replacements, key)
+			delete(r.originals, key)
 			continue
 		}
 		found = true

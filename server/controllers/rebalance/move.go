@@ -5,15 +5,15 @@ import (
 	"slices"
 	"time"
 
-	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	policyv1 "k8s.io/api/policy/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/objects/pdb"
+	"github.com/holt-project/holt/server/objects/failover"
+	"github.com/holt-project/holt/server/objects/owners"
 	"github.com/holt-project/holt/server/objects/podmove"
+	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // The reasons of the Events on a Deployment.
@@ -23,115 +23,101 @@ const (
 	reasonCanceled = "RebalanceCanceled"
 )
 
-// minReadySeconds is the shortest time for which a replacement must have been ready. It lets the proxies learn of the new pod,
+// minReadySeconds is the shortest time for which a stand-in must have been ready. It lets the proxies learn of the new pod,
 // and catches a pod that crashes right after it starts.
 const minReadySeconds = 10
 
-// move is a replacement whose old pod is still active.
+// move is the unfinished move of one pod.
 type move struct {
+	podmove.Move
+	// workload is nil if the original no longer belongs to a Deployment.
 	*workload
-	view             fsm.View
-	now              time.Time
-	old, replacement *corev1.Pod
+	view     fsm.View
+	now      time.Time
+	original *corev1.Pod
+	// standIn is nil until it has been created.
+	standIn *corev1.Pod
 }
 
-// workloadOf returns the workload of a pod, or nil if the pod does not belong to a Deployment.
-func workloadOf(v fsm.View, pod *corev1.Pod) *workload {
-	rs := controllerOf[*appsv1.ReplicaSet](v, pod, replicaSets)
-	if rs == nil {
-		return nil
-	}
-	d := controllerOf[*appsv1.Deployment](v, rs, deployments)
-	if d == nil {
-		return nil
-	}
-	return &workload{deployment: d, replicaSet: rs, pods: podsOf(v, rs)}
-}
-
-// findMove returns the unfinished move in which the pod is the replacement, or nil.
+// findMove returns the pod's move, or nil if the pod is not being rebalanced.
 func findMove(v fsm.View, key fsm.Key, now time.Time) *move {
-	replacement := get[*corev1.Pod](v, key)
-	if replacement == nil || !podutil.Active(replacement) || !now.Before(podmove.Expiry(replacement)) {
+	stored, exists := v.Get(key)
+	if !exists {
 		return nil
 	}
-	w := workloadOf(v, replacement)
-	if w == nil {
+	original := stored.Value.(*corev1.Pod)
+	m := &move{Move: podmove.Of(original), view: v, now: now, original: original, standIn: podmove.StandInOf(v, original)}
+	if m.Cause != podmove.Rebalancing || !podutil.Active(original) {
 		return nil
 	}
-	old := podmove.Replaced(replacement, w.pods)
-	if old == nil {
-		return nil
+	if d := owners.DeploymentOf(v, original); d != nil {
+		rs := owners.ReplicaSetOf(v, original)
+		m.workload = &workload{deployment: d, replicaSet: rs, replicas: podmove.Replicas(owners.Pods(v, rs))}
 	}
-	return &move{workload: w, view: v, now: now, old: old, replacement: replacement}
+	return m
 }
 
 // step plans the next step of the move, which may be to wait.
 func (m *move) step(p *controllers.Plan, enabled bool) {
-	replicas, extra := podmove.Split(m.pods, *m.replicaSet.Spec.Replicas, m.now)
-	if extra != m.replacement {
-		m.keepBoth(p)
+	if m.workload == nil {
+		p.Update("pods", podmove.Cancel(m.original))
 		return
 	}
-	isUnready := func(pod *corev1.Pod) bool { return podutil.Active(pod) && !podutil.Ready(pod) }
-	if podutil.Ready(m.replacement) && slices.ContainsFunc(replicas, isUnready) {
-		return // deleting either pod would leave too few ready ones; if this lasts, the ReplicaSet deletes the unready pod
-	}
-	if obstacle := m.obstacle(replicas, enabled); obstacle != "" {
-		p.Delete("pods", m.replacement)
-		m.recordCancellation(p, m.old, obstacle)
+	if obstacle := m.obstacle(enabled); obstacle != "" {
+		p.Update("pods", podmove.Cancel(m.original))
+		p.Report(deployments, m.deployment, corev1.EventTypeNormal, reasonCanceled,
+			fmt.Sprintf("Pod %s stays on node %s, because %s", m.original.Name, m.original.Spec.NodeName, obstacle))
 		return
 	}
 	minReady := max(minReadySeconds, m.deployment.Spec.MinReadySeconds)
-	if !podutil.Available(m.replacement, minReady, m.now) || !m.allAvailable(replicas, m.now) || !m.chargeBudgets(p) {
+	if m.standIn == nil || !podutil.Available(m.standIn, minReady, m.now) || !m.allAvailable(m.now) || !budgetsAllow(m.view, m.original) {
 		return
 	}
-	p.Delete("pods", m.old)
+	p.Delete("pods", m.original)
 	p.Report(deployments, m.deployment, corev1.EventTypeNormal, reasonMoved, fmt.Sprintf("Replaced pod %s on node %s with pod %s on node %s",
-		m.old.Name, m.old.Spec.NodeName, m.replacement.Name, m.replacement.Spec.NodeName))
-}
-
-// keepBoth ends a move whose replacement has become a replica, because the Deployment has grown or has lost another pod.
-func (m *move) keepBoth(p *controllers.Plan) {
-	replica := m.replacement.DeepCopy()
-	delete(replica.Annotations, podmove.ReplacesAnnotation)
-	p.Update("pods", replica)
-	m.recordCancellation(p, m.old, "the Deployment needs the new pod as well")
+		m.original.Name, m.original.Spec.NodeName, m.standIn.Name, m.standIn.Spec.NodeName))
 }
 
 // obstacle returns the reason why the move must be canceled, or "".
-func (m *move) obstacle(replicas []*corev1.Pod, enabled bool) string {
+func (m *move) obstacle(enabled bool) string {
+	isLate := m.now.Sub(m.Since) >= podmove.Timeout
 	switch {
 	case !enabled:
 		return "rebalancing was turned off"
 	case !allowsMoves(m.deployment) || onlyReplicaSet(m.view, m.deployment) != m.replicaSet:
 		return "the Deployment has changed"
+	case !failover.MovesUnnoticed(m.view, m.original):
+		return "the pod may no longer be moved"
 	case isProxyBackend(m.view, m.deployment):
 		return "a proxy may be using its address"
-	case hasFailedToStart(m.replacement):
-		return "the new pod failed to start"
-	case m.now.Sub(m.replacement.CreationTimestamp.Time) < podmove.Timeout:
-		return m.placementObstacle(replicas)
-	case podutil.Ready(m.replacement):
+	case m.standIn == nil && m.Rejection != "":
+		return "the new pod was rejected: " + m.Rejection
+	case isLate && !budgetsAllow(m.view, m.original):
 		return "a disruption budget did not allow stopping it in time"
+	case isLate:
+		return "the new pod or another replica did not become ready in time"
+	case m.standIn == nil:
+		return ""
+	case hasFailedToStart(m.standIn):
+		return "the new pod failed to start"
 	}
-	return "the new pod did not become ready in time"
+	return m.placementObstacle()
 }
 
 // placementObstacle returns the reason why the scheduler's decision does not spread the replicas better, or "".
-func (m *move) placementObstacle(replicas []*corev1.Pod) string {
-	target := m.replacement.Spec.NodeName
+func (m *move) placementObstacle() string {
+	if podmove.HasNoRoom(m.standIn, m.now) {
+		return "no node can run the new pod"
+	}
+	target := m.standIn.Spec.NodeName
 	if target == "" {
-		if c := podutil.Condition(m.replacement, corev1.PodScheduled); c != nil && c.Reason == corev1.PodReasonUnschedulable {
-			return "no node can run the new pod"
-		}
 		return ""
 	}
-	counts := countByNode(replicas)
-	if !evensOut(counts[m.old.Spec.NodeName], counts[target]) {
+	counts := countByNode(m.replicas)
+	if !evensOut(counts[m.original.Spec.NodeName], counts[target]) {
 		return fmt.Sprintf("the new pod was scheduled on node %s, which does not spread the replicas better", target)
 	}
-	node := get[*corev1.Node](m.view, fsm.Key{Resource: "nodes", Name: target})
-	if _, stable := stableSince(node, m.now); !stable {
+	if _, stable := stableSince(volumeutil.Node(m.view, target), m.now); !stable {
 		return fmt.Sprintf("the new pod's node %s is cordoned, or has not been Ready for long enough", target)
 	}
 	return ""
@@ -142,35 +128,4 @@ func hasFailedToStart(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses), func(s corev1.ContainerStatus) bool {
 		return s.RestartCount > 0 || s.State.Waiting != nil && s.State.Waiting.Reason == "ImagePullBackOff"
 	})
-}
-
-// chargeBudgets reports whether all budgets of the old pod have stored its disruption. If not, it charges them, provided that
-// all of them allow it. The pod must wait for the next plan then, because a concurrent eviction can make those writes fail.
-func (m *move) chargeBudgets(p *controllers.Plan) (paid bool) {
-	var charged []*policyv1.PodDisruptionBudget
-	for _, o := range pdb.Of(m.view, m.old) {
-		budget := o.Value.(*policyv1.PodDisruptionBudget)
-		if !pdb.Costs(budget, m.old, m.now) {
-			continue
-		}
-		budget = budget.DeepCopy()
-		if pdb.Spend(budget, m.old, m.now) != nil {
-			return false
-		}
-		charged = append(charged, budget)
-	}
-	for _, budget := range charged {
-		p.UpdateStatus(pdb.Resource, budget)
-	}
-	return len(charged) == 0
-}
-
-// recordCancellation records why a pod stays. If the plan has a change, the Event depends on the success of the last one.
-func (w *workload) recordCancellation(p *controllers.Plan, old *corev1.Pod, reason string) {
-	record := p.Report
-	if len(p.Changes) == 0 {
-		record = p.Record
-	}
-	record(deployments, w.deployment, corev1.EventTypeNormal, reasonCanceled,
-		fmt.Sprintf("Pod %s stays on node %s, because %s", old.Name, old.Spec.NodeName, reason))
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/disruption"
 	"github.com/holt-project/holt/server/controllers/rebalance"
 	"github.com/holt-project/holt/server/controllers/replicaset"
+	"github.com/holt-project/holt/server/objects/features"
 	"github.com/holt-project/holt/server/objects/podmove"
 	"github.com/holt-project/holt/server/scheduler"
 )
@@ -41,7 +42,7 @@ type world struct {
 	predictor rebalance.Predictor
 	// minReady is the number of ready pods below which the cluster must never fall.
 	minReady int
-	// created counts the replacements that the controller has tried to create.
+	// created counts the moves that the controller has started.
 	created int
 }
 
@@ -50,7 +51,7 @@ func scenario(t *testing.T, name string, run func(*world)) {
 		synctest.Test(t, func(t *testing.T) {
 			w := &world{Cluster: ct.New(t), t: t, predictor: scheduler.MoveTargets}
 			w.kubelet = w.Kubelet("")
-			w.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: metav1.NamespaceSystem}}, podmove.Setting())
+			w.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: metav1.NamespaceSystem}}, podmove.Setting(), features.List(features.StandIns))
 			w.join("a")
 			w.elect()
 			run(w)
@@ -91,9 +92,9 @@ func (w *world) tick() {
 	w.t.Helper()
 	for revision := uint64(0); revision != w.Store.View().Revision(); {
 		revision = w.Store.View().Revision()
-		for i, loop := range w.loops {
+		for _, loop := range w.loops {
 			changes := loop.Step()
-			if i == 0 && slices.ContainsFunc(changes, func(c controllers.Change) bool { return c.Verb == controllers.Create }) {
+			if len(loop.Errs) == 0 && slices.ContainsFunc(changes, func(c controllers.Change) bool { return c.Event.Reason == "Rebalancing" }) {
 				w.created++
 			}
 			if len(changes) > 0 && w.ready() < w.minReady {
@@ -230,9 +231,15 @@ func TestDeploymentsThatStay(t *testing.T) {
 			d.Spec.Template.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: source}}
 		}
 	}
+	marked := func(name, value string) func(*appsv1.Deployment) {
+		return func(d *appsv1.Deployment) { d.Spec.Template.Annotations = map[string]string{name: value} }
+	}
 	for name, change := range map[string]func(*appsv1.Deployment){
-		"opted out": func(d *appsv1.Deployment) { d.Annotations = map[string]string{podmove.OptOutAnnotation: "false"} },
-		"Recreate":  func(d *appsv1.Deployment) { d.Spec.Strategy.Type = appsv1.RecreateDeploymentStrategyType },
+		"cluster autoscaler's mark": marked("cluster-autoscaler.kubernetes.io/safe-to-evict", "false"),
+		"Karpenter's mark":          marked("karpenter.sh/do-not-disrupt", "true"),
+		"descheduler's mark":        marked("descheduler.alpha.kubernetes.io/prefer-no-eviction", ""),
+		"opted out":                 func(d *appsv1.Deployment) { d.Annotations = map[string]string{rebalance.OptOutAnnotation: "false"} },
+		"Recreate":                  func(d *appsv1.Deployment) { d.Spec.Strategy.Type = appsv1.RecreateDeploymentStrategyType },
 		"no surge": func(d *appsv1.Deployment) {
 			d.Spec.Strategy.RollingUpdate = &appsv1.RollingUpdateDeployment{MaxSurge: new(intstr.FromInt32(0)), MaxUnavailable: new(intstr.FromInt32(1))}
 		},
@@ -403,9 +410,12 @@ func TestChangesDuringAMove(t *testing.T) {
 				}
 			}
 		}},
-		{"another replica is deleted", "a=2 b=1", "as well", func(w *world) {
-			pods := ct.List[*corev1.Pod](w.Cluster)
-			w.Remove(pods[slices.IndexFunc(pods, func(p *corev1.Pod) bool { return len(p.Annotations) == 0 })])
+		{"marked to stay", "a=3", "no longer be moved", func(w *world) {
+			for _, pod := range ct.List[*corev1.Pod](w.Cluster) {
+				ct.Edit(w.Cluster, pod.Name, func(p *corev1.Pod) {
+					metav1.SetMetaDataAnnotation(&p.ObjectMeta, "karpenter.sh/do-not-disrupt", "true")
+				})
+			}
 		}},
 		{"the budget tightens", "a=3", "disruption budget", func(w *world) { w.Create(budget(4)) }},
 	} {
@@ -421,60 +431,34 @@ func TestChangesDuringAMove(t *testing.T) {
 	}
 }
 
-func TestAReadyReplacementOutlastsAnUnreadyReplica(t *testing.T) {
-	scenario(t, "canceled", func(w *world) {
+func TestAMoveWaitsForAnUnreadyReplica(t *testing.T) {
+	scenario(t, "unready", func(w *world) {
 		w.pileUp(web(3))
 		w.startMove()
 		pods := ct.List[*corev1.Pod](w.Cluster)
 		other := pods[slices.IndexFunc(pods, func(p *corev1.Pod) bool { return len(p.Annotations) == 0 })]
 		ct.EditStatus(w.Cluster, other.Name, func(p *corev1.Pod) { ct.SetReady(p, false, time.Now()) })
-		w.Remove(podmove.Setting())
-		w.run(15 * time.Minute)
+		w.run(time.Minute)
+		w.expect("a=3 b=1", 1)
+		ct.EditStatus(w.Cluster, other.Name, func(p *corev1.Pod) { ct.SetReady(p, true, time.Now()) })
+		w.run(time.Minute)
 		w.expect("a=2 b=1", 1)
 	})
 }
 
-func TestTheBudgetIsChargedBeforeThePodStops(t *testing.T) {
-	scenario(t, "budget", func(w *world) {
-		w.pileUp(web(2))
-		w.Create(budget(1))
+// Such a pod stays terminating for as long as its node is away.
+func TestAPodOnADeadNodeDoesNotHoldUpRebalancing(t *testing.T) {
+	scenario(t, "terminating", func(w *world) {
+		w.pileUp(web(3))
+		w.kubelet.Slow = true
+		stuck := ct.List[*corev1.Pod](w.Cluster)[0]
+		stuck.Name = "stuck"
+		stuck.UID = "stuck"
+		stuck.Spec.NodeName = "dead"
+		stuck.DeletionTimestamp = new(metav1.Now())
+		w.Put(stuck)
 		w.startMove()
-		deletions := 0
-		w.Refuse = func(ops []fsm.Op) error {
-			for _, op := range ops {
-				if op.Resource != "pods" {
-					continue
-				}
-				deletions++
-				_, paid := ct.Get[*policyv1.PodDisruptionBudget](w.Cluster, "web").Status.DisruptedPods[op.Name]
-				if deletions == 1 && !paid {
-					w.t.Errorf("pod %s is deleted before its budget is charged", op.Name)
-				}
-			}
-			return nil
-		}
-		w.run(time.Minute)
-		w.expect("a=1 b=1", 1)
 	})
-}
-
-// Once the replacement has expired, the ReplicaSet treats it as surplus.
-func TestTheReplicaSetEndsAnAbandonedMove(t *testing.T) {
-	for spread, isSick := range map[string]bool{"a=3": true, "a=2 b=1": false} {
-		scenario(t, spread, func(w *world) {
-			w.pileUp(web(3))
-			w.kubelet.Sick["app"] = isSick
-			w.startMove()
-			w.loops[0] = w.Loop(controllers.Controller{})
-			w.run(10 * time.Minute)
-			w.expect("a=3 b=1", 1)
-			w.run(2 * time.Minute)
-			w.expect(spread, 1)
-			w.elect()
-			w.run(5 * time.Minute)
-			w.expect(spread, 1)
-		})
-	}
 }
 
 func TestAnUnmovableDeploymentDoesNotHoldUpOthers(t *testing.T) {

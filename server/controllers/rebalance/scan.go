@@ -9,23 +9,18 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/objects/failover"
+	"github.com/holt-project/holt/server/objects/owners"
 	"github.com/holt-project/holt/server/objects/pdb"
 	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 // maxTries bounds the number of unevenly spread Deployments that one scan examines, because each costs a pass over all nodes.
 const maxTries = 100
-
-// markedPod is a pod whose move is about to start.
-type markedPod struct {
-	key fsm.Key
-	// started is the value of its podmove.StartedAnnotation.
-	started string
-}
 
 // arrival is a node that has recently become Ready, and has been stable since.
 type arrival struct {
@@ -71,14 +66,14 @@ func (r *rebalancer) scan(p *controllers.Plan, v fsm.View, now time.Time) {
 		if w == nil {
 			continue
 		}
-		pod, targets := w.candidate(arrivals)
+		pod, targets := w.candidate(v, arrivals)
 		if pod == nil {
 			continue
 		}
 		r.lastTried = o.Key
 		mayMove := !isProxyBackend(v, w.deployment) && !isAutoscaling(v, w.deployment) && budgetsAllow(v, pod)
 		if mayMove && slices.Contains(targets, predictor()(pod)) {
-			r.mark(p, pod, now)
+			w.startMove(p, pod, now)
 			return
 		}
 		tries++
@@ -95,7 +90,8 @@ func (r *rebalancer) deploymentsInTurn(v fsm.View) []*fsm.Object {
 	return slices.Concat(all[next:], all[:next])
 }
 
-// steadyWorkload returns nil unless the Deployment allows moves, and all its replicas are up to date and available.
+// steadyWorkload returns nil unless the Deployment allows moves and has none, and all its replicas are up to date and
+// available.
 func steadyWorkload(v fsm.View, d *appsv1.Deployment, now time.Time) *workload {
 	if *d.Spec.Replicas < 2 || !allowsMoves(d) {
 		return nil
@@ -104,8 +100,9 @@ func steadyWorkload(v fsm.View, d *appsv1.Deployment, now time.Time) *workload {
 	if rs == nil {
 		return nil
 	}
-	w := &workload{deployment: d, replicaSet: rs, pods: podsOf(v, rs)}
-	if !w.allAvailable(w.pods, now) {
+	w := &workload{deployment: d, replicaSet: rs, replicas: podmove.Replicas(owners.Pods(v, rs))}
+	hasMove := slices.ContainsFunc(owners.Pods(v, rs), func(pod *corev1.Pod) bool { return podutil.Active(pod) && podmove.IsMoving(pod) })
+	if hasMove || !w.allAvailable(now) {
 		return nil
 	}
 	return w
@@ -113,11 +110,11 @@ func steadyWorkload(v fsm.View, d *appsv1.Deployment, now time.Time) *workload {
 
 // candidate returns a pod on the most crowded node, and the arrivals to which moving it would spread the replicas better. It
 // returns nil if no pod should move.
-func (w *workload) candidate(arrivals []arrival) (chosen *corev1.Pod, targets []string) {
-	counts := countByNode(w.pods)
-	for _, pod := range w.pods {
+func (w *workload) candidate(v fsm.View, arrivals []arrival) (chosen *corev1.Pod, targets []string) {
+	counts := countByNode(w.replicas)
+	for _, pod := range w.replicas {
 		count := counts[pod.Spec.NodeName]
-		if !evensOut(count, 0) || !pod.CreationTimestamp.Time.Before(arrivals[0].at) || !isMovable(pod) {
+		if !evensOut(count, 0) || !pod.CreationTimestamp.Time.Before(arrivals[0].at) || !failover.MovesUnnoticed(v, pod) {
 			continue
 		}
 		if chosen == nil || count > counts[chosen.Spec.NodeName] {
@@ -142,8 +139,8 @@ func (w *workload) candidate(arrivals []arrival) (chosen *corev1.Pod, targets []
 
 // lastFailure returns the start of the latest move whose old pod is still there, or the zero time.
 func (w *workload) lastFailure() (last time.Time) {
-	for _, pod := range w.pods {
-		started, err := time.Parse(time.RFC3339, pod.Annotations[podmove.StartedAnnotation])
+	for _, pod := range w.replicas {
+		started, err := time.Parse(time.RFC3339, pod.Annotations[startedAnnotation])
 		if err == nil && started.After(last) {
 			last = started
 		}
@@ -151,48 +148,16 @@ func (w *workload) lastFailure() (last time.Time) {
 	return last
 }
 
-// budgetsAllow reports whether the pod could be evicted now, without counting on its replacement.
+// budgetsAllow reports whether the pod could be evicted now. Its stand-in does not count for a budget.
 func budgetsAllow(v fsm.View, pod *corev1.Pod) bool {
 	isExhausted := func(o *fsm.Object) bool { return pdb.Allowed(o.Value.(*policyv1.PodDisruptionBudget)) == 0 }
 	return !slices.ContainsFunc(pdb.Of(v, pod), isExhausted)
 }
 
-// mark annotates the pod. The replacement is created only once that write is stored, because the annotation is what keeps a
-// failed move from being repeated.
-func (r *rebalancer) mark(p *controllers.Plan, pod *corev1.Pod, now time.Time) {
-	r.marked = &markedPod{key: podKey(pod.Namespace, pod.Name), started: now.UTC().Format(time.RFC3339)}
-	annotated := pod.DeepCopy()
-	metav1.SetMetaDataAnnotation(&annotated.ObjectMeta, podmove.StartedAnnotation, r.marked.started)
-	p.Update("pods", annotated)
-	p.At(now.Add(pollInterval))
-}
-
-// createReplacement creates the replacement of the marked pod, unless its annotation could not be written.
-func (r *rebalancer) createReplacement(p *controllers.Plan, v fsm.View, marked *markedPod, now time.Time) {
-	old := get[*corev1.Pod](v, marked.key)
-	if old == nil || old.Annotations[podmove.StartedAnnotation] != marked.started {
-		return
-	}
-	w := workloadOf(v, old)
-	if w == nil || steadyWorkload(v, w.deployment, now) == nil {
-		return
-	}
-	rs := w.replicaSet
-	owner := *metav1.NewControllerRef(rs, appsv1.SchemeGroupVersion.WithKind("ReplicaSet"))
-	name := controllers.GeneratedName(owner, v.Revision(), 0)
-	replacement := controllers.PodFromTemplate(&rs.Spec.Template, owner, rs.Namespace, name)
-	metav1.SetMetaDataAnnotation(&replacement.ObjectMeta, podmove.ReplacesAnnotation, string(old.UID))
-	r.replacements[podKey(rs.Namespace, name)] = true
-	r.nextScan = now.Add(pause)
-	p.Create("pods", replacement)
+func (w *workload) startMove(p *controllers.Plan, pod *corev1.Pod, now time.Time) {
+	original := podmove.Start(pod, podmove.Rebalancing, now)
+	original.Annotations[startedAnnotation] = now.UTC().Format(time.RFC3339)
+	p.Update("pods", original)
 	p.Report(deployments, w.deployment, corev1.EventTypeNormal, reasonStarted,
-		fmt.Sprintf("Starting pod %s to replace pod %s, because node %s has more than its share of the replicas", name, old.Name, old.Spec.NodeName))
-	p.Refused = func(_ fsm.View, err error) (followUp controllers.Plan) {
-		w.recordCancellation(&followUp, old, "the new pod was rejected: "+err.Error())
-		return followUp
-	}
-}
-
-func podKey(namespace, name string) fsm.Key {
-	return fsm.Key{Resource: "pods", Namespace: namespace, Name: name}
+		fmt.Sprintf("Starting a pod to replace pod %s, because node %s has more than its share of the replicas", pod.Name, pod.Spec.NodeName))
 }

@@ -53,8 +53,11 @@ type replicas struct {
 	stored fsm.Value
 	rs     *appsv1.ReplicaSet // the stored object, as a ReplicaSet
 	ref    metav1.OwnerReference
-	// The pods that count as replicas, the pods that are being deleted, and the pods that nodes have rejected.
-	active, terminating, rejected []*corev1.Pod
+	// slots has all active pods, and active has the one pod of each slot that counts as a replica.
+	slots  []podmove.Slot
+	active []*corev1.Pod
+	// The pods that are being deleted, and the pods that nodes have rejected.
+	terminating, rejected []*corev1.Pod
 }
 
 func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
@@ -83,7 +86,8 @@ func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 			r.rejected = append(r.rejected, pod)
 		}
 	}
-	r.ignoreReplacement()
+	r.slots = podmove.Slots(r.active)
+	r.active = podmove.Replicas(r.active)
 	if rs.DeletionTimestamp == nil {
 		r.dropRejected()
 		r.scale()
@@ -91,50 +95,4 @@ func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	r.writeStatus()
 	p.Rest = controllers.RestAfter(len(claimed))
 	return p
-}
-
-// ignoreReplacement leaves out the extra pod of a move to another node, which would otherwise be deleted as surplus.
-func (r *replicas) ignoreReplacement() {
-	counted, replacement := podmove.Split(r.active, *r.rs.Spec.Replicas, r.now)
-	if replacement != nil {
-		r.active = counted
-		r.plan.At(podmove.Expiry(replacement))
-	}
-}
-
-func (r *replicas) scale() {
-	keep, create := r.ownerAllowsPods()
-	diff := len(r.active)
-	if keep {
-		diff -= int(*r.rs.Spec.Replicas)
-	}
-	switch {
-	case diff < 0 && create:
-		admissionRoom := max(0, burst-r.awaitingAdmission())
-		count := min(-diff, r.allowance(), admissionRoom)
-		for _, name := range r.freeNames(count) {
-			r.plan.Create("pods", controllers.PodFromTemplate(&r.rs.Spec.Template, r.ref, r.rs.Namespace, name))
-			r.plan.Report(r.resource, r.stored, corev1.EventTypeNormal, "SuccessfulCreate", "Created pod: "+name)
-		}
-		r.plan.Refused = r.reportCreateFailure
-	case diff > 0:
-		for _, pod := range victims(r.siblings(), r.active)[:diff] {
-			r.plan.Delete("pods", pod)
-			r.plan.Report(r.resource, r.stored, corev1.EventTypeNormal, "SuccessfulDelete", "Deleted pod: "+pod.Name)
-		}
-	}
-}
-
-// freeNames returns n names that no pod has.
-func (r *replicas) freeNames(n int) []string {
-	names := make([]string, 0, n)
-	taken := map[string]bool{}
-	for i := 0; len(names) < n; i++ {
-		name := controllers.GeneratedName(r.ref, r.view.Revision(), i)
-		if _, exists := r.view.Get(fsm.Key{Resource: "pods", Namespace: r.rs.Namespace, Name: name}); !exists && !taken[name] {
-			names = append(names, name)
-			taken[name] = true
-		}
-	}
-	return names
 }

@@ -2,8 +2,8 @@
 //
 // A plan claims the pods, creates missing pods, deletes surplus pods in Kubernetes' order, and writes the status.
 // Terminating pods do not count, so their replacements start at once. Pods that nodes reject again and again are
-// replaced slowly. A ReplicationController is planned as an equivalent ReplicaSet. The extra pod of a move to another node
-// does not count until the old pod is deleted; see package podmove.
+// replaced slowly. A ReplicationController is planned as an equivalent ReplicaSet. A pod that is moving to another node gets
+// a stand-in, and the two count as one replica; see package podmove.
 //
 // The controllers hold no state.
 package replicaset

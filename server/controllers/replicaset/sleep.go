@@ -1,17 +1,15 @@
 package replicaset
 
 import (
-	"slices"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/objects/sleeping"
+	"github.com/holt-project/holt/server/objects/failover"
+	"github.com/holt-project/holt/server/objects/owners"
 )
 
 // killMargin is how long after its grace period a pod is taken to be on a lost node, where it would stay until the node returns.
@@ -20,7 +18,7 @@ const killMargin = 10 * time.Second
 // ownerAllowsPods applies the sleep of the Deployment that controls the ReplicaSet. A sleeping Deployment keeps the sizes of its
 // ReplicaSets, so that a wake needs no write between the Deployment's status and the new pods.
 func (r *replicas) ownerAllowsPods() (keep, create bool) {
-	d := r.deployment()
+	d := owners.DeploymentOfSet(r.view, r.rs)
 	if d == nil {
 		return true, true
 	}
@@ -33,7 +31,7 @@ func (r *replicas) ownerAllowsPods() (keep, create bool) {
 		// If a new template has woken the Deployment, the old version must not start just to be stopped again.
 		mayBeOutdated := recreates && d.Status.ObservedGeneration < d.Generation
 		// The pods from before the sleep may still be writing their data.
-		mustNotOverlap := recreates || slices.ContainsFunc(r.rs.Spec.Template.Spec.Volumes, outlivesPod)
+		mustNotOverlap := !failover.MayOverlap(d, &r.rs.Spec.Template.Spec)
 		mustWait := mayBeOutdated || mustNotOverlap && r.awaitPodsFromBefore(sleep.Since)
 		return true, !mustWait
 	}
@@ -50,23 +48,6 @@ func (r *replicas) awaitPodsFromBefore(wake time.Time) bool {
 		}
 	}
 	return false
-}
-
-func outlivesPod(v corev1.Volume) bool {
-	return v.PersistentVolumeClaim != nil || v.HostPath != nil || v.NFS != nil
-}
-
-// deployment returns the Deployment that controls the ReplicaSet, or nil.
-func (r *replicas) deployment() *appsv1.Deployment {
-	ref := metav1.GetControllerOfNoCopy(r.rs)
-	if ref == nil {
-		return nil
-	}
-	o, exists := r.view.Get(fsm.Key{Resource: sleeping.Deployments, Namespace: r.rs.Namespace, Name: ref.Name})
-	if !exists || o.Value.GetUID() != ref.UID {
-		return nil
-	}
-	return o.Value.(*appsv1.Deployment)
 }
 
 // setsOfSleeper marks the ReplicaSets of a Deployment that is asleep or waking as dirty.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 // deletionCost is the annotation by which a user ranks pods (KEP-2255).
@@ -48,7 +49,7 @@ func (r *replicas) siblings() map[string]int {
 	perNode := map[string]int{}
 	for _, uid := range uids {
 		for o := range r.view.ByIndex("", kinds.ByOwner, uid) {
-			if pod, ok := o.Value.(*corev1.Pod); ok && podutil.Active(pod) {
+			if pod, ok := o.Value.(*corev1.Pod); ok && podutil.Active(pod) && !podmove.IsMoving(pod) {
 				perNode[pod.Spec.NodeName]++
 			}
 		}

@@ -51,7 +51,7 @@ func (v volume) evictMisplaced() {
 // evict first charges the eviction to the pod's disruption budgets. A later plan, which sees the stored charge, deletes
 // the pod. If it returns an error, it has planned nothing.
 func (v volume) evict(pod *corev1.Pod, why string) error {
-	if !failover.Movable(v.view, pod, v.node(pod.Spec.NodeName)) {
+	if !failover.Movable(v.view, pod) {
 		return errors.New("no controller would replace it on another node")
 	}
 	if err := volumeutil.CanLeave(v.view, pod); err != nil {

@@ -15,7 +15,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules/podutil"
-	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/owners"
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 const (
@@ -67,8 +68,8 @@ func readTrial(v fsm.View, key fsm.Key) (t trial, isRunning bool) {
 		return t, false
 	}
 	t.deployment = stored.Value.(*appsv1.Deployment)
-	for _, set := range owned[*appsv1.ReplicaSet](v, t.deployment) {
-		pods := slices.DeleteFunc(owned[*corev1.Pod](v, set), func(pod *corev1.Pod) bool { return !podutil.Active(pod) })
+	for _, set := range owners.Controlled[*appsv1.ReplicaSet](v, t.deployment) {
+		pods := podmove.Replicas(owners.Pods(v, set))
 		switch {
 		case set.UID == t.set.UID && len(pods) > 0:
 			t.pod = pods[0]
@@ -77,15 +78,6 @@ func readTrial(v fsm.View, key fsm.Key) (t trial, isRunning bool) {
 		}
 	}
 	return t, true
-}
-
-func owned[T fsm.Value](v fsm.View, owner fsm.Value) (all []T) {
-	for o := range v.ByIndex("", kinds.ByOwner, string(owner.GetUID())) {
-		if value, ok := o.Value.(T); ok && o.Namespace == owner.GetNamespace() {
-			all = append(all, value)
-		}
-	}
-	return all
 }
 
 func (t trial) isReady() bool { return t.pod != nil && podutil.Ready(t.pod) }

@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/objects/owners"
 	"github.com/holt-project/holt/server/objects/sleeping"
 )
 
@@ -102,7 +103,7 @@ func (s *step) whileOff() {
 		return
 	}
 	wantsPods := func(rs *appsv1.ReplicaSet) bool { return *rs.Spec.Replicas > 0 }
-	if s.app.Status.Phase == appsleep.Asleep && slices.ContainsFunc(replicaSetsOf(s.view, s.app), wantsPods) {
+	if s.app.Status.Phase == appsleep.Asleep && slices.ContainsFunc(owners.Controlled[*appsv1.ReplicaSet](s.view, s.app.Value), wantsPods) {
 		return
 	}
 	s.clear()

@@ -2,12 +2,11 @@ package sleepwake
 
 import (
 	appsv1 "k8s.io/api/apps/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/contract/workloads/revisions"
-	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/owners"
 	"github.com/holt-project/holt/server/objects/sleeping"
 )
 
@@ -19,19 +18,10 @@ func isRejectionLifted(v fsm.View, app sleeping.App) bool {
 	if !isDeployment || !guard.HasRejected(d) {
 		return false
 	}
-	for _, rs := range replicaSetsOf(v, app) {
+	for _, rs := range owners.Controlled[*appsv1.ReplicaSet](v, d) {
 		if revisions.IsCurrent(rs, d) {
 			return guard.StateOf(rs.Annotations) != guard.Rejected
 		}
 	}
 	return false
-}
-
-func replicaSetsOf(v fsm.View, app sleeping.App) (all []*appsv1.ReplicaSet) {
-	for o := range v.ByIndex("", kinds.ByOwner, string(app.Value.GetUID())) {
-		if o.Resource == replicaSets && o.Namespace == app.Namespace && metav1.IsControlledBy(o.Value, app.Value) {
-			all = append(all, o.Value.(*appsv1.ReplicaSet))
-		}
-	}
-	return all
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 	"github.com/holt-project/holt/internal/podrules/podutil"
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 const (
@@ -33,7 +34,7 @@ type idleCheck struct {
 func (s *step) sleepIfIdle(after time.Duration) {
 	steadySince, isSteady := s.steadySince()
 	if !isSteady {
-		// The workload's status will change, unless it does not count the pod that is not ready, such as the extra pod of a move.
+		// The workload's status will change, unless it has missed a pod that was unready for only a moment.
 		if hasRolledOut(s.app.Value) {
 			s.plan.At(s.now.Add(after))
 		}
@@ -64,9 +65,9 @@ func (s *step) sleepIfIdle(after time.Duration) {
 
 // riskOfNotWaking returns the reason why the app's running pods might not be replaced, or "" if there is none.
 func (s *step) riskOfNotWaking() string {
-	for _, pod := range s.app.Pods(s.view) {
+	for _, pod := range podmove.Replicas(s.app.Pods(s.view)) {
 		stored, exists := s.view.Get(fsm.Key{Resource: "nodes", Name: pod.Spec.NodeName})
-		if !exists || !podutil.Active(pod) {
+		if !exists {
 			continue
 		}
 		node := stored.Value.(*corev1.Node)
@@ -151,10 +152,7 @@ func (s *step) steadySince() (since time.Time, isSteady bool) {
 	if !s.app.Status.Phase.HoldsClients() {
 		since = s.app.Status.Since
 	}
-	for _, pod := range s.app.Pods(s.view) {
-		if !podutil.Active(pod) {
-			continue
-		}
+	for _, pod := range podmove.Replicas(s.app.Pods(s.view)) {
 		readyAt, isReady := podutil.AvailableAt(pod, 0)
 		if !isReady {
 			return since, false

@@ -74,12 +74,10 @@ func checkService(s *corev1.Service) error {
 	if !serviceproxy.HasClusterIP(s) {
 		return nil
 	}
-	isLocal := s.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal ||
-		ptr.Deref(s.Spec.InternalTrafficPolicy, "") == corev1.ServiceInternalTrafficPolicyLocal
 	switch {
 	case serviceproxy.Delegated(s):
 		return fmt.Errorf("another proxy serves its Service %s; remove the label %s", s.Name, serviceproxy.NameLabel)
-	case isLocal:
+	case !sleeping.CanHoldClients(s):
 		return fmt.Errorf("its Service %s has the traffic policy Local, so it serves clients only on nodes with a running pod; "+
 			"use the policy Cluster", s.Name)
 	}

@@ -192,17 +192,16 @@ func TestAnAppStaysAwakeWhileItMightNotWake(t *testing.T) {
 	}
 }
 
-func TestAnAppFallsAsleepAfterAFailedMove(t *testing.T) {
+func TestAnOriginalOnALostNodeDoesNotKeepItsAppAwake(t *testing.T) {
 	inWorld(t, newDeployment(), func(w *world) {
-		old := w.activePods()[0]
-		extra := &corev1.Pod{Spec: ct.Template(nil, "sick").Spec, ObjectMeta: metav1.ObjectMeta{Name: "extra", Labels: old.Labels,
-			OwnerReferences: old.OwnerReferences, Annotations: map[string]string{podmove.ReplacesAnnotation: string(old.UID)}}}
-		w.kubelet.Sick["sick"] = true
-		w.Create(extra)
-		w.runUntil(appsleep.Asleep, 2*idleTime)
-		w.wantPods("sick v1 v1")
-		w.Remove(ct.Get[*corev1.Pod](w.Cluster, "extra"))
+		original := podmove.Start(w.activePods()[0], podmove.NodeFailure, time.Now())
+		ct.SetReady(original, false, time.Now())
+		w.Put(original)
+		w.runUntil(appsleep.Asleep, idleTime/2)
+		w.wantPods("v1 v1 v1")
 		w.reach(appsleep.Asleep)
+		w.runUntil(appsleep.Awake, time.Second)
+		w.wantPods("")
 	})
 }
 

@@ -8,6 +8,8 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
@@ -15,6 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/jobutil"
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 // Health sums up an app.
@@ -155,7 +158,7 @@ func NewestJob(v fsm.View, cronJob *fsm.Object) (newest *fsm.Object) {
 	return newest
 }
 
-// census counts the pods of an app. A stranded pod is being deleted on a lost node.
+// census counts the pods of an app. A stranded pod is on a lost node, and is being deleted or replaced by a stand-in.
 type census struct {
 	ready, faulty, stranded, changing int32
 	// lastFailed is set if no pod is newer than a failed pod.
@@ -167,12 +170,13 @@ type census struct {
 
 func count(v fsm.View, pods []*corev1.Pod, now time.Time) (c census) {
 	var newest time.Time
+	serving := sets.New[types.UID]()
 	for _, pod := range pods {
 		s := PodStatusOf(v, pod, now)
 		c.recheck = Earlier(c.recheck, s.Recheck)
 		c.restoring = c.restoring || s.Restoring
 		if s.Serves {
-			c.ready++
+			serving.Insert(podmove.SlotID(pod))
 		}
 		if pod.CreationTimestamp.After(newest) {
 			newest = pod.CreationTimestamp.Time
@@ -181,7 +185,7 @@ func count(v fsm.View, pods []*corev1.Pod, now time.Time) (c census) {
 		switch {
 		case podrules.HasEnded(pod):
 			c.lastFailed = c.lastFailed || s.Faulty && pod.CreationTimestamp.Time.Equal(newest)
-		case s.Faulty && s.State == Ending:
+		case s.Faulty && (s.State == Ending || podmove.IsMoving(pod)):
 			c.stranded++
 		case s.Faulty:
 			c.faulty++
@@ -189,6 +193,7 @@ func count(v fsm.View, pods []*corev1.Pod, now time.Time) (c census) {
 			c.changing++
 		}
 	}
+	c.ready = int32(serving.Len())
 	return c
 }
 

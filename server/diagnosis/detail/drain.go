@@ -22,6 +22,7 @@ import (
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/failover"
 	"github.com/holt-project/holt/server/objects/pdb"
 	"github.com/holt-project/holt/server/scheduler"
 	"github.com/holt-project/holt/server/transport/admin"
@@ -98,7 +99,7 @@ func previewDrain(v fsm.View, node string, may rights.May, now time.Time) Drain 
 // budgetObstacle returns why the API would reject the pod's eviction now, or "" if it would not.
 func budgetObstacle(v fsm.View, pod *corev1.Pod, now time.Time) string {
 	budgets := pdb.Of(v, pod)
-	if len(budgets) == 0 || !pdb.Guarded(pod) {
+	if len(budgets) == 0 || !pdb.Guarded(pod) || failover.DrainsWithStandIn(v, pod) {
 		return ""
 	}
 	if len(budgets) > 1 {

@@ -68,7 +68,7 @@ func nextEviction(v fsm.View, n *corev1.Node, defaultSeconds int64, now time.Tim
 		pod := o.Value.(*corev1.Pod)
 		switch {
 		case podrules.HasEnded(pod):
-		case failover.Replica(pod) && (!failover.Movable(v, pod, n) || volumeutil.CanLeave(v, pod) != nil):
+		case failover.Replica(pod) && (!failover.Movable(v, pod) || volumeutil.CanLeave(v, pod) != nil):
 			stranded++
 		case podutil.Active(pod):
 			at, _ := nodelifecycle.ToleratedUntil(v, pod, n, defaultSeconds, noHold, time.Time{}, now)

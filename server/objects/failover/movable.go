@@ -38,9 +38,9 @@ func controllerOf(pod *corev1.Pod) (fsm.Key, bool) {
 // Movable reports whether the pod is a replica whose replacement could run on another node than its own. It considers
 // volumes, node selectors and node affinity. It ignores what changes by itself: room, taints and other pods.
 // So a replicated volume counts even while its second copy is Stale or is about to be replaced.
-func Movable(v fsm.View, pod *corev1.Pod, own *corev1.Node) bool {
+func Movable(v fsm.View, pod *corev1.Pod) bool {
 	owner, ok := controllerOf(pod)
-	if !ok || templateNode(v, owner) == own.Name {
+	if !ok || templateNode(v, owner) == pod.Spec.NodeName {
 		return false
 	}
 	volumes := claimedVolumes(v, pod)
@@ -57,29 +57,17 @@ func Movable(v fsm.View, pod *corev1.Pod, own *corev1.Node) bool {
 		}
 		return nodeselector.MatchesPod(node, &pod.Spec)
 	}
-	alone := true
 	for o := range v.List("nodes", "") {
-		if o.Name != own.Name {
-			alone = false
-			if fits(o.Value.(*corev1.Node)) {
-				return true
-			}
+		if o.Name != pod.Spec.NodeName && fits(o.Value.(*corev1.Node)) {
+			return true
 		}
 	}
-	return alone && fits(twin(own))
+	return false
 }
 
 func hasOneCopy(v fsm.View, pv *corev1.PersistentVolume) bool {
 	record := volumeutil.RecordOf(v, pv)
 	return record != nil && record.Spec.Mirror == nil
-}
-
-// twin returns a node like the given node, with another name. It stands in for a future second node of a single-node cluster.
-func twin(node *corev1.Node) *corev1.Node {
-	other := &corev1.Node{ObjectMeta: *node.ObjectMeta.DeepCopy()}
-	other.Name += "-twin"
-	metav1.SetMetaDataLabel(&other.ObjectMeta, corev1.LabelHostname, other.Name)
-	return other
 }
 
 // templateNode returns the node that the controller's template names, if any.

@@ -23,9 +23,10 @@ func TestOnlyAReplicatedDiskImageIsMovable(t *testing.T) {
 		c.Put(&corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: "c", Namespace: "default"}, Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "v"}})
 		pod := ct.Pod("p", nil)
 		pod.Namespace = "default"
+		pod.Spec.NodeName = own.Name
 		pod.OwnerReferences = []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Controller: new(true)}}
 		pod.Spec.Volumes = []corev1.Volume{{VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "c"}}}}
-		if got := failover.Movable(c.Store.View(), pod, own); got != (mirror != nil) {
+		if got := failover.Movable(c.Store.View(), pod); got != (mirror != nil) {
 			t.Errorf("with the mirror %v, Movable is %v", mirror, got)
 		}
 	}

@@ -1,84 +1,82 @@
 package podmove
 
 import (
-	"slices"
+	"encoding/json"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
 const (
-	// OptOutAnnotation keeps the pods of a Deployment where they are if it has any value other than "true".
-	OptOutAnnotation = "holt.dev/rebalance"
-	// StartedAnnotation on a pod has the time at which its move started. A pod that outlives its move shows that the move failed.
-	StartedAnnotation = "holt.dev/move-started"
-	// ReplacesAnnotation on a replacement has the UID of the old pod.
+	// MoveAnnotation on an original has its Move, as JSON.
+	MoveAnnotation = "holt.dev/move"
+	// ReplacesAnnotation on a stand-in has the UID of the first pod in its slot.
 	ReplacesAnnotation = "holt.dev/replaces"
 
-	// Timeout is how long a move may take, from the creation of the replacement.
+	// Timeout is how long a planned move may take.
 	Timeout = 10 * time.Minute
-	// cleanupTime is how long package rebalance has to delete a replacement after Timeout, before the ReplicaSet deletes a pod.
-	cleanupTime = time.Minute
 )
 
-// SettingKey identifies the ConfigMap whose existence turns rebalancing on. A new cluster has it, and an upgraded one does not.
-var SettingKey = fsm.Key{Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: "holt-rebalance"}
+// Cause says who has started a move, and will end it.
+type Cause string
 
-// Setting returns the ConfigMap that turns rebalancing on.
-func Setting() *corev1.ConfigMap {
-	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: SettingKey.Namespace, Name: SettingKey.Name}}
+// The causes are stored, so they never change.
+const (
+	NodeFailure Cause = "NodeFailure"
+	Drain       Cause = "Drain"
+	Rebalancing Cause = "Rebalancing"
+)
+
+// Move is the state of an original.
+type Move struct {
+	Cause Cause     `json:"cause"`
+	Since time.Time `json:"since"`
+	// Rejection is the first error with which admission has rejected a stand-in. A later attempt may have succeeded.
+	Rejection string `json:"rejection,omitempty"`
+	// ExceedsQuota is set if that error came from a full ResourceQuota.
+	ExceedsQuota bool `json:"exceedsQuota,omitempty"`
 }
 
-// Expiry returns the time from which a replacement counts as an ordinary replica, even if the old pod is still there.
-func Expiry(replacement *corev1.Pod) time.Time {
-	return replacement.CreationTimestamp.Add(Timeout + cleanupTime)
+// IsMoving reports whether the pod is an original.
+func IsMoving(pod *corev1.Pod) bool { return annotation(pod, MoveAnnotation) != "" }
+
+// Of returns the pod's move. It is the zero Move if the pod is not moving, or if someone has damaged the annotation.
+func Of(pod *corev1.Pod) (move Move) {
+	if !IsMoving(pod) || json.Unmarshal([]byte(pod.Annotations[MoveAnnotation]), &move) != nil {
+		return Move{}
+	}
+	return move
 }
 
-// Replaced returns the active pod that the replacement is meant to replace, or nil.
-func Replaced(replacement *corev1.Pod, pods []*corev1.Pod) *corev1.Pod {
-	uid := replacement.Annotations[ReplacesAnnotation]
-	if uid == "" {
-		return nil
-	}
-	for _, pod := range pods {
-		if string(pod.UID) == uid && pod.UID != replacement.UID && podutil.Active(pod) {
-			return pod
-		}
-	}
-	return nil
+// Start returns a copy of the pod that asks for a stand-in.
+func Start(pod *corev1.Pod, cause Cause, now time.Time) *corev1.Pod {
+	return With(pod, Move{Cause: cause, Since: now.UTC().Truncate(time.Second)})
 }
 
-// Split separates a workload's pods from the replacement that does not count as a replica yet, which is nil if no pod is moving.
-// A replacement counts as soon as the workload needs it to reach the desired number. Split never leaves out more than one pod,
-// because anyone who can edit a pod can set the annotation.
-func Split(pods []*corev1.Pod, desired int32, now time.Time) (replicas []*corev1.Pod, replacement *corev1.Pod) {
-	if !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return isRecentReplacement(pod, now) }) {
-		return pods, nil
-	}
-	var active int32
-	activeUIDs := map[string]bool{}
-	for _, pod := range pods {
-		if podutil.Active(pod) {
-			active++
-			activeUIDs[string(pod.UID)] = true
-		}
-	}
-	if active <= desired {
-		return pods, nil
-	}
-	for i, pod := range pods {
-		oldUID := pod.Annotations[ReplacesAnnotation]
-		if isRecentReplacement(pod, now) && activeUIDs[oldUID] && oldUID != string(pod.UID) {
-			return slices.Concat(pods[:i], pods[i+1:]), pod
-		}
-	}
-	return pods, nil
+// With returns a copy of the pod that has the move.
+func With(pod *corev1.Pod, move Move) *corev1.Pod {
+	text, _ := json.Marshal(move) // fails only for a year that no clock has
+	next := pod.DeepCopy()
+	metav1.SetMetaDataAnnotation(&next.ObjectMeta, MoveAnnotation, string(text))
+	return next
 }
 
-func isRecentReplacement(pod *corev1.Pod, now time.Time) bool {
-	return pod.Annotations[ReplacesAnnotation] != "" && podutil.Active(pod) && now.Before(Expiry(pod))
+// Cancel returns a copy of the pod that stays where it is.
+func Cancel(pod *corev1.Pod) *corev1.Pod {
+	next := pod.DeepCopy()
+	delete(next.Annotations, MoveAnnotation)
+	return next
+}
+
+// annotation ignores the pods of other controllers, whose templates may have been copied from a pod with these annotations.
+func annotation(pod *corev1.Pod, name string) string {
+	value := pod.Annotations[name]
+	if value == "" {
+		return ""
+	}
+	if owner := metav1.GetControllerOfNoCopy(pod); owner == nil || owner.Kind != "ReplicaSet" {
+		return ""
+	}
+	return value
 }

@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,8 +12,12 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/podrules"
 )
+
+// ErrExceeded matches the rejection of an object for which a quota has no room.
+var ErrExceeded = errors.New(problem.TextQuotaExceeded)
 
 // Expires returns when a deleted pod stops counting although it is still stored; false means never. A pod that outlasts
 // twice its grace period is on a lost node, and must not keep its owner from replacing it.

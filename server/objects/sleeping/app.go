@@ -6,13 +6,13 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/owners"
 )
 
 // The resources of the workloads that can sleep.
@@ -66,24 +66,7 @@ func indexed(v fsm.View, value string) (apps []App) {
 }
 
 // Pods returns the app's pods, including those that are terminating.
-func (a App) Pods(v fsm.View) []*corev1.Pod { return podsBelow(v, a.Object) }
-
-func podsBelow(v fsm.View, owner *fsm.Object) (pods []*corev1.Pod) {
-	for o := range v.ByIndex("", kinds.ByOwner, string(owner.Value.GetUID())) {
-		if o.Namespace != owner.Namespace || !metav1.IsControlledBy(o.Value, owner.Value) {
-			continue
-		}
-		switch child := o.Value.(type) {
-		case *corev1.Pod:
-			pods = append(pods, child)
-		case *appsv1.ReplicaSet:
-			if owner.Resource == Deployments {
-				pods = append(pods, podsBelow(v, o)...)
-			}
-		}
-	}
-	return pods
-}
+func (a App) Pods(v fsm.View) []*corev1.Pod { return owners.Pods(v, a.Value) }
 
 // CheckTemplate fails if clients can reach the template's pods without any Service.
 func CheckTemplate(t *corev1.PodTemplateSpec) error {

@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
@@ -64,4 +65,11 @@ func MarkOf(v fsm.View, s *corev1.Service) (mark appsleep.Mark) {
 		return appsleep.MarkAsleep(token.Sum64())
 	}
 	return mark
+}
+
+// CanHoldClients is false for a Service with the traffic policy Local. Its clients can use only the pods on their own node, so they
+// could wait in vain.
+func CanHoldClients(s *corev1.Service) bool {
+	return s.Spec.ExternalTrafficPolicy != corev1.ServiceExternalTrafficPolicyLocal &&
+		ptr.Deref(s.Spec.InternalTrafficPolicy, "") != corev1.ServiceInternalTrafficPolicyLocal
 }

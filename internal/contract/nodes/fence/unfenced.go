@@ -9,6 +9,8 @@ const (
 	// UnfencedAnnotation of an exclusive pod says why its node does not have to stop it. No leader assumes that such a pod
 	// is dead. The annotation is never removed, because a node that is cut off would not learn of that.
 	UnfencedAnnotation = "holt.dev/unfenced"
+	// OnlyNode is the value of UnfencedAnnotation for a pod whose node was the only one in the cluster.
+	OnlyNode = "OnlyNode"
 	// AgreedAnnotation of a Node has the value Version. The leader writes it for agents of v0.4.0, which otherwise fence
 	// every exclusive pod and choose no witnesses.
 	AgreedAnnotation = "holt.dev/fencing-agreed"

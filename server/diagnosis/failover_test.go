@@ -1,0 +1,76 @@
+package diagnosis_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
+	"github.com/holt-project/holt/internal/holtapi"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/controllers/deployment"
+	"github.com/holt-project/holt/server/controllers/replicaset"
+	"github.com/holt-project/holt/server/controllers/statefulset"
+	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/objects/podmove"
+)
+
+func withOneNode(t *testing.T) *ct.Cluster {
+	c := ct.New(t)
+	c.Create(ct.Node("n1", 10, time.Now()), &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}})
+	return c
+}
+
+func examineApp(t *testing.T, c *ct.Cluster, resource string) ([]holtapi.Finding, apps.Status) {
+	x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now()}
+	o, _ := x.View.Get(fsm.Key{Resource: resource, Namespace: "default", Name: "mine"})
+	return x.Examine(t.Context(), o).Findings, apps.StatusOf(x.View, o, x.Now)
+}
+
+func TestAPodFromBeforeTheSecondNodeIsNamed(t *testing.T) {
+	c := withOneNode(t)
+	labels := map[string]string{"app": "mine"}
+	set := &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Name: "mine"},
+		Spec: appsv1.StatefulSetSpec{Selector: &metav1.LabelSelector{MatchLabels: labels}, Template: ct.Template(labels, "app")}}
+	c.Create(set)
+	c.Settle(c.Kubelet("n1"), c.Loop(statefulset.New()))
+	ct.Edit(c, "mine-0", func(p *corev1.Pod) {
+		metav1.SetMetaDataAnnotation(&p.ObjectMeta, fence.UnfencedAnnotation, fence.OnlyNode)
+	})
+	if findings, _ := examineApp(t, c, "statefulsets.apps"); len(findings) > 0 {
+		t.Errorf("with one node: %+v", findings)
+	}
+	c.Create(ct.Node("n2", 10, time.Now()))
+	if findings, _ := examineApp(t, c, "statefulsets.apps"); len(findings) != 1 || !strings.Contains(findings[0].Cause, "cannot replace mine-0") {
+		t.Errorf("with two nodes: %+v", findings)
+	}
+}
+
+func TestAnAppWithAReadyStandInIsHealthy(t *testing.T) {
+	c := withOneNode(t)
+	c.Create(ct.Node("n2", 10, time.Now()))
+	labels := map[string]string{"app": "mine"}
+	c.Create(&appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "mine"},
+		Spec: appsv1.DeploymentSpec{Selector: &metav1.LabelSelector{MatchLabels: labels}, Template: ct.Template(labels, "app")}})
+	loops := c.Loops(deployment.New(), replicaset.New())
+	c.Settle(c.Kubelet("n1"), loops...)
+	ct.EditStatus(c, "n1", func(n *corev1.Node) { n.Status.Conditions[0].Status = corev1.ConditionUnknown })
+	original := podmove.Start(ct.List[*corev1.Pod](c)[0], podmove.NodeFailure, time.Now())
+	ct.SetReady(original, false, time.Now())
+	c.Put(original)
+
+	c.Settle(nil, loops...)
+	if findings, status := examineApp(t, c, "deployments.apps"); len(findings) == 0 || status.Health != apps.Down {
+		t.Errorf("before the stand-in has started: %+v, %+v", status, findings)
+	}
+	c.Settle(c.Kubelet("n2"), loops...)
+	if findings, status := examineApp(t, c, "deployments.apps"); len(findings) > 0 || status.Health != apps.Healthy || status.Ready != 1 {
+		t.Errorf("with a ready stand-in: %+v, %+v", status, findings)
+	}
+}

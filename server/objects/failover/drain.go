@@ -1,0 +1,43 @@
+package failover
+
+import (
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
+	"github.com/holt-project/holt/server/objects/owners"
+	"github.com/holt-project/holt/server/objects/podmove"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+// DrainTakesAppDown reports whether the pod is ready on a cordoned node, and its app has no ready pod on a node that is not. The
+// app's other pods on cordoned nodes do not count, because a drain evicts them at the same time. Neither does the pod's stand-in.
+func DrainTakesAppDown(v fsm.View, pod *corev1.Pod) bool {
+	if !Replica(pod) || !isServing(pod) || !isCordoned(v, pod) {
+		return false
+	}
+	for _, other := range owners.PodsOfSameApp(v, pod) {
+		if isServing(other) && !isCordoned(v, other) && podmove.SlotID(other) != podmove.SlotID(pod) {
+			return false
+		}
+	}
+	return true
+}
+
+// DrainsWithStandIn reports whether the pod's eviction first starts a stand-in, and waits for it.
+func DrainsWithStandIn(v fsm.View, pod *corev1.Pod) bool {
+	return DrainTakesAppDown(v, pod) && podrules.NodeReady(volumeutil.Node(v, pod.Spec.NodeName)) && MayHaveStandIn(v, pod)
+}
+
+// IsStrandedByDrain reports whether the pod's node is cordoned, and no other node could run the pod's replacement.
+func IsStrandedByDrain(v fsm.View, pod *corev1.Pod) bool {
+	return isCordoned(v, pod) && !Movable(v, pod)
+}
+
+func isServing(pod *corev1.Pod) bool { return podutil.Active(pod) && podutil.Ready(pod) }
+
+func isCordoned(v fsm.View, pod *corev1.Pod) bool {
+	node := volumeutil.Node(v, pod.Spec.NodeName)
+	return node != nil && node.Spec.Unschedulable
+}
