@@ -222,6 +222,9 @@ func (w *worker) step(ctx, syncCtx context.Context) (time.Duration, error) {
 	}
 	switch w.state.rec.Stage {
 	case syncing:
+		if !gone && pod.DeletionTimestamp != nil && w.m.parts.AwaitWithdrawal != nil {
+			w.m.parts.AwaitWithdrawal(ctx, pod)
+		}
 		return w.syncPod(syncCtx, pod, gone, shimErr)
 	case terminating:
 		return w.terminator.syncTerminatingPod(ctx, pod, gone, shimErr)

@@ -89,7 +89,7 @@ func selectsPods(s *corev1.Service) bool {
 	return len(s.Spec.Selector) > 0 && s.Spec.Type != corev1.ServiceTypeExternalName
 }
 
-func (c *planner) plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
+func (c *planner) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	var p controllers.Plan
 	stored, ok := v.Get(key)
 	active := ok && stored.Value.GetDeletionTimestamp() == nil
@@ -104,7 +104,13 @@ func (c *planner) plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 	}
 	endpoints := 0
 	if active {
-		for _, want := range desired(v, stored.Value.(*corev1.Service), existing) {
+		service := stored.Value.(*corev1.Service)
+		next := desired(v, service, existing)
+		mark := setMark(v, service, existing, next, now)
+		if end, hasEnd := mark.End(); hasEnd {
+			p.At(end)
+		}
+		for _, want := range next {
 			endpoints += len(want.Endpoints)
 			apply(&p, existing[want.Name], want)
 			delete(existing, want.Name)

@@ -17,12 +17,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/objects/sleeping"
 )
 
 // maxEndpoints is how many endpoints one slice holds, as in Kubernetes.
@@ -47,13 +45,6 @@ func desired(v fsm.View, s *corev1.Service, existing map[string]*discoveryv1.End
 	for _, family := range families {
 		for _, g := range groups(v, s, family) {
 			out = append(out, g.pack(s, existing)...)
-		}
-	}
-	mark := sleeping.MarkOf(v, s)
-	for _, slice := range out {
-		delete(slice.Labels, appsleep.Label) // it may be a copy of the Service's label
-		if mark != "" {
-			slice.Labels[appsleep.Label] = string(mark)
 		}
 	}
 	return out

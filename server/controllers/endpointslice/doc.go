@@ -4,5 +4,7 @@
 // most 100 endpoints. Each of the Service's families has its own slices, and at least an empty one.
 // Slices of users and other controllers are left alone.
 //
+// The slices also carry the mark that makes the proxies hold clients, while an app sleeps or its last pod is replaced (hold.go).
+//
 // The controller holds no state, apart from a cached count of the nodes.
 package endpointslice

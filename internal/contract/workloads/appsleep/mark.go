@@ -11,10 +11,11 @@ import (
 // Label carries the Mark on the EndpointSlices of a Service.
 const Label = "holt.dev/sleep"
 
-// Mark tells the proxies how to treat the clients of a Service. It is empty unless an app behind the Service may sleep.
+// Mark tells the proxies how to treat the clients of a Service. It is empty unless an app behind the Service may sleep, or its
+// last pod is being replaced.
 //
-// With any other mark, a client waits while no endpoint is ready, and terminating endpoints get no clients.
-// With a mark that IsAsleep, all endpoints are ignored, and a client causes a WakeRequest.
+// With any other mark, a client waits while no endpoint accepts it. Terminating endpoints get no clients, unless the mark
+// IsReplacing. With a mark that IsAsleep, all endpoints are ignored, and a client causes a WakeRequest.
 type Mark string
 
 // MarkAwake is the mark while no app behind the Service is asleep.
@@ -28,6 +29,36 @@ func MarkAsleep(token uint64) Mark { return Mark(asleepPrefix + strconv.FormatUi
 // IsAsleep reports whether clients must wake an app before they get an endpoint.
 func (m Mark) IsAsleep() bool { return strings.HasPrefix(string(m), asleepPrefix) }
 
+// MarkReplacing is the mark while the last pods of an app are stopping in order to be replaced. Agents of v0.4.0 ignore it.
+const MarkReplacing Mark = "replacing"
+
+// MarkReplacingUntil returns the mark for the time after those pods have stopped. The leader removes it at the given time.
+func MarkReplacingUntil(end time.Time) Mark {
+	return MarkReplacing + "-" + Mark(strconv.FormatInt(end.Unix(), 10))
+}
+
+// IsReplacing reports whether clients wait for the replacement of a pod.
+func (m Mark) IsReplacing() bool { return strings.HasPrefix(string(m), string(MarkReplacing)) }
+
+// End returns the time in a result of MarkReplacingUntil. It reports false for any other mark.
+func (m Mark) End() (time.Time, bool) {
+	text, hasPrefix := strings.CutPrefix(string(m), string(MarkReplacing)+"-")
+	seconds, err := strconv.ParseInt(text, 10, 64)
+	return time.Unix(seconds, 0), hasPrefix && err == nil
+}
+
+// SkipsTerminating reports whether a terminating endpoint gets no clients. It may have been stopped for a sleep, whereas a pod
+// that is being replaced serves for as long as it can.
+func (m Mark) SkipsTerminating() bool { return m != "" && !m.IsReplacing() }
+
+// MaxWait returns how long a client waits for an endpoint.
+func (m Mark) MaxWait() time.Duration {
+	if m.IsReplacing() {
+		return MaxReplacementWait
+	}
+	return MaxWait
+}
+
 // MarkOf returns the mark of a Service. Its slices change one at a time, so it is asleep while any of them says so.
 func MarkOf(all []*discoveryv1.EndpointSlice) (mark Mark) {
 	for _, slice := range all {
@@ -35,7 +66,7 @@ func MarkOf(all []*discoveryv1.EndpointSlice) (mark Mark) {
 		if own.IsAsleep() {
 			return own
 		}
-		if own == MarkAwake {
+		if own == MarkAwake || own.IsReplacing() && mark == "" {
 			mark = own
 		}
 	}
@@ -45,7 +76,9 @@ func MarkOf(all []*discoveryv1.EndpointSlice) (mark Mark) {
 // These limits apply to the clients that wait for one Service in one proxy.
 const (
 	MaxWaiters = 1024
-	MaxWait    = time.Minute
+	// MaxWait is the limit for a wake, and MaxReplacementWait for the replacement of a pod.
+	MaxWait            = time.Minute
+	MaxReplacementWait = 30 * time.Second
 	// WakeInterval is how often a waiting client repeats its WakeRequest.
 	WakeInterval = time.Second
 
