@@ -76,6 +76,7 @@ func (w *workloads) start(t *tasks, runDir string, cluster *cluster, desired *de
 	t.start(func(ctx context.Context) {
 		onChange(ctx, cluster.wake.pods, 0, func() {
 			w.pods.Sync()
+			w.fence.PodsChanged()
 			cluster.wake.hostPorts.raise()
 		})
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -61,11 +62,16 @@ type Fence struct {
 	free map[types.UID]bool
 
 	running atomic.Bool // the caches are complete
+
+	// unfenced has the resource versions of the exclusive pods that are not fenced. Only PodsChanged uses it.
+	unfenced map[types.UID]string
+	// unfencedChanged holds a value after one of those pods has changed.
+	unfencedChanged chan struct{}
 }
 
 // New returns a Fence that has not asked yet.
 func New(cfg Config, log *slog.Logger) *Fence {
-	f := &Fence{cfg: cfg, log: log}
+	f := &Fence{cfg: cfg, log: log, unfencedChanged: make(chan struct{}, 1)}
 	f.permit = &permit{cfg: cfg, log: log, synced: f.running.Load, asking: make(chan struct{}, 1), renewed: make(chan struct{}, 1)}
 	return f
 }
@@ -120,10 +126,29 @@ func (f *Fence) Run(ctx context.Context) {
 		f.renew(ctx)
 		select {
 		case <-f.permit.renewed:
+		case <-f.unfencedChanged:
 		case <-time.After(interval + retryDelay):
 		case <-ctx.Done():
 		}
 	}
+}
+
+// PodsChanged removes the deadline of a pod as soon as the leader has stopped fencing it. That happens just after the pod has been
+// scheduled, when it may already have started. Calls must not overlap.
+func (f *Fence) PodsChanged() {
+	unfenced := map[types.UID]string{}
+	for _, pod := range f.cfg.Pods() {
+		if fence.Exclusive(pod) && !fence.Fenced(pod) {
+			unfenced[pod.UID] = pod.ResourceVersion
+		}
+	}
+	if !maps.Equal(unfenced, f.unfenced) {
+		select {
+		case f.unfencedChanged <- struct{}{}:
+		default:
+		}
+	}
+	f.unfenced = unfenced
 }
 
 // whileFencing calls ask in every period in which the node has a fenced pod, until ctx ends.

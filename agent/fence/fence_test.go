@@ -206,7 +206,24 @@ func TestAPodThatIsLeftAloneLives(t *testing.T) {
 	})
 }
 
-// An older leader would take the pod for dead, so its annotation counts only while all servers know it.
+// The agent may stop before the next renewal, and the shim would then kill the pod.
+func TestAPodLosesItsDeadlineAsSoonAsItIsUnfenced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		f := w.fence()
+		go f.Run(t.Context())
+		time.Sleep(time.Second)
+		unfenced := w.pods[0].DeepCopy()
+		unfenced.Annotations = map[string]string{rules.UnfencedAnnotation: rules.OnlyNode}
+		w.set(func() { w.pods = []*corev1.Pod{unfenced} })
+		f.PodsChanged()
+		synctest.Wait()
+		if at := w.dies("db-0"); at != 0 {
+			t.Errorf("the pod dies at %s", at)
+		}
+	})
+}
+
 func TestAnUnfencedPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
