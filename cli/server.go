@@ -132,7 +132,7 @@ server then runs as usual. The command is safe to repeat, because the flag has n
 	f.IntVar(&c.MinVoters, "min-voters", server.DefaultMinVoters,
 		"the leader removes a dead server only if at least this many live voting servers remain")
 	f.Int64Var(&c.UnreachableSeconds, "unreachable-seconds", server.DefaultUnreachableSeconds,
-		"default time that a node may be unreachable before its replicas are evicted, if they can run elsewhere; other pods are evicted after 300 seconds")
+		"default time that a node may be unreachable before its replicas are evicted, if they get no stand-in and can move without loss; other pods are evicted after 300 seconds")
 	durationFlag(f, &c.SnapshotInterval, "snapshot-interval", server.DefaultSnapshotInterval,
 		"time between scheduled backups to this server's disk; 0 turns them off")
 	f.IntVar(&c.SnapshotKeep, "snapshot-keep", server.DefaultSnapshotKeep, "number of scheduled backups to keep on disk")

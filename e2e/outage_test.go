@@ -23,6 +23,7 @@ func TestOutagesEvictNothing(t *testing.T) {
 	get := func(what, path string) string {
 		return kubectl(t, c, "get", "-n", "outage", what, "-o", "jsonpath="+path)
 	}
+	const identities = "jsonpath={.items[*].metadata['uid','deletionTimestamp']} {.items[*].status.containerStatuses[*].containerID}"
 	pods := func(selector string) string {
 		testkit.Must(t, harness.AwaitCommand(within(t, bound), "no node has a taint", func(ctx context.Context) error {
 			taints, err := c.Kubectl(ctx, "get", "nodes", "-o", "jsonpath={.items[*].spec.taints}")
@@ -32,13 +33,13 @@ func TestOutagesEvictNothing(t *testing.T) {
 			return err
 		}))
 		kubectl(t, c, "wait", "-n", "outage", "pods", "-l", selector, "--for=condition=Ready", "--timeout=60s")
-		return kubectl(t, c, "get", "-n", "outage", "pods", "-l", selector, "-o",
-			"jsonpath={.items[*].metadata['uid','deletionTimestamp']} {.items[*].status.containerStatuses[*].containerID}")
+		return kubectl(t, c, "get", "-n", "outage", "pods", "-l", selector, "-o", identities)
 	}
 	for _, set := range []string{"database", "fenced"} {
 		kubectl(t, c, "rollout", "status", "-n", "outage", "statefulset/"+set, "--timeout=60s")
 	}
 	kubectl(t, c, "wait", "node/"+get("pod/fenced-0", "{.spec.nodeName}"), `--for=jsonpath={.metadata.annotations.holt\.dev/witnesses}`, "--timeout=60s")
+	originals := pods("app=whoami")
 	for _, o := range []struct {
 		begin, end func(context.Context, string) error
 		hosts      []string
@@ -60,6 +61,17 @@ func TestOutagesEvictNothing(t *testing.T) {
 			t.Fatalf("pods after the outage of %v:\n%s\nbefore:\n%s", o.hosts, after, before)
 		}
 	}
+	events := kubectl(t, c, "get", "events", "-n", "outage", "--field-selector=reason=SuccessfulCreate")
+	if !strings.Contains(events, "as a stand-in") {
+		t.Errorf("no stand-in was created:\n%s", events)
+	}
+	testkit.Must(t, harness.AwaitCommand(within(t, bound), "only the originals are left", func(ctx context.Context) error {
+		left, err := c.Kubectl(ctx, "get", "-n", "outage", "pods", "-l", "app=whoami", "-o", identities)
+		if err == nil && strings.TrimSpace(left) != strings.TrimSpace(originals) {
+			err = fmt.Errorf("got %s, want %s", left, originals)
+		}
+		return err
+	}))
 	// The status of a killed container may come late.
 	if restarts := get("pod/database-0", "{.status.containerStatuses[0].restartCount}"); restarts != "0" {
 		t.Errorf("the database has %s restarts", restarts)
