@@ -31,7 +31,7 @@ func newBalancer(port portKey) *balancer {
 	return b
 }
 
-// failures remembers the backends that could not be reached a moment ago.
+// failures remembers the backends that did not accept a client a moment ago. Their nodes may well be healthy.
 type failures struct {
 	last atomic.Int64 // the greatest value in until, so that has needs no lock while nothing is failing
 
@@ -61,7 +61,7 @@ func (f *failures) has(backend destination, now time.Duration) bool {
 }
 
 // picker yields each permitted backend once. The client's session affinity comes first, then the other backends
-// round-robin, and finally those that failed recently.
+// round-robin, and finally those that failed recently or whose nodes do not respond.
 type picker struct {
 	route     *route
 	client    netip.Addr
@@ -69,6 +69,7 @@ type picker struct {
 	start, at int
 	sticky    bool // backends[start] was chosen by session affinity
 	postponed []netip.AddrPort
+	settled   netip.AddrPort // see settleOn
 }
 
 func newPicker(cfg *Config, r *route, client netip.Addr) picker {
@@ -91,16 +92,16 @@ func newPicker(cfg *Config, r *route, client netip.Addr) picker {
 }
 
 // next returns the next backend to try, or false if none is left.
-func (k *picker) next(cfg *Config, failed *failures, now time.Duration) (backend netip.AddrPort, ok bool) {
+func (k *picker) next(d *dataPath, now time.Duration) (backend netip.AddrPort, ok bool) {
 	proto := k.route.to.protocol
 	for ; !ok && k.at < len(k.backends); k.at++ {
 		if k.at > 0 {
 			k.route.balancer.turn.Add(1) // otherwise the backend after a skipped one would get twice its share
 		}
 		backend = k.backends[(k.start+k.at)%len(k.backends)]
-		ok = cfg.Permits(k.client, uint8(proto), backend)
-		chosenByAffinity := k.sticky && k.at == 0
-		if ok && !chosenByAffinity && failed.has(destination{proto, backend}, now) {
+		ok = d.cfg.Permits(k.client, uint8(proto), backend)
+		hasFailed := !k.isAffine(backend) && d.failures.has(destination{proto, backend}, now)
+		if ok && (hasFailed || d.nodes.Of(backend.Addr()).IsLastChoice()) {
 			k.postponed = append(k.postponed, backend)
 			ok = false
 		}
@@ -110,10 +111,26 @@ func (k *picker) next(cfg *Config, failed *failures, now time.Duration) (backend
 		k.postponed = k.postponed[1:]
 		ok = true
 	}
-	if ok && k.route.affinity > 0 { // before the dial, so that a client's parallel connections agree
-		k.route.balancer.affinity.put(k.client, backend, k.route.affinity)
+	if ok {
+		k.settleOn(backend) // before the dial, so that a client's parallel connections agree
 	}
 	return backend, ok
+}
+
+// hasMore reports whether next may have another backend.
+func (k *picker) hasMore() bool { return k.at < len(k.backends) || len(k.postponed) > 0 }
+
+// isAffine reports whether the client's session affinity has chosen a backend.
+func (k *picker) isAffine(backend netip.AddrPort) bool {
+	return k.sticky && backend == k.backends[k.start]
+}
+
+// settleOn makes a backend the one that the client's session affinity leads to, if the route has any.
+func (k *picker) settleOn(backend netip.AddrPort) {
+	if k.route.affinity > 0 && backend != k.settled {
+		k.settled = backend
+		k.route.balancer.affinity.put(k.client, backend, k.route.affinity)
+	}
 }
 
 func (d *dataPath) noteFailure(s *stats, backend destination) {

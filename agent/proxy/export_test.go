@@ -5,6 +5,9 @@ import "time"
 // SetMaxWait replaces appsleep.MaxWait, because synctest cannot control the clock of a loop that waits in epoll.
 func (c *Config) SetMaxWait(limit time.Duration) { c.maxWait = limit }
 
+// SetSweepInterval shortens the wait for a backend that acknowledges nothing.
+func (c *Config) SetSweepInterval(interval time.Duration) { c.sweepInterval = interval }
+
 // Waiters returns how many clients hold a place among those that wait for an app.
 func (p *Proxy) Waiters() (count int64) {
 	for _, s := range p.usedStats() {

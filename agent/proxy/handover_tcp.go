@@ -36,6 +36,7 @@ func releaseLoop(l *loop, h *Handover) {
 		case c.stats == &l.tunnels.stats:
 			l.finish(c, true) // the entry dials the backend directly
 		default:
+			l.closeSetAside(c.attempt)
 			l.closeSocket(&c.backend, true)
 			resetOnClose(c.client.fd)
 			l.waiting = append(l.waiting, handedClient{c.client.fd, c.attempt.from})

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -21,6 +22,8 @@ const (
 	yieldEvery = 8 * time.Millisecond
 	// maxWaiting bounds the clients that a loop holds after HoldLocal.
 	maxWaiting = 4096
+	// never is the deadline of something that is not due.
+	never = time.Duration(math.MaxInt64)
 )
 
 // loop relays TCP connections on one goroutine. Each loop has its own listeners, which the kernel chooses by hash.
@@ -38,14 +41,19 @@ type loop struct {
 	waiting    []handedClient     // for Resume, or for the next proxy
 	parked     map[*conn]struct{} // connections that wait for an app to start; they are in timed too
 	nextRetry  time.Duration      // the earliest deadline in parked
+	toSweep    []*conn            // connections that may have undelivered data; closed ones stay until the next sweep
+	nextSweep  time.Duration
+	nextVigil  time.Duration // when checkVigils is due
 	hasResumed bool
 	copier     copier
 	now        time.Duration // uptime at the last wake-up
+
+	lostNodesChanged atomic.Bool // set by other goroutines before they interrupt the loop
 }
 
 // newLoop creates a loop that does not run yet.
 func newLoop(d *dataPath) (_ *loop, err error) {
-	l := &loop{dataPath: d, timed: map[*conn]struct{}{}, parked: map[*conn]struct{}{}, nextRetry: math.MaxInt64}
+	l := &loop{dataPath: d, timed: map[*conn]struct{}{}, parked: map[*conn]struct{}{}, nextRetry: never, nextSweep: never, nextVigil: never}
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return nil, err
 	}
@@ -102,6 +110,12 @@ func (l *loop) run(ctx context.Context) {
 		if l.now >= l.nextRetry {
 			l.retryParked()
 		}
+		if l.now >= l.nextVigil {
+			l.checkVigils()
+		}
+		if l.now >= l.nextSweep {
+			l.sweep()
+		}
 		for _, c := range unfinished {
 			c.queued = false
 			if c.state == relaying {
@@ -125,6 +139,9 @@ func (l *loop) interrupt() {
 }
 
 func (l *loop) onInterrupt() {
+	if l.lostNodesChanged.Swap(false) {
+		l.nextVigil = l.now
+	}
 	select {
 	case <-l.resumed:
 	default:
@@ -139,16 +156,19 @@ func (l *loop) onInterrupt() {
 
 // timeout returns the timeout for epoll_wait. -1 means that it waits for the next event.
 func (l *loop) timeout() (milliseconds int) {
-	switch {
-	case len(l.unfinished) > 0:
+	if len(l.unfinished) > 0 {
 		return 0
-	case len(l.parked) > 0:
-		untilRetry := min(max(l.nextRetry-l.now, 0), tick)
-		return int((untilRetry + time.Millisecond - 1).Milliseconds())
-	case len(l.timed) > 0, l.paused, l.holding && l.handshakes.count.Load() > 0:
-		return int(tick.Milliseconds())
 	}
-	return -1
+	wakeAt := min(l.nextRetry, l.nextSweep, l.nextVigil)
+	awaitsClients := l.holding && l.handshakes.count.Load() > 0
+	if len(l.timed) > 0 || l.paused || awaitsClients {
+		wakeAt = min(wakeAt, l.now+tick)
+	}
+	if wakeAt == never {
+		return -1
+	}
+	delay := max(wakeAt-l.now, 0)
+	return int((delay + time.Millisecond - 1).Milliseconds())
 }
 
 // handle processes one epoll event. batch is the number of events that arrived with it.
@@ -177,6 +197,8 @@ func (l *loop) handle(e unix.EpollEvent, batch int) {
 		l.readHeader(c)
 	case s == &c.backend:
 		l.continueDial(c)
+	case s != &c.client:
+		l.continueSetAside(c, s)
 	}
 }
 
@@ -220,6 +242,8 @@ func (l *loop) onTick() {
 	for c := range l.timed {
 		if l.now >= c.deadline {
 			l.expire(c)
+		} else if c.state == connecting || c.state == awaitingExit {
+			l.tendDials(c)
 		}
 	}
 	if l.holding {

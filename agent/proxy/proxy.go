@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/proxy/sctp"
+	"github.com/holt-project/holt/agent/silence"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/dualstack"
 )
@@ -92,6 +93,9 @@ type Config struct {
 	Changed func(protocol uint8, destination netip.AddrPort, backends []netip.AddrPort)
 	// Wake is called again and again while clients wait for a sleeping app. It is called concurrently, and must not block. It may be nil.
 	Wake func(appsleep.WakeRequest)
+	// Suspect is called with the address of a backend whose answer to a dial is overdue. It is called concurrently, and must not
+	// block. It may be nil. See SetSilence.
+	Suspect func(netip.Addr)
 	// Inherited holds the previous proxy's sockets, or is nil. Start takes ownership of it. Its TCP connections continue
 	// at once, and all other traffic waits for Resume.
 	Inherited *Handover
@@ -102,7 +106,7 @@ type Config struct {
 	// Enter runs f on a thread of the network namespace to serve. Nil means the process's own.
 	Enter func(f func() error) error
 
-	maxWait time.Duration // tests shorten it
+	maxWait, sweepInterval time.Duration // tests shorten them
 }
 
 // DefaultLoops leaves half of the cores to the pods whose traffic the loops relay.
@@ -124,6 +128,10 @@ func (c *Config) setDefaults() {
 	if c.Wake == nil {
 		c.Wake = func(appsleep.WakeRequest) {}
 	}
+	if c.Suspect == nil {
+		c.Suspect = func(netip.Addr) {}
+	}
+	c.sweepInterval = cmp.Or(c.sweepInterval, sweepInterval)
 	c.maxWait = cmp.Or(c.maxWait, appsleep.MaxWait)
 	if c.Loops <= 0 {
 		c.Loops = DefaultLoops()
@@ -144,6 +152,7 @@ type dataPath struct {
 	tunnels    tunnels
 	handshakes handshakes
 	failures   failures
+	nodes      *silence.Latest
 	limiter    limiter
 	podConns   podConns
 	warnings   throttledLog
@@ -188,6 +197,7 @@ func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 		dialer:   dialer{cfg: &p.cfg, table: &p.table},
 		tunnels:  tunnels{cfg: &p.cfg, dialer: &p.dialer, probes: p.newHandlers(ctx, maxProbes), log: log},
 		failures: failures{until: map[destination]time.Duration{}},
+		nodes:    silence.NewLatest(),
 		limiter:  limiter{limit: int64(cfg.MaxConns), log: &p.warnings},
 		warnings: throttledLog{log: log},
 		resumed:  make(chan struct{}),

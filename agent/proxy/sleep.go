@@ -3,7 +3,6 @@ package proxy
 import (
 	"cmp"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -126,7 +125,7 @@ func (l *loop) delayOfRetry(a *attempt, current *route) (delay time.Duration, is
 
 // retryParked starts the search again for the parked clients whose delay has passed or whose route has changed.
 func (l *loop) retryParked() {
-	l.nextRetry = math.MaxInt64
+	l.nextRetry = never
 	for _, c := range slices.Collect(maps.Keys(l.parked)) {
 		a := c.attempt
 		r := l.table.find(destination{tcp, a.to})

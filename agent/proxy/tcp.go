@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/agent/silence"
 	"github.com/holt-project/holt/internal/linux/rawip"
 )
 
@@ -42,7 +43,10 @@ type conn struct {
 	attempt         *attempt   // nil once the connection is relayed or closed
 	pod             netip.Addr // the backend's address, once the connection is relayed
 	deadline        time.Duration
+	vigil           silence.Vigil
 	state           connState
+	stalledSweeps   uint8
+	isAtRest        bool // the last sweep found all data delivered, and nothing has happened since
 	queued          bool // in loop.unfinished
 	hasTurn         bool // see takeTurn
 }
@@ -51,12 +55,10 @@ type conn struct {
 type attempt struct {
 	picker picker
 	flow
-	synAck      *segment    // nil unless the client's handshake is held
-	backend     destination // the last that was tried
-	exit        *exit       // nil for a direct dial
-	header      []byte
+	dialing     // the current dial, or the last one
+	setAside    []*setAside
+	synAck      *segment // nil unless the client's handshake is held
 	began       time.Duration
-	askedExitAt time.Duration
 	giveUpAt    time.Duration // zero until the client is first parked
 	secondRound bool
 	timedOut    bool // in this round
@@ -161,7 +163,7 @@ func (l *loop) readHeader(c *conn) {
 func (l *loop) dialNext(c *conn) {
 	a := c.attempt
 	for l.now-a.began < totalDialTimeout {
-		if addr, ok := a.picker.next(&l.cfg, &l.failures, l.now); ok {
+		if addr, ok := a.picker.next(l.dataPath, l.now); ok {
 			a.backend = destination{tcp, addr}
 			tunnelExit := l.tunnels.exitFor(a.picker.client, a.backend)
 			if tunnelExit != nil && l.dial(c, tunnelExit) {
@@ -174,6 +176,9 @@ func (l *loop) dialNext(c *conn) {
 			continue
 		}
 		// All backends have been tried.
+		if len(a.setAside) > 0 {
+			break
+		}
 		r := l.table.find(destination{tcp, a.to})
 		sameService := r != nil && r.stats == c.stats
 		if !sameService || r.kind == tunnelRoute || !a.deservesAnotherRound(r, l.now) {
@@ -184,7 +189,7 @@ func (l *loop) dialNext(c *conn) {
 		a.timedOut = false
 	}
 
-	if l.park(c) {
+	if l.resumeSetAside(c) || l.park(c) {
 		return
 	}
 	l.noteRejection(&a.picker, a.backend.addr.IsValid())
@@ -228,6 +233,7 @@ func (l *loop) dial(c *conn, e *exit) bool {
 		return false
 	}
 	c.state = connecting
+	l.expectAnswer(a)
 	c.deadline = l.now + firstDialTimeout
 	if a.secondRound {
 		c.deadline = l.now + secondDialTimeout
@@ -264,6 +270,7 @@ func (l *loop) continueDial(c *conn) {
 	default:
 		c.state = awaitingExit
 		a.askedExitAt = l.now
+		l.expectAnswer(a)
 		c.deadline = l.now + tunnelTimeout
 		// A failed send shows as a short count, and is treated as a failed tunnel.
 		if n, _ := send(s.fd, a.header); n < headerSize {
@@ -295,6 +302,8 @@ func (l *loop) redial(c *conn) {
 func (l *loop) establish(c *conn) {
 	a := c.attempt
 	r := a.picker.route
+	l.closeSetAside(a)
+	a.picker.settleOn(a.backend.addr)
 	switch {
 	case r.kind == tunnelRoute:
 		c.backend.pending = []byte{backendAccepted}
@@ -329,12 +338,12 @@ func (l *loop) beginRelay(c *conn) {
 	}
 }
 
-// expire handles a connection whose deadline has passed. For a relayed connection, that only means turning on keepalive.
+// expire handles a connection whose deadline has passed. For a relayed connection, that only means that it is no longer new.
 func (l *loop) expire(c *conn) {
 	switch c.state {
 	case relaying:
-		_ = rawip.SetDescriptorOptions(c.backend.fd, keepAlive...) // the connection also works without keepalive
 		delete(l.timed, c)
+		l.beginWatching(c)
 	case awaitingHeader:
 		l.finish(c, true)
 	case parked: // retryParked handles it, because the ticks are too coarse
@@ -346,6 +355,9 @@ func (l *loop) expire(c *conn) {
 
 // relay gives both directions a turn.
 func (l *loop) relay(c *conn) {
+	if c.isAtRest {
+		l.addToSweep(c)
+	}
 	client := &c.client
 	backend := &c.backend
 	moreToBackend := l.copier.copy(client, backend, &c.stats.toBackend)
@@ -366,6 +378,9 @@ func (l *loop) relay(c *conn) {
 func (l *loop) finish(c *conn, reset bool) {
 	if c.state == relaying {
 		l.podConns.add(c.pod, -1)
+	}
+	if c.attempt != nil {
+		l.closeSetAside(c.attempt)
 	}
 	c.state = closed
 	c.endAttempt()

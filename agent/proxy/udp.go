@@ -199,7 +199,7 @@ func (u *udpRelay) startAnswering(s *session) {
 func (u *udpRelay) dial(s *session, r *route) bool {
 	k := newPicker(&u.cfg, r, s.client)
 	for {
-		addr, ok := k.next(&u.cfg, &u.failures, uptime())
+		addr, ok := k.next(u.dataPath, uptime())
 		if !ok {
 			u.noteRejection(&k, s.backend.addr.IsValid())
 			return false
