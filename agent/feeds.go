@@ -168,10 +168,12 @@ func machineAddrs(nodes []*corev1.Node, servers []string) (addrs []netip.Addr) {
 	return addrs
 }
 
-// feedPeers passes the Nodes to the proxy, and sets the routes to their pods.
+// feedPeers passes the Nodes to the proxy and to the record of silent nodes, and sets the routes to their pods.
 func (tr *traffic) feedPeers(t *tasks, cluster *cluster) {
+	t.start(func(ctx context.Context) { tr.silence.Follow(ctx, tr.proxy.SetSilence) })
 	t.start(func(ctx context.Context) {
 		onChange(ctx, cluster.wake.peers, 0, func() {
+			tr.silence.SetNodes(cluster.nodes.List())
 			tr.proxy.UpdateTopology()
 			// A Node gets the setting together with its subnet, so the setting of a Node without one is unknown.
 			if own := cluster.nodes.Get("", cluster.node); own != nil && own.Spec.PodCIDR != "" {

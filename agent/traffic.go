@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/proxy/sctp"
 	"github.com/holt-project/holt/agent/servicefeed"
+	"github.com/holt-project/holt/agent/silence"
 	"github.com/holt-project/holt/agent/sites"
 	"github.com/holt-project/holt/agent/sites/siteprocess"
 	"github.com/holt-project/holt/agent/waker"
@@ -32,6 +33,7 @@ type traffic struct {
 	metadata *metadataAccess
 	dns      *dns.Server
 	proxy    *proxy.Proxy
+	silence  *silence.Record
 	waker    *waker.Waker
 	syncs    syncMetrics
 }
@@ -66,12 +68,14 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 	podNet.KeepTable("holt-sctp", nat.Ensure)
 	warnings := newClientWarnings(podNet, policies, cluster, desired, granted.Domain)
 	wakes := waker.New(t.ctx, self.api, cluster.feed, cfg.Log)
+	silent := silence.New(silence.Config{Node: cfg.Name, Probe: silence.Prober{PodCIDRs: r.subnets}.Probe, Log: cfg.Log})
+	t.afterStop(silent.Close)
 	relay, err := proxy.Start(proxy.Config{
 		Node: cfg.Name, NodeIPs: self.ips, ExternalIPs: cfg.externalIPs(), PodCIDRs: r.subnets,
 		PodRanges: podNet.PodRanges, ServiceRanges: podNet.ServiceRanges,
 		Nodes: cluster.nodes.List, Secrets: self.identity.GossipKeys(), Inherited: handover,
 		Answered: dns.NewFailures(warnings.lookupFailed).Observe, Clients: warnings,
-		Permits: policies.Permits, Changed: policies.SetDestination, Wake: wakes.Wake,
+		Permits: policies.Permits, Changed: policies.SetDestination, Wake: wakes.Wake, Suspect: silent.Suspect,
 		Interceptor: podNet, Holder: podNet, Misses: podNet, Translate: nat.Set, DNS: names, DNSAddr: netip.AddrPortFrom(granted.DNS, ports.DNS),
 	}, cfg.Log)
 	if err != nil {
@@ -83,7 +87,7 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 		return nil
 	}
 	tr := &traffic{network: podNet, policies: policies, metadata: newMetadataAccess(podNet, cluster),
-		dns: names, proxy: relay, waker: wakes, syncs: newSyncMetrics()}
+		dns: names, proxy: relay, silence: silent, waker: wakes, syncs: newSyncMetrics()}
 	return tr, self.identity.UseGossipKeys(setSecrets)
 }
 
@@ -109,6 +113,7 @@ func newSites(cfg *Config, self member, cluster *cluster, desired *desired, tr *
 		Dial:      new(net.Dialer).DialContext,
 		Warn:      cluster.warn,
 		Wake:      tr.waker.Wake,
+		Silence:   tr.silence,
 		AccessLog: os.Stdout, Log: cfg.Log, TuneMemory: memory.New().Run,
 	})
 }

@@ -26,6 +26,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/agent/servicefeed"
+	"github.com/holt-project/holt/agent/silence"
 	"github.com/holt-project/holt/agent/sites/siteprocess"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/sites/feed"
@@ -65,7 +66,7 @@ func newFixture(t testing.TB, change ...func(*Config)) *fixture {
 	f.stream, f.batches = io.Pipe()
 	cfg := Config{NodeName: "n1", API: f, Services: f.services, Node: f.currentNode, Pods: func() []*corev1.Pod { return nil },
 		TuneMemory: func(context.Context) {}, Launch: f.launch, Permits: func(netip.AddrPort) bool { return true },
-		Guard: testGuard(), Listen: f.listen, Dial: f.dial, Warn: func(string, string) {}, Log: slog.New(slog.DiscardHandler)}
+		Silence: silence.New(silence.Config{}), Guard: testGuard(), Listen: f.listen, Dial: f.dial, Warn: func(string, string) {}, Log: slog.New(slog.DiscardHandler)}
 	for _, c := range change {
 		c(&cfg)
 	}

@@ -62,6 +62,8 @@ type Config struct {
 	TuneMemory func(context.Context)
 	// Wake is called while requests wait for a sleeping app. It must not block, and may be nil.
 	Wake func(appsleep.WakeRequest)
+	// Silence knows which nodes do not respond.
+	Silence siteprocess.Silence
 	// Warn records an Event about the node.
 	Warn      func(reason, message string)
 	AccessLog io.Writer
@@ -100,6 +102,7 @@ func New(cfg Config) *Sites {
 		Permits:      cfg.Permits,
 		Warn:         cfg.Warn,
 		Wake:         cfg.Wake,
+		Silence:      cfg.Silence,
 		AccessLog:    cfg.AccessLog,
 		Log:          cfg.Log,
 		DialExternal: s.externals.dial,

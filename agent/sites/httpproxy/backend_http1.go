@@ -45,14 +45,16 @@ type backendConn struct {
 	ackTimeout time.Duration // as it is set in the socket
 
 	// These fields belong to the current request.
-	ctx         context.Context
-	unwatch     func() bool // set while canceling ctx closes the connection
-	readTimeout time.Duration
-	received    int64
-	readLimit   int64
-	readErr     error                     // the first one; after a reset, further reads would report a plain EOF
-	written     int                       // by the request's first write
-	uploadEnd   atomic.Pointer[uploadEnd] // nil while the body is streamed
+	ctx           context.Context
+	unwatch       func() bool    // set while canceling ctx closes the connection
+	fallback      *fallback      // nil once the head of the response has arrived
+	responseWatch *responseWatch // nil unless the head is late
+	readTimeout   time.Duration
+	received      int64
+	readLimit     int64
+	readErr       error                     // the first one; after a reset, further reads would report a plain EOF
+	written       int                       // by the request's first write
+	uploadEnd     atomic.Pointer[uploadEnd] // nil while the body is streamed
 }
 
 type uploadEnd struct {
@@ -93,7 +95,7 @@ func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) 
 		}
 		break
 	}
-	conn, err := e.connect(ctx, o.timeouts.Connect, b.tls, "http/1.1")
+	conn, err := e.connect(ctx, o.fallback, o.timeouts.Connect, b.tls, "http/1.1")
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +110,19 @@ func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) 
 
 // roundTrip sends a request and reads the head of its response. If it fails, the caller must call release, which closes the
 // connection and so stops any upload.
-func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.Response, err error) {
+func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (*http.Response, error) {
+	c.fallback = &o.fallback
+	answer, err := c.exchange(ctx, o)
+	abandoned := c.responseWatch.stop()
+	c.fallback = nil
+	c.responseWatch = nil
+	if abandoned {
+		return nil, errNodeSilent
+	}
+	return answer, err
+}
+
+func (c *backendConn) exchange(ctx context.Context, o *outbound) (answer *http.Response, err error) {
 	o.turn.end()
 	c.ctx = ctx
 	c.readTimeout = o.timeouts.Read
@@ -118,7 +132,7 @@ func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.
 	_, hasDeadline := ctx.Deadline()
 	shortReadTimeout := c.readTimeout > 0 && c.readTimeout < watchAfter
 	if hasDeadline || streamed || shortReadTimeout {
-		c.watch()
+		c.watch(watchAfter)
 	}
 	buffer := buffers.Get().(*[bufferSize]byte)
 	message := o.appendHead(buffer[:0])
@@ -225,7 +239,13 @@ func (c *backendConn) upload(body *requestBody, timeout time.Duration) {
 	}
 }
 
-func (c *backendConn) watch() { c.unwatch = context.AfterFunc(c.ctx, c.close) }
+// watch starts to watch the request's context. If the response has not begun after the delay, it watches the pod's node too.
+func (c *backendConn) watch(delay time.Duration) {
+	c.unwatch = context.AfterFunc(c.ctx, c.close)
+	if c.fallback != nil {
+		c.responseWatch = c.fallback.watchResponse(c.endpoint, c.conn, delay, c.abort)
+	}
+}
 
 // Read reads the response within the read timeout, which does not run during an upload.
 func (c *backendConn) Read(p []byte) (int, error) {
@@ -256,7 +276,7 @@ func (c *backendConn) Read(p []byte) (int, error) {
 			c.readErr = err
 			return 0, err
 		case c.unwatch == nil:
-			c.watch()
+			c.watch(0)
 		case end == nil: // the upload is still running
 			since = time.Now()
 		case end.at.After(since):
@@ -307,6 +327,12 @@ func (c *backendConn) release(reusable bool) {
 }
 
 func (c *backendConn) close() { withoutTLS(c.conn).Close() }
+
+// abort closes the connection with a reset. Otherwise the kernel would still deliver the request if the node came back.
+func (c *backendConn) abort() {
+	control(c.conn, func(fd int) { unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}) })
+	c.close()
+}
 
 // http1Body is the body of an HTTP/1.1 response. Reaching its end releases the connection, so the next request finds it in
 // the pool.

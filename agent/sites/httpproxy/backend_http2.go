@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"os"
 	"strconv"
@@ -26,9 +27,16 @@ type transportKey struct {
 	connect time.Duration
 }
 
+// fallbackKey is the context key under which a request passes its *fallback to the dial that it causes.
+type fallbackKey struct{}
+
 func (e *endpoint) newTransport(config *tls.Config, timeout time.Duration) *http.Transport {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		conn, err := e.connect(ctx, timeout, config, "h2")
+		var f fallback
+		if ofRequest, ok := ctx.Value(fallbackKey{}).(*fallback); ok {
+			f = *ofRequest
+		}
+		conn, err := e.connect(ctx, f, timeout, config, "h2")
 		if err == nil {
 			setAckTimeout(conn, e.config.ackTimeout) // best effort; a backend pauses by flow control, and keeps reading
 		}
@@ -75,7 +83,10 @@ func (e *endpoint) roundTripHTTP2(ctx context.Context, b *backend, o *outbound) 
 	}
 	stream := &http2Body{timeout: o.timeouts.Read, upload: o.body}
 	stream.ctx, stream.cancel = context.WithCancelCause(ctx)
-	out := (&http.Request{Method: o.method, URL: target, Host: o.host, Header: header}).WithContext(stream.ctx)
+	watch := o.fallback.watchResponse(e, nil, watchAfter, func() { stream.cancel(errNodeSilent) })
+	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { watch.setConn(info.Conn) }}
+	watched := httptrace.WithClientTrace(context.WithValue(stream.ctx, fallbackKey{}, &watch.fallback), trace)
+	out := (&http.Request{Method: o.method, URL: target, Host: o.host, Header: header}).WithContext(watched)
 	if body := o.body; body != nil {
 		out.ContentLength = body.length
 		out.Body = io.NopCloser(&bodyReader{body: body})
@@ -91,6 +102,10 @@ func (e *endpoint) roundTripHTTP2(ctx context.Context, b *backend, o *outbound) 
 	stream.startTimer()
 	answer, err := transport.RoundTrip(out)
 	stream.stopTimer()
+	if abandoned := watch.stop(); abandoned && err == nil {
+		answer.Body.Close()
+		err = errNodeSilent
+	}
 	if err != nil {
 		if cause := context.Cause(stream.ctx); cause != nil {
 			err = cause

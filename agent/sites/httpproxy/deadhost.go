@@ -11,17 +11,21 @@ import (
 )
 
 const (
-	// ackTimeout is how long a backend's machine may acknowledge nothing. Without it, a request on a pooled connection
-	// to a node without power would wait for 15 minutes.
+	// ackTimeout is how long a backend's machine may acknowledge nothing. It bounds the wait if no server reports the machine as
+	// lost. The kernel would otherwise retransmit for 15 minutes.
 	ackTimeout = 10 * time.Second
 	// smallMessage fits into the receive buffer of a backend that does not read yet.
 	smallMessage = 16 << 10
 )
 
-// isDeadHost reports whether the kernel has given up on a connection. If an ICMP error arrived earlier, the kernel reports
-// that instead of ETIMEDOUT.
+// errNodeSilent means that the proxy has stopped waiting for a pod, because its node is lost or does not respond.
+var errNodeSilent = errors.New("the pod's node does not respond")
+
+// isDeadHost reports whether the proxy or the kernel has given up on a machine. If an ICMP error arrived earlier, the kernel
+// reports that instead of ETIMEDOUT.
 func isDeadHost(err error) bool {
-	return errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
+	return errors.Is(err, errNodeSilent) ||
+		errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
 // probeHost turns on TCP keepalives, so that the kernel notices if a backend's machine dies before it responds. It ignores

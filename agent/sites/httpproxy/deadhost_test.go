@@ -9,10 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 // A node without power sends no reset, so its pooled connections look sound.
@@ -29,10 +28,7 @@ func TestPooledConnectionToADeadHost(t *testing.T) {
 		}})
 		s.endpoints("web", dead)
 		s.send("PUT /", bytes.NewReader([]byte("x"))).want(200)
-		must((<-accepted).(*net.TCPConn).SyscallConn()).Control(func(fd uintptr) {
-			dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
-			equal(t, "filter", unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll), nil)
-		})
+		nstest.DropPackets(t, (<-accepted).(*net.TCPConn))
 		s.endpoints("web", dead, s.start(&http.Server{Handler: echo("alive")}))
 		s.get("/").want(200)
 		s.get("/").want(200)

@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -15,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/holt-project/holt/agent/silence"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -55,8 +57,11 @@ type endpoint struct {
 	listed  context.Context
 	unlist  context.CancelFunc
 	retryAt atomic.Int64 // in Unix nanoseconds; zero while the endpoint is reachable
-	pool    pool
-	open    *atomic.Int64 // see activities.ofPod
+	// overtakenAt is the time since processStart at which another endpoint last accepted a connection sooner, or zero.
+	overtakenAt atomic.Int64
+	pool        pool
+	spare       atomic.Pointer[net.Conn] // see dialSpare
+	open        *atomic.Int64            // see activities.ofPod
 	// These count the attempts to send a request. counterID tells them from those of an earlier pod with the same address.
 	started, attempts, failures atomic.Uint64
 	counterID                   uint64
@@ -195,7 +200,7 @@ func (s *endpoints) pick(b *backend, tried []*endpoint) *endpoint {
 		if slices.Contains(tried, e) {
 			continue
 		}
-		if e.worthTrying() {
+		if !e.wasOvertaken() && e.worthTrying() {
 			if i > 0 {
 				service.turn.Add(uint32(i)) // or e would get the turns of the skipped endpoints too
 			}
@@ -234,7 +239,7 @@ func (s *endpoints) byHash(b *routing.Backend, key string) *endpoint {
 			best = e
 			bestScore = score
 		}
-		if score >= reachableScore && e.retryAt.Load() == 0 {
+		if score >= reachableScore && e.retryAt.Load() == 0 && !e.node().IsLastChoice() {
 			reachable = e
 			reachableScore = score
 		}
@@ -247,9 +252,29 @@ func (s *endpoints) byHash(b *routing.Backend, key string) *endpoint {
 
 func (e *endpoint) avoid() { e.retryAt.Store(time.Now().Add(avoidDuration).UnixNano()) }
 
-// worthTrying reports whether a request should go to the endpoint. If the endpoint was unreachable, it lets one request
-// through in each avoidDuration.
+// wasOvertaken reports whether a recent dial was given up for a faster one. One lost packet can cause that, so it affects only the
+// round robin, and does not move sessions.
+func (e *endpoint) wasOvertaken() bool {
+	at := time.Duration(e.overtakenAt.Load())
+	return at != 0 && time.Since(processStart)-at < avoidDuration
+}
+
+// node returns the state of the endpoint's node.
+func (e *endpoint) node() silence.State { return e.config.nodes.Of(e.addr.Addr()) }
+
+// suspect reports that an answer from the endpoint is overdue.
+func (e *endpoint) suspect() {
+	if e.addr.IsValid() && !e.node().IsLastChoice() {
+		e.config.Suspect(e.addr.Addr())
+	}
+}
+
+// worthTrying reports whether a request should go to the endpoint. If its node responds but the endpoint itself was unreachable,
+// it lets one request through in each avoidDuration.
 func (e *endpoint) worthTrying() bool {
+	if e.node().IsLastChoice() {
+		return false
+	}
 	at := e.retryAt.Load()
 	if at == 0 {
 		return true
@@ -272,19 +297,22 @@ func (e *endpoint) dial(ctx context.Context) (net.Conn, error) {
 }
 
 // connect dials the endpoint, with TLS if config is set. It gives up when the endpoint is removed.
-func (e *endpoint) connect(parent context.Context, timeout time.Duration, config *tls.Config, protocols ...string) (net.Conn, error) {
+func (e *endpoint) connect(parent context.Context, f fallback, timeout time.Duration, config *tls.Config, protocols ...string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(parent, cmp.Or(timeout, connectTimeout))
 	defer cancel()
 	defer context.AfterFunc(e.listed, cancel)()
-	conn, err := e.dial(ctx)
+	conn, err := f.dial(ctx, e)
 	if err != nil {
-		if parent.Err() == nil {
+		if _, ok := errors.AsType[overtakenError](err); ok {
+			e.overtakenAt.Store(int64(time.Since(processStart)))
+		} else if parent.Err() == nil {
 			e.avoid()
 		}
 		return nil, connectError{err}
 	}
 	e.retryAt.Store(0)
 	probeHost(conn) // best effort; the connection also works without keepalives
+	conn = e.config.sockets.add(conn, e.addr.Addr())
 	if config == nil {
 		return conn, nil
 	}

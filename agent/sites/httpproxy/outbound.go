@@ -33,6 +33,7 @@ type outbound struct {
 	timeouts             routing.Timeouts
 	retry                *routing.Retry
 	turn                 *dialTurn // nil unless the request has waited for its app
+	fallback             fallback  // of the current attempt
 }
 
 func (o *outbound) add(name, value string) { o.header = append(o.header, field{name, value}) }

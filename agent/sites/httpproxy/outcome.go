@@ -31,6 +31,7 @@ func outcomeOfError(err error) nodestats.Outcome {
 	operation, isOperation := errors.AsType[*net.OpError](err)
 	_, isNotTLS := errors.AsType[tls.RecordHeaderError](err)
 	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	_, wasOvertaken := errors.AsType[overtakenError](err)
 	switch {
 	case errors.Is(err, errAuthFailed):
 		return nodestats.AuthFailed
@@ -42,7 +43,7 @@ func outcomeOfError(err error) nodestats.Outcome {
 		return nodestats.HeadersTooLarge
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return nodestats.ConnectionRefused
-	case isDeadHost(err), isOperation && operation.Op == "dial":
+	case isDeadHost(err), wasOvertaken, isOperation && operation.Op == "dial":
 		return nodestats.Unreachable
 	case isTimeout(err):
 		return nodestats.Timeout

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/silence"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
@@ -43,9 +44,14 @@ type Config struct {
 	// Wake is called again and again while requests wait for a sleeping app. It is called concurrently.
 	Wake func(appsleep.WakeRequest)
 
+	// Suspect is called with the address of an endpoint whose answer is overdue. It is called concurrently. See SetSilence.
+	Suspect func(netip.Addr)
+
 	Settings Settings // until the first SetSettings
 
 	ackTimeout, freshFor time.Duration // tests change them
+	nodes                *silence.Latest
+	sockets              *podSockets
 }
 
 // Settings may change while the proxy runs.
@@ -100,6 +106,11 @@ func New(config Config) (*Proxy, error) {
 	if config.Wake == nil {
 		config.Wake = func(appsleep.WakeRequest) {}
 	}
+	if config.Suspect == nil {
+		config.Suspect = func(netip.Addr) {}
+	}
+	config.nodes = silence.NewLatest()
+	config.sockets = &podSockets{nodes: config.nodes, open: map[*podSocket]struct{}{}}
 	p := &Proxy{config: config, mirrors: make(chan struct{}, maxMirrors), hashing: newTurn()}
 	if err := p.SetSettings(config.Settings); err != nil {
 		return nil, err

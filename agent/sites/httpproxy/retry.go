@@ -50,6 +50,17 @@ func (s retryState) final() bool {
 	return s.policy == nil || !slices.Contains(s.policy.Codes, s.status)
 }
 
+// mayResend reports whether the next attempt may be given up for another endpoint after the request has been sent. A route's
+// retries cover every method, but they are no reason to interrupt a request that is unsafe to repeat.
+func (s retryState) mayResend() bool { return s.idempotent && s.retries < s.retryLimit() }
+
+func (s retryState) retryLimit() int {
+	if s.policy != nil {
+		return min(s.policy.Attempts, maxRetries)
+	}
+	return defaultRetries
+}
+
 // decide returns what follows the last attempt, and the backoff for retryAfter. docs/network/http.md states these rules.
 func (s retryState) decide() (verdict, time.Duration) {
 	if s.final() {
@@ -59,14 +70,14 @@ func (s retryState) decide() (verdict, time.Duration) {
 		return failOver, 0
 	}
 	if s.policy != nil { // it applies to every method, and may use an endpoint twice
-		if s.retries < min(s.policy.Attempts, maxRetries) {
+		if s.retries < s.retryLimit() {
 			return retryAfter, s.policy.Backoff
 		}
 		return stopTrying, 0
 	}
 	// After a timeout the pod may still be working on the request, unless its machine is dead.
 	slow := isTimeout(s.err) && !isDeadHost(s.err)
-	if s.idempotent && !slow && s.untried && s.retries < defaultRetries {
+	if s.idempotent && !slow && s.untried && s.retries < s.retryLimit() {
 		return retryAfter, 0
 	}
 	return stopTrying, 0

@@ -41,6 +41,7 @@ func (s *endpoints) sendNow(ctx context.Context, b *backend, o *outbound, e *end
 	if b.spec.Invalid {
 		return nil, nil, errInvalidBackend
 	}
+	pinned := e
 	if e == nil {
 		e = s.pick(b, nil)
 		if e == nil {
@@ -50,6 +51,10 @@ func (s *endpoints) sendNow(ctx context.Context, b *backend, o *outbound, e *end
 	var tried []*endpoint
 	state := retryState{policy: o.retry, idempotent: o.idempotent()}
 	for {
+		o.fallback = fallback{
+			all: s, backend: b, tried: tried, isPinned: e == pinned,
+			mayRedial: o.body.replayable(), mayResend: o.body.inMemory() && state.mayResend(),
+		}
 		e.started.Add(1)
 		answer, err := e.attempt(ctx, b, o)
 		state.err = err
@@ -63,7 +68,7 @@ func (s *endpoints) sendNow(ctx context.Context, b *backend, o *outbound, e *end
 			return answer, e, err
 		}
 		tried = append(tried, e)
-		next := s.pick(b, tried)
+		next := s.pickAfter(err, b, tried)
 		state.failures = len(tried)
 		state.untried = next != nil
 
@@ -88,6 +93,14 @@ func (s *endpoints) sendNow(ctx context.Context, b *backend, o *outbound, e *end
 		}
 		e = next
 	}
+}
+
+// pickAfter returns the endpoint to try after an attempt has ended with err, or nil.
+func (s *endpoints) pickAfter(err error, b *backend, tried []*endpoint) *endpoint {
+	if overtaken, ok := errors.AsType[overtakenError](err); ok {
+		return overtaken.by
+	}
+	return s.pick(b, tried)
 }
 
 // attempt sends the request once, within the timeout for one backend request. After a success, that timeout runs until the

@@ -57,11 +57,11 @@ func (s *endpoints) connectAny(ctx context.Context, b *backend, timeout time.Dur
 	var tried []*endpoint
 	lastErr := errNoEndpoints
 	for len(tried) < maxTries {
-		e := s.pick(b, tried)
+		e := s.pickAfter(lastErr, b, tried)
 		if e == nil {
 			break
 		}
-		conn, err := e.connect(ctx, timeout, config)
+		conn, err := e.connect(ctx, fallback{all: s, backend: b, tried: tried, mayRedial: true}, timeout, config)
 		if err == nil {
 			return conn, e, nil
 		}

@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/silence"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
@@ -20,6 +21,7 @@ type sentState struct {
 	endpoints map[routing.EndpointsKey][]netip.AddrPort
 	marks     map[types.NamespacedName]appsleep.Mark
 	listeners map[uint16]*listener
+	silence   silence.Nodes
 }
 
 // changes bring a child to a version of the Supervisor.
@@ -36,7 +38,7 @@ func (c *changes) closeListeners() {
 }
 
 func (u *update) empty() bool {
-	return u.Table == nil && len(u.Endpoints)+len(u.Marks)+len(u.ClosedPorts) == 0
+	return u.Table == nil && u.Silence == nil && len(u.Endpoints)+len(u.Marks)+len(u.ClosedPorts) == 0
 }
 
 // advance returns the changes since its last call. After an error the child must be replaced. Even then, the caller must
@@ -56,6 +58,10 @@ func (sent *sentState) advance(s *Supervisor) (c changes, err error) {
 	c.update.Marks = changed(sent.marks, s.marks, func(a, b appsleep.Mark) bool { return a == b })
 	if len(c.update.Marks) > 0 {
 		sent.marks = maps.Clone(s.marks)
+	}
+	if !slices.Equal(sent.silence, s.silence) {
+		sent.silence = s.silence
+		c.update.Silence = new(append(silence.Nodes{}, s.silence...)) // a nil list would arrive as no change
 	}
 	c.version = s.version
 	err = sent.advanceListeners(s.listeners, &c) // an error skips the table below, and is returned

@@ -56,7 +56,7 @@ func Serve(ctx context.Context, files Files, o Options) error {
 	}
 	c.dialer = newRemoteDialer(c.send)
 	c.proxy, err = httpproxy.New(httpproxy.Config{Log: c.log, Node: o.Node, Dial: o.Dial, DialExternal: c.dialer.dial,
-		HTTPChallenge: c.challenges.HTTP, ALPNChallenge: c.challenges.ALPN, Wake: c.requestWake})
+		HTTPChallenge: c.challenges.HTTP, ALPNChallenge: c.challenges.ALPN, Wake: c.requestWake, Suspect: c.suspect})
 	if err != nil {
 		return err
 	}
@@ -83,6 +83,10 @@ func (c *child) send(r report) error {
 	}
 	_, err = c.conn.Write(data)
 	return err
+}
+
+func (c *child) suspect(endpoint netip.Addr) {
+	_ = c.send(report{Suspect: &endpoint}) // without its agent, the child is about to exit
 }
 
 // handleOrders carries out the agent's orders until the connection fails or an order cannot be carried out.
@@ -121,6 +125,9 @@ func (c *child) handleOrders(drain func()) error {
 func (c *child) apply(u *update) {
 	for _, port := range u.ClosedPorts {
 		c.closeListener(port)
+	}
+	if u.Silence != nil {
+		c.proxy.SetSilence(*u.Silence)
 	}
 	c.load(u, true)
 	if u.Table != nil {

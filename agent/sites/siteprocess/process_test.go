@@ -67,12 +67,13 @@ type fixture struct {
 	t                 *testing.T
 	address, cgroup   string
 	events, accessLog texts
+	silence           *fakeSilence
 	stop              func()
 }
 
 // newFixture starts real processes, unless launch is set.
 func newFixture(t *testing.T, launch Launch) *fixture {
-	f := &fixture{t: t, cgroup: fmt.Sprintf("/holt-test-sites-%d", os.Getpid())}
+	f := &fixture{t: t, cgroup: fmt.Sprintf("/holt-test-sites-%d", os.Getpid()), silence: newFakeSilence()}
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
 	if launch == nil {
 		testkit.RequireRoot(t)
@@ -82,7 +83,7 @@ func newFixture(t *testing.T, launch Launch) *fixture {
 		DialExternal: func(ctx context.Context, _, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
 		},
-		AccessLog: &f.accessLog, Log: log,
+		Silence: f.silence, AccessLog: &f.accessLog, Log: log,
 		Warn: func(_, message string) { fmt.Fprintln(&f.events, message) }})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)

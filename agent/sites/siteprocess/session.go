@@ -111,6 +111,8 @@ func (ss *session) read(markGone context.CancelCauseFunc) {
 			notify(ss.wake)
 		case r.Wake != nil:
 			ss.cfg.Wake(*r.Wake)
+		case r.Suspect != nil:
+			ss.cfg.Silence.Suspect(*r.Suspect)
 		case r.Dial == nil || !dials.start(ss.gone, *r.Dial):
 			markGone(errBadReport)
 			_ = ss.conn.Close()

@@ -12,6 +12,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/silence"
 	"github.com/holt-project/holt/agent/sites/httpproxy"
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
@@ -31,6 +32,12 @@ const (
 // restartBackoff sets the delay before the next child is started.
 var restartBackoff = backoff.Policy{First: 10 * time.Millisecond, Max: 2 * time.Second}
 
+// Silence is the agent's record of the nodes that do not respond. *silence.Record implements and documents it.
+type Silence interface {
+	Follow(ctx context.Context, apply func(silence.Nodes))
+	Suspect(addr netip.Addr)
+}
+
 // Config connects a Supervisor with the agent.
 type Config struct {
 	Launch Launch
@@ -42,6 +49,8 @@ type Config struct {
 	Changed func()
 	// Wake gets the child's requests, which it must not trust. It must not block, and may be nil.
 	Wake func(appsleep.WakeRequest)
+	// Silence gets the child's reports, and its state is passed to the child.
+	Silence Silence
 	// Warn records an Event about the node.
 	Warn      func(reason, message string)
 	AccessLog io.Writer
@@ -75,6 +84,7 @@ type Supervisor struct {
 	endpoints map[routing.EndpointsKey][]netip.AddrPort
 	stale     map[routing.EndpointsKey]bool // the child may have other endpoints for these keys
 	marks     map[types.NamespacedName]appsleep.Mark
+	silence   silence.Nodes
 	listeners map[uint16]*listener
 	waiting   []int // clients, the oldest first; only Run's goroutine removes and closes them
 	full      bool  // a client was closed since waiting was last empty
@@ -109,6 +119,9 @@ func New(cfg Config) *Supervisor {
 // Run keeps a child running until ctx ends. Then the child stops accepting, and finishes its requests.
 func (s *Supervisor) Run(ctx context.Context) {
 	defer s.close()
+	var follower sync.WaitGroup
+	defer follower.Wait()
+	follower.Go(func() { s.cfg.Silence.Follow(ctx, s.setSilence) })
 	for delay := restartBackoff.First; ctx.Err() == nil; delay = restartBackoff.Next(delay) {
 		began := time.Now()
 		err := runSession(ctx, s)
@@ -198,6 +211,8 @@ func (s *Supervisor) SetEndpoints(key routing.EndpointsKey, addrs []netip.AddrPo
 		}
 	})
 }
+
+func (s *Supervisor) setSilence(nodes silence.Nodes) { s.change(func() { s.silence = nodes }) }
 
 // PermitsChanged checks all endpoints against Config.Permits again.
 func (s *Supervisor) PermitsChanged() {

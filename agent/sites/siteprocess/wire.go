@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/silence"
 	"github.com/holt-project/holt/agent/sites/httpproxy"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -46,6 +47,7 @@ type update struct {
 	Endpoints    map[routing.EndpointsKey][]netip.AddrPort
 	Marks        map[types.NamespacedName]appsleep.Mark
 	ClosedPorts  []uint16
+	Silence      *silence.Nodes // nil if it stays
 }
 
 type dialResult struct {
@@ -59,6 +61,7 @@ type report struct {
 	Taken   bool                  `cbor:",omitempty"` // the child has the next client, and has read none of its bytes
 	Dial    *dialRequest          `cbor:",omitempty"`
 	Wake    *appsleep.WakeRequest `cbor:",omitempty"`
+	Suspect *netip.Addr           `cbor:",omitempty"` // an answer from this endpoint is overdue
 }
 
 // dialRequest has the arguments of Config.DialExternal.
