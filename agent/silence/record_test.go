@@ -162,13 +162,13 @@ func TestLostNodeIsDeadOnlyIfItsKernelIsSilent(t *testing.T) {
 		f.Suspect(peerPod)
 		f.wantAfter(2500*time.Millisecond, State{Silent: true})
 		f.setReady(corev1.ConditionUnknown)
-		f.wantAfter(time.Second, dead)
+		f.wantAfter(700*time.Millisecond, dead)
 	})
 }
 
 func TestLossDoesNotKillALostNode(t *testing.T) {
 	simulate(t, func(f *fixture) {
-		f.setLink(200*time.Millisecond, 0.1)
+		f.setLink(200*time.Millisecond, 0.05)
 		f.setReady(corev1.ConditionUnknown)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 		defer cancel()

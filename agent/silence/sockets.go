@@ -15,7 +15,7 @@ const (
 	// to mark a node as lost, so it delays nothing after a power cut.
 	minUnheard = 3 * time.Second
 	// minVigil leaves the peer of an idle connection time to answer its first quick keepalive.
-	minVigil = 750 * time.Millisecond
+	minVigil = 600 * time.Millisecond
 )
 
 // quickKeepAlive makes the kernel ask a connection's peer at once, and then every second. The count is high, because the kernel

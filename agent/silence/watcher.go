@@ -9,9 +9,11 @@ import (
 )
 
 const (
-	// A round sends a probe every probeInterval until one is answered. It takes so many that packet loss does not fail it.
-	probeInterval  = 100 * time.Millisecond
-	probesPerRound = 10
+	// A round sends a probe every probeInterval until one is answered. It has enough of them to outlast packet loss. The round
+	// of a lost node is shorter, because clients have been waiting for some seconds by then.
+	probeInterval   = 100 * time.Millisecond
+	probesOfSuspect = 10
+	probesWhileLost = 7
 	// minSilence is how long the probes of a round must go unanswered before the node counts as silent.
 	minSilence = 400 * time.Millisecond
 	// maxSuspectRounds ends the silence of a node that the cluster does not consider lost, because a firewall may be dropping only
@@ -37,7 +39,7 @@ type watcher struct {
 // watchSuspect probes a node that a proxy has reported, until it answers.
 func (w *watcher) watchSuspect(ctx context.Context) {
 	for range maxSuspectRounds {
-		if w.check(ctx) {
+		if w.check(ctx, probesOfSuspect) {
 			sleep.For(ctx, pauseOfSuspect) // further reports are ignored meanwhile
 			return
 		}
@@ -49,7 +51,7 @@ func (w *watcher) watchSuspect(ctx context.Context) {
 func (w *watcher) watchLost(ctx context.Context) {
 	for ctx.Err() == nil {
 		pause := pauseWhileLost
-		if !w.check(ctx) {
+		if !w.check(ctx, probesWhileLost) {
 			w.update(func(s *State) { s.Dead = true })
 			pause = pauseWhileDead
 		}
@@ -58,8 +60,8 @@ func (w *watcher) watchLost(ctx context.Context) {
 }
 
 // check reports whether the node answers, and records the result.
-func (w *watcher) check(ctx context.Context) bool {
-	roundTrip, answered := w.round(ctx)
+func (w *watcher) check(ctx context.Context, count int) bool {
+	roundTrip, answered := w.round(ctx, count)
 	if !answered {
 		return false
 	}
@@ -68,7 +70,7 @@ func (w *watcher) check(ctx context.Context) bool {
 		s.Dead = false
 	})
 	if isDistant(roundTrip) { // measure again, because either machine may only have stalled for a moment
-		if second, answered := w.round(ctx); answered {
+		if second, answered := w.round(ctx, count); answered {
 			roundTrip = min(roundTrip, second)
 		}
 	}
@@ -85,21 +87,21 @@ func (w *watcher) check(ctx context.Context) bool {
 
 func isDistant(roundTrip time.Duration) bool { return 2*roundTrip > minAnswerDelay }
 
-// round sends probes until one is answered, and marks the node as silent if that takes too long. It counts intervals instead of
-// reading the clock, so that a stall of this process does not use up the node's time.
-func (w *watcher) round(ctx context.Context) (roundTrip time.Duration, answered bool) {
+// round sends up to count probes until one is answered, and marks the node as silent if that takes too long. It counts
+// intervals instead of reading the clock, so that a stall of this process does not use up the node's time.
+func (w *watcher) round(ctx context.Context, count int) (roundTrip time.Duration, answered bool) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan time.Duration, probesPerRound)
+	answers := make(chan time.Duration, count)
 	silentAfter := max(minSilence, State{RoundTrip: w.roundTrip}.AnswerDelay())
-	duration := probesPerRound*probeInterval + w.roundTrip
-	for waited := time.Duration(0); waited < duration && ctx.Err() == nil; waited += probeInterval {
+	sendFor := time.Duration(count) * probeInterval
+	for waited := time.Duration(0); waited < sendFor+w.roundTrip && ctx.Err() == nil; waited += probeInterval {
 		if waited >= silentAfter {
 			w.update(func(s *State) { s.Silent = true })
 		}
-		if waited < probesPerRound*probeInterval {
+		if waited < sendFor {
 			probes.Go(func() {
 				sent := time.Now()
 				if w.probe(ctx) {
