@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -67,7 +68,27 @@ func (l *loop) beginWatching(c *conn) {
 func (l *loop) addToSweep(c *conn) {
 	c.isAtRest = false
 	l.toSweep = append(l.toSweep, c)
-	l.nextSweep = min(l.nextSweep, l.now+l.cfg.sweepInterval)
+	if l.nextSweep == never {
+		l.scheduleSweep()
+	}
+}
+
+func (l *loop) scheduleSweep() {
+	l.nextSweep = l.now + l.cfg.sweepInterval
+	l.sweepTimer.Reset(l.cfg.sweepInterval)
+}
+
+// wakeForSweeps interrupts the loop whenever a sweep is due. A timeout of epoll_wait would do that too, but the kernel would then
+// set a timer after every message.
+func (l *loop) wakeForSweeps(ctx context.Context) {
+	for {
+		select {
+		case <-l.sweepTimer.C:
+			l.interrupt()
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // sweep resets the connections whose backends have stopped acknowledging data. It covers the backends that no server reports as
@@ -81,7 +102,7 @@ func (l *loop) sweep() {
 	})
 	l.nextSweep = never
 	if len(l.toSweep) > 0 {
-		l.nextSweep = l.now + l.cfg.sweepInterval
+		l.scheduleSweep()
 	}
 }
 

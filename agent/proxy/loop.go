@@ -43,6 +43,7 @@ type loop struct {
 	nextRetry  time.Duration      // the earliest deadline in parked
 	toSweep    []*conn            // connections that may have undelivered data; closed ones stay until the next sweep
 	nextSweep  time.Duration
+	sweepTimer *time.Timer   // fires at nextSweep
 	nextVigil  time.Duration // when checkVigils is due
 	hasResumed bool
 	copier     copier
@@ -54,6 +55,7 @@ type loop struct {
 // newLoop creates a loop that does not run yet.
 func newLoop(d *dataPath) (_ *loop, err error) {
 	l := &loop{dataPath: d, timed: map[*conn]struct{}{}, parked: map[*conn]struct{}{}, nextRetry: never, nextSweep: never, nextVigil: never}
+	l.sweepTimer = time.NewTimer(never)
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return nil, err
 	}
@@ -91,6 +93,7 @@ func (l *loop) run(ctx context.Context) {
 		<-ctx.Done()
 		l.interrupt()
 	})
+	waker.Go(func() { l.wakeForSweeps(ctx) })
 	events := make([]unix.EpollEvent, 128)
 	var nextTick, nextYield time.Duration
 	for ctx.Err() == nil {
@@ -159,7 +162,7 @@ func (l *loop) timeout() (milliseconds int) {
 	if len(l.unfinished) > 0 {
 		return 0
 	}
-	wakeAt := min(l.nextRetry, l.nextSweep, l.nextVigil)
+	wakeAt := min(l.nextRetry, l.nextVigil)
 	awaitsClients := l.holding && l.handshakes.count.Load() > 0
 	if len(l.timed) > 0 || l.paused || awaitsClients {
 		wakeAt = min(wakeAt, l.now+tick)
