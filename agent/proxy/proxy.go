@@ -106,7 +106,7 @@ type Config struct {
 	// Enter runs f on a thread of the network namespace to serve. Nil means the process's own.
 	Enter func(f func() error) error
 
-	maxWait, sweepInterval time.Duration // tests shorten them
+	maxWait, sweepInterval, firstDialTimeout time.Duration // tests change them
 }
 
 // DefaultLoops leaves half of the cores to the pods whose traffic the loops relay.
@@ -131,6 +131,7 @@ func (c *Config) setDefaults() {
 	if c.Suspect == nil {
 		c.Suspect = func(netip.Addr) {}
 	}
+	c.firstDialTimeout = cmp.Or(c.firstDialTimeout, firstDialTimeout)
 	c.sweepInterval = cmp.Or(c.sweepInterval, sweepInterval)
 	c.maxWait = cmp.Or(c.maxWait, appsleep.MaxWait)
 	if c.Loops <= 0 {

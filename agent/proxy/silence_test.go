@@ -20,6 +20,7 @@ import (
 
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/agent/silence"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
@@ -71,10 +72,21 @@ func openEcho(t *testing.T, from *nstest.NS, addr string) *net.TCPConn {
 	return c
 }
 
-// fillBuffers writes to an echo server without reading, until that stops reading too. It returns the number of bytes.
-func fillBuffers(t *testing.T, c net.Conn) int64 {
+func wantOpenFor(t *testing.T, c net.Conn, duration time.Duration) {
 	t.Helper()
-	_ = c.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
+	_ = c.SetReadDeadline(time.Now().Add(duration))
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("an idle connection: %v", err)
+	}
+	_ = c.SetReadDeadline(time.Now().Add(30 * time.Second))
+}
+
+const fillTime = 300 * time.Millisecond
+
+// fillBuffers writes to an echo server without reading, so that the server stops reading too. It returns the number of bytes.
+func fillBuffers(t *testing.T, c net.Conn, duration time.Duration) int64 {
+	t.Helper()
+	_ = c.SetWriteDeadline(time.Now().Add(duration))
 	n, err := c.Write(make([]byte, 64<<20))
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("no back-pressure: %d bytes are written, %v", n, err)
@@ -117,7 +129,7 @@ func TestConnectionsToADeadNodeAreReset(t *testing.T) {
 	for _, name := range []string{"idle", "unacknowledged", "full"} {
 		conns[name] = openEcho(t, client.NS, webAddr)
 	}
-	fillBuffers(t, conns["full"])
+	fillBuffers(t, conns["full"], fillTime)
 
 	b.cutPower(t)
 	_, _ = io.WriteString(conns["unacknowledged"], "request")
@@ -144,11 +156,11 @@ func TestConnectionsOutliveTheAgentOfALostNode(t *testing.T) {
 			if dropsProbes {
 				b.Shell(t, `nft 'table inet t { chain in { type filter hook input priority 0; tcp dport 9 drop; }; }'`)
 			} else {
-				size = fillBuffers(t, paused)
+				size = fillBuffers(t, paused, fillTime)
 			}
 			b.proxy.Close()
 			a.loseSecondNode(t)
-			time.Sleep(4 * time.Second) // a dead node's connections are reset after 3 s
+			wantOpenFor(t, idle, 4*time.Second) // a dead node's connections are reset after 3 s
 			wantEcho(t, idle, "still there")
 			wantEchoAfterFill(t, paused, size)
 		})
@@ -166,7 +178,7 @@ func TestWaitIsBoundedWithoutServers(t *testing.T) {
 	a.update(service(nil), far)
 	c := openEcho(t, client.NS, webAddr)
 	b.cutPower(t)
-	time.Sleep(time.Second + 3*interval) // a sweep finds the connection at rest
+	wantOpenFor(t, c, time.Second+3*interval) // a sweep finds the connection at rest
 	_, _ = io.WriteString(c, "request")
 	awaitReset(t, "a request without an acknowledgment", c)
 }
@@ -180,15 +192,17 @@ func TestPausedReceiverIsNotTakenForDead(t *testing.T) {
 	server.serveEcho(t)
 	h.update(service(nil), server)
 	c := openEcho(t, outside, nodePortAddr)
-	size := fillBuffers(t, c)
-	time.Sleep(time.Second + 25*interval)
+	size := fillBuffers(t, c, 2*time.Second)
 	wantEchoAfterFill(t, c, size)
 }
 
 func TestOverdueDialTriesAnotherBackend(t *testing.T) {
 	t.Parallel()
 	var reports atomic.Int32
-	a, b, outside := twoHosts(t, func(c *proxy.Config) { c.Suspect = func(netip.Addr) { reports.Add(1) } })
+	a, b, outside := twoHosts(t, func(c *proxy.Config) {
+		c.Suspect = func(netip.Addr) { reports.Add(1) }
+		c.SetFirstDialTimeout(time.Hour)
+	})
 	client := a.pod(t, "client")
 	near := a.pod(t, "near")
 	near.serveNames(t)
@@ -197,12 +211,9 @@ func TestOverdueDialTriesAnotherBackend(t *testing.T) {
 		a.update(service(nil), near, b.pod(t, name+"1"), b.pod(t, name+"2"))
 		for range 3 {
 			if got, err := ask(t, from, nodePortAddr); !strings.HasPrefix(got, near.saw("")) {
-				t.Errorf("got %q, %v", got, err)
+				t.Fatalf("%s: got %q, %v", name, got, err)
 			}
 		}
-	}
-	if timeouts := a.proxy.FailedDials(); timeouts > 0 {
-		t.Errorf("the clients waited for %d dials to time out", timeouts)
 	}
 	if reports.Load() == 0 {
 		t.Error("the overdue dials were not reported")
@@ -248,11 +259,21 @@ func TestSilentNodeIsTheLastChoice(t *testing.T) {
 func TestAffinityEndsOnlyWithItsNode(t *testing.T) {
 	t.Parallel()
 	var isSlow atomic.Bool
-	a, b, outside := twoHosts(t, nil)
+	reports := make(chan struct{})
+	a, b, outside := twoHosts(t, func(c *proxy.Config) {
+		c.Suspect = func(netip.Addr) {
+			select {
+			case reports <- struct{}{}:
+			default:
+			}
+		}
+	})
 	b.restart(t, func(c *proxy.Config) {
 		c.Permits = func(netip.Addr, uint8, netip.AddrPort) bool {
 			if isSlow.Load() {
-				time.Sleep(2 * silence.State{}.AnswerDelay())
+				for range 2 { // a client that waits repeats its report
+					sleep.OrWake(t.Context(), time.Minute, reports)
+				}
 			}
 			return true
 		}
@@ -261,11 +282,11 @@ func TestAffinityEndsOnlyWithItsNode(t *testing.T) {
 	far := b.pod(t, "far")
 	near.serveNames(t)
 	far.serveNames(t)
-	a.update(service(func(s *corev1.Service) { s.Spec.SessionAffinity = corev1.ServiceAffinityClientIP }), near, far)
-	a.proxy.SetSilence(silence.Nodes{{Prefix: a.cfg.PodCIDRs[0], Value: silence.State{Silent: true}}})
+	sticky := service(func(s *corev1.Service) { s.Spec.SessionAffinity = corev1.ServiceAffinityClientIP })
+	a.update(sticky, far)
 	wantAnswer(t, outside, nodePortAddr, far.saw(outsideIP))
 
-	a.proxy.SetSilence(nil)
+	a.update(sticky, near, far)
 	isSlow.Store(true)
 	wantAnswer(t, outside, nodePortAddr, far.saw(outsideIP))
 

@@ -234,7 +234,7 @@ func (l *loop) dial(c *conn, e *exit) bool {
 	}
 	c.state = connecting
 	l.expectAnswer(a)
-	c.deadline = l.now + firstDialTimeout
+	c.deadline = l.now + l.cfg.firstDialTimeout
 	if a.secondRound {
 		c.deadline = l.now + secondDialTimeout
 	}

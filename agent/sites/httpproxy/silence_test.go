@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/agent/silence"
 	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
@@ -184,7 +185,7 @@ func TestSessionMovesOnlyOnceItsNodeIsSilent(t *testing.T) {
 	var isSlow atomic.Bool
 	s := newSite(t, Config{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 		if isSlow.Load() && strings.HasPrefix(address, "127.0.0.2:") {
-			time.Sleep(2 * silence.State{}.AnswerDelay())
+			sleep.For(ctx, 2*silence.State{}.AnswerDelay()) // the link's delay
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}})
