@@ -2,7 +2,7 @@
 // queries for the cluster. The package itself only wires together the packages below it.
 //
 //	API -> caches -> pods (shim, image, network) -> status -> API
-//	            \--> proxy, dns, sites, routes to other nodes
+//	            \--> proxy, dns, sites, silent nodes, routes to other nodes
 //	            \--> volumes (disk images, transfers, trash) -> inventory -> the Node's report
 //
 // An agent is a client of the public API with its node's identity, and knows nothing of Raft. Pods keep running when

@@ -9,7 +9,7 @@
 //   - Only destinations with a usable backend are intercepted, so the kernel refuses other clients at once. The exception is a
 //     Service whose app may sleep: its clients are accepted, and wait for a backend within the limits of package appsleep.
 //   - While no backend of a route is known to listen, a client's handshake waits for the backend's.
-//   - A route is immutable. A connection keeps its backend until either side closes it.
+//   - A route is immutable. A connection keeps its backend until either side closes it, or the backend's machine is dead.
 //   - Hints of endpoints (trafficDistribution) keep traffic on the node or in its zone, by kube-proxy's rules.
 //   - A client's bytes reach at most one backend. Other backends are tried only before a connection is made.
 //   - Config.Permits is called with the real client before each dial, on both nodes of a tunnel.

@@ -1,5 +1,5 @@
 // Package silence is the agent's record of the other nodes that do not respond. The Service proxy and the sites both report to
-// it and act on it. See DESIGN.md for the reasoning.
+// it and act on it. See agent/proxy/DESIGN.md for the reasoning.
 //
 //	Nodes of the API --SetNodes--> Record --Follow--> Service proxy, site process
 //	           probes of a node <--/    \<--Suspect--/
