@@ -35,16 +35,17 @@ func (h *host) setSecondNode(state silence.State) {
 	h.proxy.SetSilence(silence.Nodes{{Prefix: netip.MustParsePrefix("10.42.2.0/24"), Value: state}})
 }
 
+func (h *host) probe(ctx context.Context, addr netip.Addr) (answered bool) {
+	_ = h.Do(func() error {
+		answered = silence.Prober{PodCIDRs: h.cfg.PodCIDRs}.Probe(ctx, addr)
+		return nil
+	})
+	return answered
+}
+
 // loseSecondNode gives the host's proxy a real record, in which the cluster has marked node2 as lost.
 func (h *host) loseSecondNode(t *testing.T) {
-	probe := func(ctx context.Context, addr netip.Addr) (answered bool) {
-		_ = h.Do(func() error {
-			answered = silence.Prober{PodCIDRs: h.cfg.PodCIDRs}.Probe(ctx, addr)
-			return nil
-		})
-		return answered
-	}
-	record := silence.New(silence.Config{Node: h.name, Probe: probe, Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	record := silence.New(silence.Config{Node: h.name, Probe: h.probe, Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	nodes := allNodes()
 	nodes[1].Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionUnknown}}
 	record.SetNodes(nodes)
@@ -84,15 +85,19 @@ func wantOpenFor(t *testing.T, c net.Conn, duration time.Duration) {
 const fillTime = 300 * time.Millisecond
 
 // fillBuffers writes to an echo server without reading, so that the server stops reading too. It returns the number of bytes.
-func fillBuffers(t *testing.T, c net.Conn, duration time.Duration) int64 {
+func fillBuffers(t *testing.T, c net.Conn, duration time.Duration) (size int64) {
 	t.Helper()
 	_ = c.SetWriteDeadline(time.Now().Add(duration))
-	n, err := c.Write(make([]byte, 64<<20))
-	if !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("no back-pressure: %d bytes are written, %v", n, err)
+	defer c.SetWriteDeadline(time.Time{})
+	chunk := make([]byte, 1<<20)
+	for {
+		n, err := c.Write(chunk)
+		size += int64(n)
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			return size
+		}
+		testkit.Must(t, err)
 	}
-	_ = c.SetWriteDeadline(time.Time{})
-	return int64(n)
 }
 
 func wantEchoAfterFill(t *testing.T, c net.Conn, size int64) {
@@ -220,17 +225,37 @@ func TestOverdueDialTriesAnotherBackend(t *testing.T) {
 	}
 }
 
-// The first SYN to the only listening backend is lost, and the other backend refuses.
+// The first SYN to the only working backend is lost, and the backend that is dialed next refuses or stays silent.
 func TestOverdueDialCanStillWin(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	h, outside := oneHost(t, nil)
-	slow := h.pod(t, "slow")
-	closed := h.pod(t, "closed")
-	slow.serveNames(t)
-	slow.Shell(t, fmt.Sprintf(dropSYNs, "input", "< 1"))
-	h.update(service(nil), slow, closed)
-	wantAnswer(t, outside, nodePortAddr, slow.saw("192.0.2.99"))
+	for name, dropped := range map[string]string{"refuses": "< 0", "stays silent": ">= 0"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h, outside := oneHost(t, func(c *proxy.Config) { c.SetFirstDialTimeout(time.Hour) })
+			slow := h.pod(t, "slow")
+			next := h.pod(t, "next")
+			slow.serveNames(t)
+			slow.Shell(t, fmt.Sprintf(dropSYNs, "input", "< 1"))
+			next.Shell(t, fmt.Sprintf(dropSYNs, "input", dropped))
+			h.proxy.SetSilence(silence.Nodes{{Prefix: netip.PrefixFrom(next.addr, 32), Value: silence.State{Silent: true}}})
+			h.update(service(nil), slow, next)
+			wantAnswer(t, outside, nodePortAddr, slow.saw("192.0.2.99"))
+		})
+	}
+}
+
+func TestProbesNeedNoAgent(t *testing.T) {
+	t.Parallel()
+	a, b, _ := twoHosts(t, nil)
+	b.proxy.Close()
+	for _, subnet := range b.cfg.PodCIDRs {
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		if !a.probe(ctx, subnet.Addr()) {
+			t.Errorf("%s does not answer", subnet.Addr())
+		}
+		cancel()
+	}
 }
 
 func TestSilentNodeIsTheLastChoice(t *testing.T) {
