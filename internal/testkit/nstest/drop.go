@@ -16,7 +16,9 @@ func DropPackets(t testing.TB, socket syscall.Conn) {
 		t.Fatal(err)
 	}
 	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
-	controlErr := raw.Control(func(fd uintptr) { err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll) })
+	controlErr := raw.Control(func(fd uintptr) {
+		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)
+	})
 	if err := errors.Join(controlErr, err); err != nil {
 		t.Fatalf("attach a filter to a socket: %v", err)
 	}
