@@ -65,21 +65,32 @@ func TestRollingUpdateLosesNoRequest(t *testing.T) {
 }
 
 // TestDrainLosesNoRequest moves a Deployment off a node, while the machine sends through the node port of every node.
-// Then it kills that node's agent under load.
+// An app with one replica is drained too, and is then updated with Recreate. Finally, the test kills that node's agent under load.
 func TestDrainLosesNoRequest(t *testing.T) {
 	alone(t)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
 	const namespace = "drained"
 	urls := awaitNodePorts(t, c, whoamiIn(t, c, namespace, 3))
 	kubectl(t, c, "create", "pdb", "-n", namespace, "whoami", "--selector=app=whoami", "--min-available=1")
-	pods, err := c.AwaitPods(within(t, bound), namespace, "app=whoami", 3, nil)
+	const single = "single"
+	singleURL := nodeURL(c.Agents()[0], whoamiIn(t, c, single, 1))
+	pods, err := c.AwaitPods(within(t, bound), single, "app=whoami", 1, nil)
+	testkit.Must(t, err)
+	_, err = harness.AwaitAnswers(within(t, bound), singleURL, 1)
 	testkit.Must(t, err)
 	node := pods[0].Spec.NodeName
+	singleLoad := harness.StartLoad(sentPerSecond/10, singleURL)
 	loseNoRequest(t, urls, func() {
 		kubectl(t, c, "drain", node, "--timeout=90s")
 		_, err := c.AwaitPods(within(t, bound), namespace, "app=whoami", 3, func(p *corev1.Pod) bool { return p.Spec.NodeName != node })
 		testkit.Must(t, err)
 	})
+	kubectl(t, c, "patch", "-n", single, "deployment/whoami", "--type=merge", "-p", `{"spec":{"strategy":{"type":"Recreate","rollingUpdate":null}}}`)
+	kubectl(t, c, "set", "image", "-n", single, "deployment/whoami", "whoami=holt.local/whoami:2")
+	kubectl(t, c, "rollout", "status", "-n", single, "deployment/whoami", "--timeout=60s")
+	if report := singleLoad.Stop(); report.Failed > 0 || report.Sent == 0 {
+		t.Errorf("the app with one replica: %s", report)
+	}
 	machine, err := c.Gateway()
 	testkit.Must(t, err)
 	for _, url := range urls {

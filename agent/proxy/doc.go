@@ -7,7 +7,7 @@
 // # Invariants
 //
 //   - Only destinations with a usable backend are intercepted, so the kernel refuses other clients at once. The exception is a
-//     Service whose app may sleep: its clients are accepted, and wait for a backend within the limits of package appsleep.
+//     Service whose app may sleep or is being replaced: its clients are accepted, and wait for a backend within the limits of package appsleep.
 //   - While no backend of a route is known to listen, a client's handshake waits for the backend's.
 //   - A route is immutable. A connection keeps its backend until either side closes it, or the backend's machine is dead.
 //   - Hints of endpoints (trafficDistribution) keep traffic on the node or in its zone, by kube-proxy's rules.

@@ -14,7 +14,7 @@ import (
 // policyLag is how long the NetworkPolicies may lack a pod that a Service already lists.
 const policyLag = 2 * time.Second
 
-// sleepState is what the routes of a Service know about its sleep. It is zero unless an app behind the Service may sleep.
+// sleepState is what the routes of a Service know about its sleep. It is zero unless the Service has a mark.
 type sleepState struct {
 	mark appsleep.Mark
 	// readySince is the uptime at which the Service last went from no ready endpoints to some, or zero while it has none.
@@ -24,18 +24,20 @@ type sleepState struct {
 // holdsClients reports whether a client that finds no backend waits for one. r may be nil.
 func (r *route) holdsClients() bool { return r != nil && r.sleep.mark != "" }
 
-// applySleep sets the Service's sleepState, and removes the candidates that its mark rules out. A terminating pod gets no clients,
-// because it may have been stopped for the sleep, and a new one is on its way.
+// applySleep sets the Service's sleepState, and removes the candidates that its mark rules out.
 func (b *builder) applySleep(candidates map[portKey][]candidate) {
 	before := b.previous.sleep
 	now := sleepState{mark: appsleep.MarkOf(b.service.Slices)}
 	if now.mark == "" {
 		return
 	}
+	isReady := func(c candidate) bool { return c.ready && !c.terminating && !now.mark.IsAsleep() }
 	anyReady := false
 	for key, all := range candidates {
-		candidates[key] = filter(all, func(c candidate) bool { return c.ready && !c.terminating && !now.mark.IsAsleep() })
-		anyReady = anyReady || len(candidates[key]) > 0
+		if now.mark.SkipsTerminating() {
+			candidates[key] = filter(all, isReady)
+		}
+		anyReady = anyReady || slices.ContainsFunc(all, isReady)
 	}
 	if anyReady {
 		now.readySince = cmp.Or(before.readySince, uptime())
@@ -68,7 +70,7 @@ func (l *loop) park(c *conn) bool {
 		return false
 	}
 	delay, isWorthWaiting := l.delayOfRetry(a, r)
-	if !isWorthWaiting || !l.keepWaiting(c) {
+	if !isWorthWaiting || !l.keepWaiting(c, r.sleep.mark) {
 		return false
 	}
 	if r.sleep.mark.IsAsleep() {
@@ -83,7 +85,7 @@ func (l *loop) park(c *conn) bool {
 
 // keepWaiting reports whether a client may wait any longer. At its first call, the client takes one of the Service's places. It keeps
 // that place while it dials, because otherwise a flood of new clients would push out those that have waited longest.
-func (l *loop) keepWaiting(c *conn) bool {
+func (l *loop) keepWaiting(c *conn, mark appsleep.Mark) bool {
 	a := c.attempt
 	if a.giveUpAt != 0 {
 		return l.now < a.giveUpAt
@@ -93,7 +95,7 @@ func (l *loop) keepWaiting(c *conn) bool {
 		l.warnings.warn("too many clients are waiting for a Service's app to start, so new ones are being rejected", "service", &c.stats.name)
 		return false
 	}
-	a.giveUpAt = l.now + l.cfg.maxWait
+	a.giveUpAt = l.now + min(l.cfg.maxWait, mark.MaxWait())
 	return true
 }
 
@@ -112,7 +114,7 @@ func (l *loop) delayOfRetry(a *attempt, current *route) (delay time.Duration, is
 	switch {
 	case current != a.picker.route:
 		return 0, true
-	case len(a.picker.backends) == 0:
+	case len(a.picker.backends) == 0, current.sleep.readySince == 0: // at most a terminating pod is left
 		return appsleep.WakeInterval, true
 	}
 	readyFor := l.now - current.sleep.readySince

@@ -96,6 +96,21 @@ func TestAClientWakesTheAppAndIsServed(t *testing.T) {
 	_ = second.Close()
 }
 
+func TestASlowOldPodServesUntilItsClientsHaveToWait(t *testing.T) {
+	h, _ := oneHost(t, nil)
+	client := h.pod(t, "client")
+	slow := h.pod(t, "slow")
+	stopped := h.pod(t, "stopped")
+	slow.serveEcho(t)
+
+	h.mark(appsleep.MarkReplacingSlowly, terminating(stopped))
+	c := mustDial(t, client.NS, webAddr)
+	_, _ = io.WriteString(c, "a")
+	h.awaitWaiters(t, 1)
+	h.mark(appsleep.MarkReplacingSlowly, terminating(slow))
+	wantRead(t, c, "a")
+}
+
 func TestActivityCountsOpenConnections(t *testing.T) {
 	h, outside := oneHost(t, nil)
 	server := h.pod(t, "server")

@@ -23,7 +23,7 @@ func TestADeletedPodWaitsForItsServices(t *testing.T) {
 	}{
 		"not an endpoint":    {address: "10.1.0.2"},
 		"withdrawn":          {address: "10.1.0.1", isTerminating: true, want: 10 * time.Millisecond},
-		"the app's last":     {address: "10.1.0.1", isTerminating: true, mark: appsleep.MarkReplacing, want: 110 * time.Millisecond},
+		"the app's last":     {address: "10.1.0.1", isTerminating: true, mark: appsleep.MarkReplacing(time.Now()), want: 110 * time.Millisecond},
 		"the leader is late": {address: "10.1.0.1", want: 500 * time.Millisecond},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -134,7 +134,7 @@ func (e *endpoints) addresses(entry servicefeed.Entry, portName string, mark app
 			addr, allowed := e.externals.cfg.Guard.endpoint(&slice.Endpoints[i])
 			addr = entry.Detours.Resolve(&slice.Endpoints[i], addr)
 			switch c := slice.Endpoints[i].Conditions; {
-			case !allowed, number == 0, mark != "" && ptr.Deref(c.Terminating, false):
+			case !allowed, number == 0, mark.SkipsTerminating() && ptr.Deref(c.Terminating, false):
 			case ptr.Deref(c.Ready, true):
 				ready = append(ready, netip.AddrPortFrom(addr, number))
 			case ptr.Deref(c.Serving, true) && ptr.Deref(c.Terminating, false):

@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	errWakeTimeout    = fmt.Errorf("%w: its app did not start within %s", errNoEndpoints, appsleep.MaxWait)
+	errWakeTimeout    = fmt.Errorf("%w: its app did not start in time", errNoEndpoints)
 	errTooManyWaiters = fmt.Errorf("%w: %d requests are already waiting for its app to start", errNoEndpoints, appsleep.MaxWaiters)
 )
 
@@ -194,7 +194,7 @@ func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr
 			delay = appsleep.RedialDelay(time.Since(state.readySince))
 		case isConnectTimeout(err) && time.Since(state.readySince) < appsleep.MaxWait: // the waiters have filled the listener's queue
 			delay = appsleep.DialInterval
-		case errors.Is(err, errNoEndpoints):
+		case errors.Is(err, errNoEndpoints), state.mark.IsReplacing() && wasNotSent(err): // the old pod has stopped
 			delay = appsleep.WakeInterval
 		default:
 			return err
@@ -205,9 +205,11 @@ func (s *endpoints) whenAwake(ctx context.Context, b *backend, client netip.Addr
 	}
 }
 
-func isConnectTimeout(err error) bool {
-	_, wasNotSent := errors.AsType[connectError](err)
-	return wasNotSent && isTimeout(err)
+func isConnectTimeout(err error) bool { return wasNotSent(err) && isTimeout(err) }
+
+func wasNotSent(err error) bool {
+	_, isConnectError := errors.AsType[connectError](err)
+	return isConnectError
 }
 
 // waiter is a request's place among those that wait for a Service. The request keeps its place while it dials, because otherwise
@@ -227,7 +229,7 @@ func (w *waiter) wait(ctx context.Context, state *sleepState, delay time.Duratio
 			w.activity.waiting.Add(-1)
 			return errTooManyWaiters
 		}
-		w.giveUpAt = time.Now().Add(appsleep.MaxWait)
+		w.giveUpAt = time.Now().Add(state.mark.MaxWait())
 	}
 	left := time.Until(w.giveUpAt)
 	if left <= 0 {

@@ -203,6 +203,11 @@ func TestHowAWaitEnds(t *testing.T) {
 	}{
 		"the app stays asleep": {func(*site) {}, 503, appsleep.MaxWait, "5", "did not start in time", true},
 		"scaled to zero":       {func(s *site) { s.proxy.SetMark(webService, "") }, 503, 0, "", "no ready endpoint", false},
+		"the old pod has gone, and no new one starts": {func(s *site) {
+			s.proxy.config.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, syscall.EHOSTUNREACH }
+			s.endpoints("web", netip.MustParseAddrPort("127.0.0.1:1"))
+			s.proxy.SetMark(webService, appsleep.MarkReplacingSlowly)
+		}, 503, appsleep.MaxWait, "5", "did not start in time", false},
 		"the pod never listens": {func(s *site) {
 			s.endpoints("web", netip.MustParseAddrPort("127.0.0.1:1")) // newPipeSite's Dial opens no socket
 			s.proxy.SetMark(webService, appsleep.MarkAwake)
@@ -223,6 +228,17 @@ func TestHowAWaitEnds(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARequestWaitsThirtySecondsForAReplacement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newPipeSite(t, new(atomic.Int32))
+		s.proxy.SetMark(webService, appsleep.MarkReplacing(time.Now().Add(time.Hour)))
+		began := time.Now()
+		_, answer := s.getThroughPipe()
+		answer().want(503, "Retry-After: 5")
+		equal(t, "the wait", time.Since(began), 30*time.Second)
+	})
 }
 
 func TestARequestThatIsDialingWhenItsAppFallsAsleepWaits(t *testing.T) {

@@ -2,6 +2,7 @@ package endpointslice
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"time"
 
@@ -106,10 +107,7 @@ func (c *planner) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan 
 	if active {
 		service := stored.Value.(*corev1.Service)
 		next := desired(v, service, existing)
-		mark := setMark(v, service, existing, next, now)
-		if end, hasEnd := mark.End(); hasEnd {
-			p.At(end)
-		}
+		p.Again = hold{view: v, now: now, service: service, before: slices.Collect(maps.Values(existing)), after: next}.setMark()
 		for _, want := range next {
 			endpoints += len(want.Endpoints)
 			apply(&p, existing[want.Name], want)

@@ -1,7 +1,6 @@
 package endpointslice
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -15,40 +14,62 @@ import (
 	"github.com/holt-project/holt/server/objects/sleeping"
 )
 
-// setMark tells the proxies whether the Service's clients wait for an endpoint. It returns the mark.
-func setMark(v fsm.View, s *corev1.Service, existing map[string]*discoveryv1.EndpointSlice, next []*discoveryv1.EndpointSlice, now time.Time) appsleep.Mark {
-	mark := sleeping.MarkOf(v, s)
+// stopTime is how long clients wait for a deleted pod to exit. After that they go to the pod again, because one that ignores its
+// signal would keep them waiting for its whole grace period.
+const stopTime = 4 * time.Second
+
+// hold decides whether the clients of one Service wait for an endpoint.
+type hold struct {
+	view    fsm.View
+	now     time.Time
+	service *corev1.Service
+	// before are the Service's stored slices, and after are the planned ones.
+	before, after []*discoveryv1.EndpointSlice
+}
+
+// setMark gives the planned slices their mark. It returns when the mark must be checked again, or the zero time.
+func (h hold) setMark() (recheck time.Time) {
+	mark := sleeping.MarkOf(h.view, h.service)
 	if mark == "" {
-		mark = replacementMark(v, s, slices.Collect(maps.Values(existing)), next, now)
+		mark, recheck = h.replacementMark()
 	}
-	for _, slice := range next {
+	for _, slice := range h.after {
 		delete(slice.Labels, appsleep.Label) // it may be a copy of the Service's label
 		if mark != "" {
 			slice.Labels[appsleep.Label] = string(mark)
 		}
 	}
-	return mark
+	return recheck
 }
 
 // replacementMark holds the clients of a Service whose last ready pod was deleted, although its app still wants it. The hold
-// begins in the same write as the pod's withdrawal, and ends a fixed time after the pod has stopped serving. It outlasts the
-// start of the next pod, because a pod without a readiness probe is ready before it listens.
-func replacementMark(v fsm.View, s *corev1.Service, before, after []*discoveryv1.EndpointSlice, now time.Time) appsleep.Mark {
-	previous := appsleep.MarkOf(before)
-	begins := !hasEndpoint(after, isReady) && hasEndpoint(before, func(e discoveryv1.Endpoint) bool { return isReady(e) && isReplaced(v, e) })
-	if !begins && !previous.IsReplacing() || !sleeping.CanHoldClients(s) || !wantsPods(v, s) {
-		return ""
+// begins in the same write as the pod's withdrawal. It outlasts the start of the next pod, because a pod without a readiness
+// probe is ready before it listens.
+func (h hold) replacementMark() (mark appsleep.Mark, recheck time.Time) {
+	previous := appsleep.MarkOf(h.before)
+	hasReady := hasEndpoint(h.after, isReady)
+	begins := !hasReady && hasEndpoint(h.before, h.isReplaced)
+	if !begins && !previous.IsReplacing() || !sleeping.CanHoldClients(h.service) || !h.wantsPods() {
+		return "", recheck
 	}
+	oldPodServes := !hasReady && hasEndpoint(h.after, isStopping)
 	end, hasEnd := previous.End()
-	switch {
-	case hasEnd && !begins && now.Before(end):
-		return previous
-	case hasEnd && !begins:
-		return ""
-	case hasEndpoint(after, isStopping):
-		return appsleep.MarkReplacing
+	if !begins && !hasEnd && oldPodServes {
+		return appsleep.MarkReplacingSlowly, recheck
 	}
-	return appsleep.MarkReplacingUntil(now.Add(appsleep.MaxReplacementWait))
+	if begins || !hasEnd {
+		end = h.now.Add(appsleep.MaxReplacementWait).Truncate(time.Second)
+	}
+	slowAt := end.Add(stopTime - appsleep.MaxReplacementWait)
+	switch {
+	case oldPodServes && h.now.Before(slowAt):
+		return appsleep.MarkReplacing(end), slowAt
+	case oldPodServes:
+		return appsleep.MarkReplacingSlowly, recheck
+	case h.now.Before(end):
+		return appsleep.MarkReplacing(end), end
+	}
+	return "", recheck
 }
 
 func hasEndpoint(all []*discoveryv1.EndpointSlice, is func(discoveryv1.Endpoint) bool) bool {
@@ -61,25 +82,25 @@ func isStopping(e discoveryv1.Endpoint) bool {
 	return ptr.Deref(e.Conditions.Serving, false) && ptr.Deref(e.Conditions.Terminating, false)
 }
 
-// isReplaced reports whether the endpoint's pod was deleted, and a new one can start. A pod that has crashed or lost its node
+// isReplaced reports whether the pod of a ready endpoint was deleted, and a new one can start. A pod that has crashed or lost its node
 // still exists when its endpoint becomes unready.
-func isReplaced(v fsm.View, e discoveryv1.Endpoint) bool {
-	if e.TargetRef == nil {
+func (h hold) isReplaced(e discoveryv1.Endpoint) bool {
+	if !isReady(e) || e.TargetRef == nil {
 		return false
 	}
-	stored, exists := v.Get(fsm.Key{Resource: "pods", Namespace: e.TargetRef.Namespace, Name: e.TargetRef.Name})
+	stored, exists := h.view.Get(fsm.Key{Resource: "pods", Namespace: e.TargetRef.Namespace, Name: e.TargetRef.Name})
 	if !exists || stored.Value.GetUID() != e.TargetRef.UID {
 		return true
 	}
 	pod := stored.Value.(*corev1.Pod)
-	return pod.DeletionTimestamp != nil && failover.Replica(pod) && !failover.IsStrandedByDrain(v, pod)
+	return pod.DeletionTimestamp != nil && failover.Replica(pod) && !failover.IsStrandedByDrain(h.view, pod)
 }
 
 // wantsPods reports whether the Service selects the template of a Deployment or StatefulSet that is not scaled to zero.
-func wantsPods(v fsm.View, s *corev1.Service) bool {
+func (h hold) wantsPods() bool {
 	for _, resource := range []string{sleeping.Deployments, sleeping.StatefulSets} {
-		for o := range v.List(resource, s.Namespace) {
-			if app, _ := sleeping.AppOf(o); !app.IsOff() && selects(s, app.Template.Labels) {
+		for o := range h.view.List(resource, h.service.Namespace) {
+			if app, _ := sleeping.AppOf(o); !app.IsOff() && selects(h.service, app.Template.Labels) {
 				return true
 			}
 		}

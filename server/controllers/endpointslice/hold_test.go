@@ -40,7 +40,13 @@ func TestClientsAreHeldWhileTheOnlyPodIsReplaced(t *testing.T) {
 	w := withOnlyPod(t)
 	w.deleteOnlyPod()
 	w.expectHold(true)
-	w.Now = w.Now.Add(time.Minute) // the time counts only once the old pod has stopped serving
+	for _, skipsOldPod := range []bool{true, true, false, false} {
+		if mark := appsleep.MarkOf(w.settle()); mark.SkipsTerminating() != skipsOldPod {
+			t.Fatalf("the mark is %q", mark)
+		}
+		w.Now = w.Now.Add(2 * time.Second)
+	}
+	w.Now = w.Now.Add(time.Minute) // the time counts again once the old pod has stopped serving
 	w.expectHold(true)
 	w.Remove(ct.Get[*corev1.Pod](w.Cluster, "web-0"))
 	w.expectHold(true)

@@ -14,8 +14,8 @@ const Label = "holt.dev/sleep"
 // Mark tells the proxies how to treat the clients of a Service. It is empty unless an app behind the Service may sleep, or its
 // last pod is being replaced.
 //
-// With any other mark, a client waits while no endpoint accepts it. Terminating endpoints get no clients, unless the mark
-// IsReplacing. With a mark that IsAsleep, all endpoints are ignored, and a client causes a WakeRequest.
+// With any other mark, a client waits while no endpoint accepts it. Terminating endpoints get no clients, except with
+// MarkReplacingSlowly. With a mark that IsAsleep, all endpoints are ignored, and a client causes a WakeRequest.
 type Mark string
 
 // MarkAwake is the mark while no app behind the Service is asleep.
@@ -29,27 +29,28 @@ func MarkAsleep(token uint64) Mark { return Mark(asleepPrefix + strconv.FormatUi
 // IsAsleep reports whether clients must wake an app before they get an endpoint.
 func (m Mark) IsAsleep() bool { return strings.HasPrefix(string(m), asleepPrefix) }
 
-// MarkReplacing is the mark while the last pods of an app are stopping in order to be replaced. Agents of v0.4.0 ignore it.
-const MarkReplacing Mark = "replacing"
+const replacingPrefix = "replacing-"
 
-// MarkReplacingUntil returns the mark for the time after those pods have stopped. The leader removes it at the given time.
-func MarkReplacingUntil(end time.Time) Mark {
-	return MarkReplacing + "-" + Mark(strconv.FormatInt(end.Unix(), 10))
+// MarkReplacing returns the mark of an app whose last pod is being replaced. The leader removes it at the given time. Agents of
+// v0.4.0 ignore it.
+func MarkReplacing(end time.Time) Mark {
+	return Mark(replacingPrefix + strconv.FormatInt(end.Unix(), 10))
 }
+
+// MarkReplacingSlowly takes the place of that mark while the old pod is still serving long after its deletion.
+const MarkReplacingSlowly Mark = replacingPrefix + "slowly"
 
 // IsReplacing reports whether clients wait for the replacement of a pod.
-func (m Mark) IsReplacing() bool { return strings.HasPrefix(string(m), string(MarkReplacing)) }
+func (m Mark) IsReplacing() bool { return strings.HasPrefix(string(m), replacingPrefix) }
 
-// End returns the time in a result of MarkReplacingUntil. It reports false for any other mark.
+// End returns the time in a result of MarkReplacing. It reports false for any other mark.
 func (m Mark) End() (time.Time, bool) {
-	text, hasPrefix := strings.CutPrefix(string(m), string(MarkReplacing)+"-")
-	seconds, err := strconv.ParseInt(text, 10, 64)
-	return time.Unix(seconds, 0), hasPrefix && err == nil
+	seconds, err := strconv.ParseInt(strings.TrimPrefix(string(m), replacingPrefix), 10, 64)
+	return time.Unix(seconds, 0), m.IsReplacing() && err == nil
 }
 
-// SkipsTerminating reports whether a terminating endpoint gets no clients. It may have been stopped for a sleep, whereas a pod
-// that is being replaced serves for as long as it can.
-func (m Mark) SkipsTerminating() bool { return m != "" && !m.IsReplacing() }
+// SkipsTerminating reports whether clients wait instead of going to a terminating pod, which might exit before it has answered.
+func (m Mark) SkipsTerminating() bool { return m != "" && m != MarkReplacingSlowly }
 
 // MaxWait returns how long a client waits for an endpoint.
 func (m Mark) MaxWait() time.Duration {
