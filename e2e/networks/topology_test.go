@@ -2,27 +2,20 @@ package networks
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"net/netip"
 	"os"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
 // outsider is the address of the test itself, which is also every site's gateway.
 const outsider = "192.0.2.1"
-
-const (
-	// A packet between two sites passes two lines, and so does its answer.
-	lineDelay = 25 * time.Millisecond
-	lineLoss  = 0.005
-)
 
 func linesAreSlow() bool { return os.Getenv("HOLT_TARGET") == "e2e-networks" }
 
@@ -54,59 +47,10 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// laySlowLine carries the packets through this process, because the kernel may have no netem.
 func (s *site) laySlowLine(t *testing.T) {
-	var inner *os.File
-	testkit.Must(t, s.Do(func() (err error) {
-		inner, err = openTUN("eth0")
-		return err
-	}))
-	t.Cleanup(func() { inner.Close() })
-	outer, err := openTUN(s.line)
+	line, err := harness.NewSlowLine(unix.IFF_TUN, s.line, "eth0", s.Do)
 	testkit.Must(t, err)
-	t.Cleanup(func() { outer.Close() })
-	go carry(inner, outer)
-	go carry(outer, inner)
-}
-
-func openTUN(name string) (*os.File, error) {
-	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
-	if err != nil {
-		return nil, err
-	}
-	request, _ := unix.NewIfreq(name) // fails only for a long name
-	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
-	if err := unix.IoctlIfreq(fd, unix.TUNSETIFF, request); err != nil {
-		unix.Close(fd)
-		return nil, err
-	}
-	return os.NewFile(uintptr(fd), name), nil
-}
-
-// carry delays and loses packets until from is closed.
-func carry(from, to *os.File) {
-	type packet struct {
-		data []byte
-		due  time.Time
-	}
-	queue := make(chan packet, 4096)
-	defer close(queue)
-	go func() {
-		for p := range queue {
-			<-time.After(time.Until(p.due))
-			_, _ = to.Write(p.data) // the same as a lost packet
-		}
-	}()
-	for {
-		data := make([]byte, 1500)
-		size, err := from.Read(data)
-		if err != nil {
-			return
-		}
-		if rand.Float64() >= lineLoss {
-			queue <- packet{data[:size], time.Now().Add(lineDelay)}
-		}
-	}
+	t.Cleanup(func() { line.Close() })
 }
 
 // drop makes the internet drop the site's packets that match an nftables expression, until undo is called.
