@@ -40,8 +40,9 @@ func (t *Table) faults() (causes []string) {
 		if row.Error != "" {
 			causes = append(causes, fmt.Sprintf("%q is an error: %s", row.Name, row.Error))
 		}
+		isMedian := !row.Reading && row.Summary == ""
 		for i, cell := range row.Cells {
-			if fault := cell.fault(); fault != "" && !row.Reading {
+			if fault := cell.fault(); fault != "" && isMedian {
 				causes = append(causes, fmt.Sprintf("%q of %s %s", row.Name, t.Columns[i], fault))
 			}
 		}

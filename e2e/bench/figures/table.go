@@ -36,8 +36,12 @@ type Row struct {
 	Name  string `json:"name"`
 	Unit  Unit   `json:"unit,omitempty"`
 	Cells []Cell `json:"cells"`
-	// Reading marks a single value, such as a size. The other rows are medians.
+	// Reading marks a single value, such as a size.
 	Reading bool `json:"reading,omitempty"`
+	// Summary is empty for a reading and for a median.
+	Summary Summary `json:"summary,omitempty"`
+	// Limit is the value at which the measurement of a Worst row gives up.
+	Limit float64 `json:"limit,omitempty"`
 	// Error says why the row was not measured.
 	Error string `json:"error,omitempty"`
 }
@@ -105,7 +109,7 @@ func (t *Table) Text() [][]string {
 		line := []string{r.Name}
 		fewest := math.MaxInt
 		for _, c := range r.Cells {
-			line = append(line, c.text(r.Unit))
+			line = append(line, r.text(c))
 			if len(c.Samples) > 0 {
 				fewest = min(fewest, len(c.Samples))
 			}
@@ -128,9 +132,11 @@ func (t *Table) Print(out io.Writer) error {
 }
 
 // Median returns the cell's median with its unit.
-func (c Cell) Median(unit Unit) string {
-	factor, suffix := unit.scale(c.percentile(50))
-	return digits(c.percentile(50)*factor) + suffix
+func (c Cell) Median(unit Unit) string { return unit.format(c.percentile(50)) }
+
+func (u Unit) format(value float64) string {
+	factor, suffix := u.scale(value)
+	return digits(value*factor) + suffix
 }
 
 func (c Cell) percentile(p int) float64 { return Percentile(slices.Clone(c.Samples), p) }
