@@ -28,7 +28,10 @@ func TestASeedRepeatsItsScheduleAndARoundHasEveryKind(t *testing.T) {
 				t.Errorf("seed %d strikes one host twice", seed)
 			}
 			for _, p := range plans {
-				steps = append(steps, fmt.Sprint(p.kind.name, p.target, p.leader, p.after, p.hold))
+				if flaps := len(p.relapses) >= 2; flaps != strings.HasPrefix(p.kind.name, "flapping") {
+					t.Errorf("seed %d repeats %s %d times", seed, p.kind.name, len(p.relapses))
+				}
+				steps = append(steps, fmt.Sprint(p.kind.name, p.target, p.leader, p.after, p.hold, p.relapses))
 			}
 		}
 		if len(seen) != len(kinds) {

@@ -3,7 +3,8 @@
 //
 //	schedule.go    a seed -> an endless sequence of steps
 //	faults.go      the kinds of faults, and how each is made and undone
-//	workloads.go   PostgreSQL, a site, Jobs, policies and a StatefulSet without a volume; whether they are well
+//	workloads.go   PostgreSQL, a site, Jobs, policies and pods with and without an emptyDir; whether they are well
+//	files.go       a file in each emptyDir, which must outlast the faults
 //	clients.go     the writers and the other clients, which work during a step
 //	backups.go     the backups of the database's volume, and their restores at the end
 //	observer.go    the containers, as the kernel shows them

@@ -54,12 +54,22 @@ const (
 	restoreKind = "restore"
 )
 
+// The faults that come back several times within a step.
+const (
+	flappingLink  = "flapping link"
+	flappingPower = "flapping power"
+)
+
+func (k kind) flaps() bool { return k.name == flappingLink || k.name == flappingPower }
+
 var kinds = []kind{
 	{fault.KillProcess, anyHost, judge.Silence, local((*localcluster.Cluster).KillProcess), start},
 	{fault.Stop, anyHost, judge.Silence, local((*localcluster.Cluster).Stop), start},
 	{fault.PowerCut, anyHost, judge.PowerLoss, powerCut, start},
 	{fault.Pause, anyHost, judge.Freeze, local((*localcluster.Cluster).Pause), local((*localcluster.Cluster).Resume)},
 	{fault.Cut, anyHost, judge.Silence, local((*localcluster.Cluster).Cut), local((*localcluster.Cluster).Heal)},
+	{flappingLink, anyHost, judge.Silence, local((*localcluster.Cluster).Cut), local((*localcluster.Cluster).Heal)},
+	{flappingPower, anyHost, judge.PowerLoss, powerCut, start},
 	{"starve", anyHost, judge.Silence, limitCPU(starvedPercent), limitCPU(0)},
 	{fault.Isolate, oneServer, judge.Partition, drop(harness.Incoming, harness.Outgoing), clearDrops},
 	{fault.OneWay, oneServer, judge.Partition, drop(harness.Outgoing), clearDrops},
@@ -195,15 +205,13 @@ func (i *injector) strike(ctx context.Context, plans []plan, leader string) ([]j
 		f := &faults[n]
 		harness.Sleep(ctx, p.after)
 		*f = judge.Fault{Kind: p.kind.name, Effect: p.kind.effect, Hosts: i.targets(p, leader), From: time.Now()}
-		each := func(v verb) error {
-			ctx, cancel := context.WithTimeout(ctx, patience)
-			defer cancel()
-			return concurrently(len(f.Hosts), func(n int) error { return v(ctx, i, f.Hosts[n]) })
-		}
-		err := each(p.kind.do)
-		if err == nil && p.kind.undo != nil {
-			harness.Sleep(ctx, p.hold)
-			err = each(p.kind.undo)
+		// To the judge, a flapping host has one long fault, because it may not have reconnected between two outages.
+		err := i.inject(ctx, p.kind, f.Hosts, p.hold)
+		for _, again := range p.relapses {
+			if err == nil {
+				harness.Sleep(ctx, again.after)
+				err = i.inject(ctx, p.kind, f.Hosts, again.hold)
+			}
 		}
 		f.To = time.Now()
 		if err != nil {
@@ -212,6 +220,20 @@ func (i *injector) strike(ctx context.Context, plans []plan, leader string) ([]j
 		return nil
 	})
 	return faults, err
+}
+
+// inject makes a fault on its hosts, and undoes it after hold.
+func (i *injector) inject(ctx context.Context, k kind, hosts []string, hold time.Duration) error {
+	each := func(v verb) error {
+		ctx, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		return concurrently(len(hosts), func(n int) error { return v(ctx, i, hosts[n]) })
+	}
+	if err := each(k.do); err != nil || k.undo == nil {
+		return err
+	}
+	harness.Sleep(ctx, hold)
+	return each(k.undo)
 }
 
 // revive starts the hosts whose process has ended by itself, as systemd would, and notes that in the step.

@@ -113,7 +113,11 @@ func (o *observer) inspect(host, uid string, pid int) *process {
 		pod := judge.Pod{Name: name, UID: uid, Node: host, Class: classOf(name)}
 		p = &process{Container: judge.Container{Pod: pod, PID: pid, Started: time.Now()}}
 	}
-	if p.Pod.Class == judge.Fenced {
+	// A pinned pod is never fenced, so it counts as working for as long as it lives.
+	if p.Pod.Class == judge.Pinned {
+		p.LastRan = o.sampled
+	}
+	if p.Pod.Class.IsFenced() {
 		if writes := string(writeCalls.Find(readProc(pid, "io"))); writes != "" && writes != p.writes {
 			p.writes = writes
 			p.LastRan = o.sampled
@@ -169,7 +173,8 @@ func (o *observer) report(step *judge.Step) error {
 	step.Faults = append(step.Faults, o.stalls...)
 	o.ended = nil
 	o.stalls = nil
-	if !slices.ContainsFunc(step.Containers, func(c judge.Container) bool { return c.LastRan.After(c.Started) }) {
+	seenToWork := func(c judge.Container) bool { return c.Pod.Class.IsFenced() && c.LastRan.After(c.Started) }
+	if !slices.ContainsFunc(step.Containers, seenToWork) {
 		return errors.Join(o.failure, errors.New("no fenced pod is seen to work; the kernel needs CONFIG_TASK_IO_ACCOUNTING"))
 	}
 	return o.failure

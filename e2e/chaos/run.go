@@ -128,10 +128,17 @@ func (r *run) step(ctx context.Context, number int, plans []plan) error {
 	if err != nil {
 		return fmt.Errorf("before step %d: %w", number, err)
 	}
+	marked, err := markFiles(r.observer.running())
+	if err != nil {
+		return fmt.Errorf("before step %d: %w", number, err)
+	}
 	for _, p := range plans {
 		what := p.kind.name
 		if p.kind.undo != nil {
 			what = fmt.Sprintf("%s of %v for %s, after %s", what, r.injector.targets(p, leader), p.hold, p.after)
+		}
+		for _, again := range p.relapses {
+			what += fmt.Sprintf(", %s later for %s", again.after, again.hold)
 		}
 		r.say("step %d: %s; %s leads", number, what, leader)
 	}
@@ -142,6 +149,9 @@ func (r *run) step(ctx context.Context, number int, plans []plan) error {
 	if err == nil {
 		harness.Sleep(ctx, calm)
 		r.pods, err = r.settle(ctx, step)
+	}
+	if err == nil {
+		step.FilesLost, err = lostFiles(r.observer.running(), marked)
 	}
 	took := time.Since(r.healed)
 	site, breaches := stop()
@@ -164,7 +174,8 @@ func (r *run) ready(ctx context.Context, step *judge.Step, plans []plan) (leader
 	defer cancel()
 	changed, err := r.workloads.tidy(ctx, r.pods)
 	if err == nil && changed {
-		_, err = r.settle(ctx, step)
+		// The judge would take the new pods for stand-ins unless they are in Before.
+		step.Before, err = r.settle(ctx, step)
 	}
 	// The table promises nothing for the restore of a backup that has other pods.
 	if err == nil && plans[0].kind.name != restoreKind {

@@ -18,7 +18,12 @@ type plan struct {
 	leader bool
 	// after is the time from the beginning of the step, hold how long the fault lasts.
 	after, hold time.Duration
+	// relapses are the further outages of a flapping host.
+	relapses []relapse
 }
+
+// relapse repeats a fault, some time after it was undone.
+type relapse struct{ after, hold time.Duration }
 
 // holds are the lengths of faults: blips that must cost nothing, and outages around and beyond each limit of the table.
 var holds = [][2]time.Duration{
@@ -76,7 +81,20 @@ func (s *schedule) plan(k kind) plan {
 	if k.reach == anyHost && s.random.IntN(3) == 0 {
 		p.target = servers // the worker
 	}
+	if k.flaps() {
+		p.relapses = s.relapses()
+	}
 	return p
+}
+
+// relapses come while stand-ins are starting or being removed, and last for about as long as it takes to lose or fence a node.
+func (s *schedule) relapses() []relapse {
+	relapses := make([]relapse, 2+s.random.IntN(2))
+	for i := range relapses {
+		relapses[i].after = s.between(200*time.Millisecond, 4*time.Second)
+		relapses[i].hold = s.between(2*time.Second, 12*time.Second)
+	}
+	return relapses
 }
 
 func (s *schedule) between(shortest, longest time.Duration) time.Duration {

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -37,14 +38,17 @@ const (
 )
 
 // replicas are the pods of workloads.yaml, by the first word of their names.
-var replicas = map[string]int{"db": 1, "fenced": 4, "site": 4, "friend": 1, "stranger": 1}
+var replicas = map[string]int{"db": 1, "fenced": 4, "scratch": 4, "site": 4, "cache": 4, "friend": 1, "stranger": 1}
 
 var jobs = batchv1.SchemeGroupVersion.WithResource("jobs")
 
-func classOf(pod string) judge.Class {
-	workload, _, _ := strings.Cut(pod, "-")
-	return map[string]judge.Class{"fenced": judge.Fenced, "site": judge.Replica, "job": judge.Job}[workload]
+// classes has the workloads whose pods are not judge.Patient.
+var classes = map[string]judge.Class{
+	"db": judge.Pinned, "fenced": judge.Fenced, "scratch": judge.FencedWithFiles,
+	"site": judge.Replica, "cache": judge.Replica, "job": judge.Job,
 }
+
+func classOf(pod string) judge.Class { return classes[judge.Pod{Name: pod}.Workload()] }
 
 // workloads are the applications on the cluster. Only intrude may be called concurrently.
 type workloads struct {
@@ -130,7 +134,7 @@ func (w *workloads) tidy(ctx context.Context, pods []judge.Pod) (changed bool, e
 	}
 	taken := map[string]bool{}
 	for _, p := range pods {
-		place := fmt.Sprint(p.Class, p.Node)
+		place := p.Workload() + " on " + p.Node
 		if p.Class == judge.Job {
 			w.deleted[p.UID] = true
 		} else if p.Class != judge.Patient && taken[place] {
@@ -148,14 +152,18 @@ func (w *workloads) compare(ctx context.Context) ([]judge.Pod, error) {
 	if err != nil {
 		return nil, err
 	}
-	state := judge.State{Desired: w.desired}
+	deployments, err := harness.List[appsv1.DeploymentList](ctx, w.cluster.FailoverAPI, harness.Deployments, namespace, "")
+	if err != nil {
+		return nil, err
+	}
+	state := judge.State{Desired: w.desired, Deployments: deployments.Items}
 	var sites []string
 	for _, p := range list.Items {
 		state.Pods = append(state.Pods, judge.Pod{
 			Name: p.Name, UID: string(p.UID), Node: p.Spec.NodeName, Class: classOf(p.Name),
 			Phase: p.Status.Phase, Ready: harness.Ready(&p) && p.DeletionTimestamp == nil,
 		})
-		if classOf(p.Name) == judge.Replica {
+		if p.Labels["app"] == "site" {
 			sites = append(sites, p.Status.PodIP)
 		}
 	}

@@ -50,6 +50,39 @@ spec:
       - {name: tick, image: "holt.local/toolbox:1", args: [tick, 100ms]}
 ---
 apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: scratch}
+spec:
+  replicas: 4
+  podManagementPolicy: Parallel
+  selector: {matchLabels: {app: scratch}}
+  template:
+    metadata: {labels: {app: scratch}}
+    spec:
+      topologySpreadConstraints:
+      - {topologyKey: kubernetes.io/hostname, maxSkew: 1, whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor,
+        labelSelector: {matchLabels: {app: scratch}}}
+      volumes: [{name: files, emptyDir: {}}]
+      containers:
+      - {name: tick, image: "holt.local/toolbox:1", args: [tick, 100ms], volumeMounts: [{name: files, mountPath: /files}]}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: cache}
+spec:
+  replicas: 4
+  selector: {matchLabels: {app: cache}}
+  template:
+    metadata: {labels: {app: cache}}
+    spec:
+      topologySpreadConstraints:
+      - {topologyKey: kubernetes.io/hostname, maxSkew: 1, whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor,
+        labelSelector: {matchLabels: {app: cache}}}
+      volumes: [{name: files, emptyDir: {}}]
+      containers:
+      - {name: sleep, image: "holt.local/toolbox:1", volumeMounts: [{name: files, mountPath: /files}]}
+---
+apiVersion: apps/v1
 kind: Deployment
 metadata: {name: site}
 spec:

@@ -2,8 +2,8 @@
 //
 // The run with faults is held to docs/operate/outages.md:
 //
-//	Step.Violations     containers that ended, pods that were deleted, and pods that ran twice
-//	State.Differences   the API's pods against the processes and folders on the hosts
+//	Step.Violations     containers that ended, pods that were deleted or lost their files, and pods that ran twice
+//	State.Differences   the desired replicas against the API's pods, and those against the processes and directories on the hosts
 //	Writes.Violations   acknowledged writes against the stored ones, also across restores
 //
 // The operator's run has a Ledger of acknowledged tokens, from which only the operator's own decisions remove any:

@@ -32,10 +32,9 @@ var servers = []string{"s1", "s2", "s3"}
 // TestTheTable takes each class of pod through each outage, once with its container killed and once with the pod deleted.
 func TestTheTable(t *testing.T) {
 	none := []judge.Class{}
-	fenced := []judge.Class{judge.Fenced}
-	replica := []judge.Class{judge.Replica}
-	both := []judge.Class{judge.Replica, judge.Fenced}
-	all := []judge.Class{judge.Patient, judge.Replica, judge.Fenced}
+	fenced := []judge.Class{judge.Fenced, judge.FencedWithFiles}
+	movable := []judge.Class{judge.Fenced}
+	all := []judge.Class{judge.Patient, judge.Pinned, judge.Replica, judge.Fenced, judge.FencedWithFiles}
 	for _, c := range []struct {
 		name, node       string
 		faults           []judge.Fault
@@ -44,11 +43,11 @@ func TestTheTable(t *testing.T) {
 		{"no fault", "w", nil, none, none},
 		{"upgrade", "w", []judge.Fault{fault(judge.Harmless, 0, 60, "w")}, none, none},
 		{"blip", "w", []judge.Fault{fault(judge.Silence, 0, 1.5, "w")}, none, none},
-		{"short cut", "w", []judge.Fault{fault(judge.Silence, 0, 4, "w")}, none, replica},
-		{"long cut", "w", []judge.Fault{fault(judge.Silence, 0, 15, "w")}, fenced, both},
-		{"isolated server", "s1", []judge.Fault{fault(judge.Partition, 0, 15, "s1")}, fenced, both},
+		{"short cut", "w", []judge.Fault{fault(judge.Silence, 0, 4, "w")}, none, none},
+		{"long cut", "w", []judge.Fault{fault(judge.Silence, 0, 15, "w")}, fenced, movable},
+		{"isolated server", "s1", []judge.Fault{fault(judge.Partition, 0, 15, "s1")}, fenced, movable},
 		{"short power cut", "w", []judge.Fault{fault(judge.PowerLoss, 0, 1, "w")}, all, none},
-		{"long power cut", "w", []judge.Fault{fault(judge.PowerLoss, 0, 15, "w")}, all, both},
+		{"long power cut", "w", []judge.Fault{fault(judge.PowerLoss, 0, 15, "w")}, all, movable},
 		{"power cut of another host", "w", []judge.Fault{fault(judge.PowerLoss, 0, 15, "s1")}, none, none},
 		{"servers heard without a leader", "w", []judge.Fault{fault(judge.Partition, 0, 15, servers...)}, none, none},
 		{"two servers silent", "w", []judge.Fault{fault(judge.Silence, 0, 15, "s1"), fault(judge.Freeze, 2, 15, "s2")}, fenced, none},

@@ -3,8 +3,8 @@ package judge
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 )
 
@@ -12,8 +12,9 @@ import (
 type State struct {
 	// Desired is the number of pods by the beginning of their names. The pods of Jobs count once they have succeeded.
 	Desired map[string]int
-	// Pods are in the API.
-	Pods []Pod
+	// Pods and Deployments are in the API.
+	Pods        []Pod
+	Deployments []appsv1.Deployment
 	// Containers run on the hosts.
 	Containers []Container
 	Traces     []Trace
@@ -45,8 +46,7 @@ func (s State) Differences() (out []string) {
 			out = append(out, fmt.Sprintf("pod %s is %s, and runs %d containers", p, p.Phase, got))
 		}
 		if p.Class != Job || p.Phase == corev1.PodSucceeded {
-			workload, _, _ := strings.Cut(p.Name, "-")
-			counts[workload]++
+			counts[p.Workload()]++
 		}
 	}
 	for workload, n := range counts {
@@ -54,6 +54,7 @@ func (s State) Differences() (out []string) {
 			out = append(out, fmt.Sprintf("%s has %d pods, want %d", workload, n, s.Desired[workload]))
 		}
 	}
+	out = append(out, s.wrongStatuses()...)
 	for _, c := range s.Containers {
 		if !s.places(c.Pod.UID, c.Pod.Node) {
 			out = append(out, fmt.Sprintf("%s, has no pod in the API", c))
@@ -65,6 +66,19 @@ func (s State) Differences() (out []string) {
 		}
 	}
 	slices.Sort(out)
+	return out
+}
+
+// wrongStatuses finds the Deployments that report other numbers than their desired replicas.
+func (s State) wrongStatuses() (out []string) {
+	for _, d := range s.Deployments {
+		want := int32(s.Desired[d.Name])
+		status := d.Status
+		if status.Replicas != want || status.ReadyReplicas != want || status.AvailableReplicas != want {
+			out = append(out, fmt.Sprintf("the status of %s counts %d replicas, %d ready and %d available, want %d",
+				d.Name, status.Replicas, status.ReadyReplicas, status.AvailableReplicas, want))
+		}
+	}
 	return out
 }
 

@@ -3,6 +3,7 @@ package judge
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -13,15 +14,22 @@ type Class int
 
 // The classes of pods.
 const (
-	// Patient pods are bound to their node, or have no controller. No fault of a run lasts for their 300 s.
+	// Patient pods have no controller. No fault of a run lasts for their 300 s.
 	Patient Class = iota
+	// Pinned pods belong to a StatefulSet, and are patient because of their volume.
+	Pinned
 	// Job pods are patient too, and their containers exit by themselves.
 	Job
-	// Replica pods belong to a ReplicaSet.
+	// Replica pods belong to a Deployment. They are patient too, but get a stand-in while their node is lost.
 	Replica
 	// Fenced pods belong to a StatefulSet, and could run on another node.
 	Fenced
+	// FencedWithFiles pods are killed like Fenced pods, but are patient because of their emptyDir.
+	FencedWithFiles
 )
+
+// IsFenced reports whether a node that is cut off kills such pods.
+func (c Class) IsFenced() bool { return c == Fenced || c == FencedWithFiles }
 
 // Effect is what a fault does to its hosts.
 type Effect int
@@ -44,7 +52,7 @@ const (
 
 // A silence outlasts its fault by a reconnection and perhaps an election. So these times are below the table's.
 const (
-	// replicaSilence is the shortest fault that can add up to the 3 s after which a replica is replaced.
+	// replicaSilence is the shortest fault that can add up to the 3 s after which a replica gets a stand-in.
 	replicaSilence = 2 * time.Second
 	// fenceSilence is the shortest fault that can add up to 10 s since a node's last confirmation, which comes every 2 s.
 	fenceSilence = 5 * time.Second
@@ -75,6 +83,12 @@ type Pod struct {
 	Ready bool
 }
 
+// Workload is the first word of the pod's name.
+func (p Pod) Workload() string {
+	workload, _, _ := strings.Cut(p.Name, "-")
+	return workload
+}
+
 func (p Pod) String() string { return fmt.Sprintf("%s (%s) on %q", p.Name, p.UID, p.Node) }
 
 // Container is the life of a container's first process, as the kernel showed it.
@@ -94,7 +108,7 @@ func (c Container) String() string {
 type Step struct {
 	Servers []string
 	Faults  []Fault
-	// Before and After are the pods in the API.
+	// Before and After are the pods in the API. A Replica that is not in Before is a stand-in.
 	Before, After []Pod
 	// Containers are all that lived at some time of the step.
 	Containers []Container
@@ -104,6 +118,8 @@ type Step struct {
 	Exits map[string]string
 	// SiteFailures are requests to the site that failed. Breaches are connections that a NetworkPolicy forbids.
 	SiteFailures, Breaches []string
+	// FilesLost are the pods in After whose emptyDir no longer has the file that it had before the faults.
+	FilesLost []Pod
 }
 
 // Violations returns what the step's faults do not excuse.
@@ -118,6 +134,9 @@ func (s Step) Violations() []string {
 		for _, failure := range s.SiteFailures {
 			out = append(out, "a request to the site failed although every host was well: "+failure)
 		}
+	}
+	for _, p := range s.FilesLost {
+		out = append(out, fmt.Sprintf("pod %s lost the files in its emptyDir", p))
 	}
 	for _, breach := range s.Breaches {
 		out = append(out, "a NetworkPolicy did not deny "+breach)
@@ -134,12 +153,22 @@ func (s Step) deletions() (out []string) {
 	}
 	for _, p := range known {
 		silence := s.silence(p.Node)
-		allowed := p.Class == Replica && silence >= replicaSilence || p.Class == Fenced && silence >= fenceSilence
+		allowed := s.isStandIn(p) || p.Class == Fenced && silence >= fenceSilence
 		if !has(s.After, p.UID) && !s.Deleted[p.UID] && !allowed {
 			out = append(out, fmt.Sprintf("pod %s was deleted; its node was silent for %s", p, silence))
 		}
 	}
 	return out
+}
+
+// isStandIn reports whether a replica is new, and an outage of one of its siblings explains it.
+func (s Step) isStandIn(p Pod) bool {
+	if p.Class != Replica || has(s.Before, p.UID) {
+		return false
+	}
+	return slices.ContainsFunc(s.Before, func(original Pod) bool {
+		return original.Workload() == p.Workload() && s.silence(original.Node) >= replicaSilence
+	})
 }
 
 // kills judges the containers that ended in pods that still exist.
@@ -148,7 +177,7 @@ func (s Step) kills() (out []string) {
 		p := c.Pod
 		switch {
 		case c.Ended.IsZero() || p.Class == Job || !has(s.After, p.UID) || s.suffered(p.Node, PowerLoss):
-		case p.Class != Fenced || !s.mayFence(p.Node):
+		case !p.Class.IsFenced() || !s.mayFence(p.Node):
 			out = append(out, fmt.Sprintf("%s, ended at %s; its node was silent for %s", c, c.Ended.Format(clock), s.silence(p.Node)))
 		case !s.FencedEvents[p.UID]:
 			out = append(out, fmt.Sprintf("%s, was killed at %s without an Event Fenced", c, c.Ended.Format(clock)))
@@ -175,11 +204,14 @@ func (s Step) failedJobs() (out []string) {
 	return out
 }
 
-// duplicates finds containers of a fenced pod that did work after their replacement had started.
+// duplicates finds containers of a StatefulSet's pod that did work after their replacement had started.
 func (s Step) duplicates() (out []string) {
 	for i, old := range s.Containers {
+		if old.Pod.Class != Pinned && !old.Pod.Class.IsFenced() {
+			continue
+		}
 		for j, next := range s.Containers {
-			if i == j || old.Pod.Class != Fenced || old.Pod.Name != next.Pod.Name || next.Started.Before(old.Started) {
+			if i == j || old.Pod.Name != next.Pod.Name || next.Started.Before(old.Started) {
 				continue
 			}
 			if old.LastRan.After(next.Started) && !s.thawing(old.Pod.Node, old.LastRan) {
