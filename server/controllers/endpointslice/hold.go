@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/objects/failover"
 	"github.com/holt-project/holt/server/objects/sleeping"
 )
@@ -93,7 +94,8 @@ func (h hold) isReplaced(e discoveryv1.Endpoint) bool {
 		return true
 	}
 	pod := stored.Value.(*corev1.Pod)
-	return pod.DeletionTimestamp != nil && failover.Replica(pod) && !failover.IsStrandedByDrain(h.view, pod)
+	volumesMayMove := len(podrules.VolumeClaims(pod)) > 0 // holt volume move needs the drain first
+	return pod.DeletionTimestamp != nil && failover.Replica(pod) && (volumesMayMove || !failover.IsStrandedByDrain(h.view, pod))
 }
 
 // wantsPods reports whether the Service selects the template of a Deployment or StatefulSet that is not scaled to zero.

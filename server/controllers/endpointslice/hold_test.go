@@ -65,6 +65,17 @@ func TestClientsAreHeldIfThePodIsGoneAtOnce(t *testing.T) {
 	w.expectHold(false)
 }
 
+func TestClientsAreHeldForTheMoveOfAVolume(t *testing.T) {
+	w := withOnlyPod(t)
+	pod := ct.Get[*corev1.Pod](w.Cluster, "web-0")
+	pod.Spec.Volumes = []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{
+		PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}}}
+	w.Put(pod)
+	ct.Edit(w.Cluster, "n1", func(n *corev1.Node) { n.Spec.Unschedulable = true })
+	w.deleteOnlyPod()
+	w.expectHold(true)
+}
+
 func TestOtherServicesWithoutEndpointsHoldNoClients(t *testing.T) {
 	for name, change := range map[string]func(*world){
 		"a crash": func(w *world) { w.status("web-0", func(p *corev1.Pod) { ct.SetReady(p, false, w.Now) }) },
@@ -76,7 +87,7 @@ func TestOtherServicesWithoutEndpointsHoldNoClients(t *testing.T) {
 			w.pod("other", "10.1.0.2", 80, true)
 			w.deleteOnlyPod()
 		},
-		"a pinned pod is drained": func(w *world) {
+		"a pinned pod without a volume is drained": func(w *world) {
 			ct.Edit(w.Cluster, "n1", func(n *corev1.Node) { n.Spec.Unschedulable = true })
 			w.deleteOnlyPod()
 		},
