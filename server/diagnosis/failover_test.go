@@ -74,3 +74,20 @@ func TestAnAppWithAReadyStandInIsHealthy(t *testing.T) {
 		t.Errorf("with a ready stand-in: %+v, %+v", status, findings)
 	}
 }
+
+func TestTheDiagnosisSaysWhyAPodIsNotReplaced(t *testing.T) {
+	c := withOneNode(t)
+	c.Create(ct.Node("n2", 10, time.Now()))
+	labels := map[string]string{"app": "mine"}
+	c.Create(&appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "mine"}, Spec: appsv1.DeploymentSpec{
+		Strategy: appsv1.DeploymentStrategy{Type: appsv1.RecreateDeploymentStrategyType},
+		Selector: &metav1.LabelSelector{MatchLabels: labels}, Template: ct.Template(labels, "app")}})
+	loops := c.Loops(deployment.New(), replicaset.New())
+	c.Settle(c.Kubelet("n1"), loops...)
+	ct.EditStatus(c, "n1", func(n *corev1.Node) { n.Status.Conditions[0].Status = corev1.ConditionUnknown })
+	ct.EditStatus(c, ct.List[*corev1.Pod](c)[0].Name, func(p *corev1.Pod) { ct.SetReady(p, false, time.Now()) })
+	c.Settle(nil, loops...)
+	if findings, _ := examineApp(t, c, "deployments.apps"); len(findings) != 1 || !strings.Contains(findings[0].Cause, "kept for 5 minutes") {
+		t.Errorf("the findings are %+v", findings)
+	}
+}

@@ -5,9 +5,12 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/objects/failover"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -39,7 +42,7 @@ func isOnLostNode(pod *corev1.Pod, status apps.PodStatus) bool {
 	return status.State == apps.Unknown || pod.DeletionTimestamp != nil && status.Faulty
 }
 
-// tieToNode returns a clause for a pod that cannot leave its node because its data is there, or "".
+// tieToNode returns a clause for a pod that cannot leave its node, or is not replaced yet, or "".
 func (v visit) tieToNode(pod *corev1.Pod) string {
 	for _, name := range podrules.VolumeClaims(pod) {
 		claim := volumeutil.Claim(v.View, pod.Namespace, name)
@@ -50,6 +53,14 @@ func (v visit) tieToNode(pod *corev1.Pod) string {
 		if pv != nil && volumeutil.IsBuiltIn(pv) && volumeutil.RecordsOf(v.View, pv).Spec().Mirror == nil {
 			return "; the data of " + label(claims, name) + " is on that node, so the pod cannot move"
 		}
+	}
+	node := volumeutil.Node(v.View, pod.Spec.NodeName)
+	switch {
+	case node == nil || !podutil.Active(pod) || !failover.Movable(v.View, pod):
+	case fence.Exclusive(pod) && !fence.Fenced(pod):
+		return "; the pod is not fenced, so it is not replaced while it may still be running"
+	case failover.CourseOf(v.View, pod, node) == failover.Wait:
+		return "; by default the pod is kept for 5 minutes, because replacing it could lose its files or run it twice"
 	}
 	return ""
 }
