@@ -208,6 +208,7 @@ func TestStandIns(t *testing.T) {
 	scenario(t, "a stand-in gets a stand-in", web(1), func(a *app) {
 		before := a.activeNames()
 		a.lose("a")
+		a.run(time.Second) // creation times have whole seconds
 		a.lose("b")
 		a.expect("a=1 b=1 c=1 1/1")
 		a.bringBack("b")

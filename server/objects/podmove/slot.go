@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -23,7 +24,8 @@ func SlotID(pod *corev1.Pod) types.UID {
 // Slots groups the active ones among the pods.
 func Slots(pods []*corev1.Pod) []Slot {
 	slots := make([]Slot, 0, len(pods))
-	positions := make(map[types.UID]int, len(pods))
+	positions := map[types.UID]int{}
+	shared := sharedSlots(pods)
 	for i, pod := range pods {
 		if !podutil.Active(pod) {
 			continue
@@ -31,7 +33,9 @@ func Slots(pods []*corev1.Pod) []Slot {
 		id := SlotID(pod)
 		at, exists := positions[id]
 		if !exists {
-			positions[id] = len(slots)
+			if shared.Has(id) {
+				positions[id] = len(slots)
+			}
 			slots = append(slots, pods[i:i+1:i+1])
 			continue
 		}
@@ -39,6 +43,17 @@ func Slots(pods []*corev1.Pod) []Slot {
 		slices.SortStableFunc(slots[at], olderFirst)
 	}
 	return slots
+}
+
+// sharedSlots returns the slots that may have several pods. Even in a large workload, there are usually none.
+func sharedSlots(pods []*corev1.Pod) sets.Set[types.UID] {
+	shared := sets.New[types.UID]()
+	for _, pod := range pods {
+		if id := SlotID(pod); id != pod.UID {
+			shared.Insert(id)
+		}
+	}
+	return shared
 }
 
 // olderFirst looks at the IDs first, because creation times have only whole seconds.
