@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/shim/cgroup"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
 // A container that forks without end has the processes of its pod, and no more; it ends with its pod.
@@ -55,14 +56,7 @@ func TestANodeThatLosesItsPower(t *testing.T) {
 		n.waitReady(pod.Name)
 	}
 	address := n.api.get("kept").Status.PodIP
-	n.stop()
-	group, err := cgroup.Open(n.cfg.CgroupRoot)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := group.Kill(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	n.cutPower()
 	n.start()
 	restarted := n.waitPod("kept", "up again", func(p *corev1.Pod) bool {
 		return condition(p, corev1.PodReady) == corev1.ConditionTrue && p.Status.ContainerStatuses[0].RestartCount == 1
@@ -77,6 +71,45 @@ func TestANodeThatLosesItsPower(t *testing.T) {
 	defer n.links.mu.Unlock()
 	if address, ok := n.links.addrs[string(once.UID)]; ok {
 		t.Errorf("the pod that is not restarted still holds the address %s", address)
+	}
+}
+
+// The servers have marked the pod as not ready, and delete its stand-in as soon as the node says otherwise.
+func TestAPodIsNotReportedReadyFromItsRecordAlone(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	pod := newPod("web", container("main", "sleep"))
+	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+	n.api.create(pod)
+	n.waitReady("web")
+	n.cutPower()
+	unready := n.api.get("web").DeepCopy()
+	podutil.Condition(unready, corev1.PodReady).Status = corev1.ConditionFalse
+	if err := n.api.UpdateStatus(t.Context(), unready); err != nil {
+		t.Fatal(err)
+	}
+	n.api.history = nil
+	n.start()
+	n.waitPod("web", "restarted", func(p *corev1.Pod) bool { return p.Status.ContainerStatuses[0].RestartCount == 1 })
+	n.api.mu.Lock()
+	defer n.api.mu.Unlock()
+	for _, written := range n.api.history {
+		if podutil.Ready(written) && written.Status.ContainerStatuses[0].RestartCount == 0 {
+			t.Errorf("the pod was reported as ready before its container had been restarted")
+		}
+	}
+}
+
+// cutPower stops the agent, and kills all shims and containers.
+func (n *node) cutPower() {
+	n.Helper()
+	n.stop()
+	group, err := cgroup.Open(n.cfg.CgroupRoot)
+	if err != nil {
+		n.Fatal(err)
+	}
+	if err := group.Kill(n.Context()); err != nil {
+		n.Fatal(err)
 	}
 }
 

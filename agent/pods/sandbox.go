@@ -33,6 +33,8 @@ type sandbox struct {
 	watching chan struct{} // closed when the watch of the shim has ended; nil if there is none
 	linked   bool          // the link was attached by this agent
 	prepared bool          // the files were created
+	// unobserved is set from the agent's start until it knows whether the recorded shim is alive.
+	unobserved bool
 
 	arguments secretArguments
 }
@@ -181,11 +183,13 @@ func (box *sandbox) observe(ctx context.Context) error {
 	defer cancel()
 	asked := time.Now()
 	state, err := box.shim.State(callCtx)
-	if errors.Is(err, client.ErrGone) {
-		return box.cleanUpDeadShim(ctx)
-	}
-	if err != nil {
+	isDead := errors.Is(err, client.ErrGone)
+	if err != nil && !isDead {
 		return err
+	}
+	box.unobserved = false
+	if isDead {
+		return box.cleanUpDeadShim(ctx)
 	}
 	if box.deadline.fencing(asked) { // the exits are recorded once the shim is gone, and nothing is restarted in it
 		return errors.New("the pod's deadline is expiring")

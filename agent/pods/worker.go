@@ -289,6 +289,7 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 	// Open does not contact the shim. The next step finds out whether it is alive, so a slow shim costs its pod nothing,
 	// not even a part of the grace period.
 	w.box.shim = client.Open(w.state.runDir, w.state.log)
+	w.box.unobserved = true
 	if err := w.box.shim.MoveOut(oci.OldShimGroup(w.m.cfg.CgroupRoot, w.state.uid)); err != nil {
 		w.state.log.Warn("failed to move the shim to its own cgroup; the shim counts against the pod's limits until the pod is replaced", "error", err)
 	}
@@ -345,6 +346,9 @@ func (w *worker) publish() {
 	pod, gone := w.state.desired()
 	if pod == nil || gone || w.state.rec == nil || w.state.skipStatus || w.state.cameBack(pod) {
 		return
+	}
+	if w.box.unobserved && w.state.rec.Stage == syncing {
+		return // after a power cut, the record still says that the containers are running and ready
 	}
 	w.state.logs.update(w.state.rec.Facts.Containers)
 	podStatus := w.starter.withResources(pod, status.Of(pod, &w.state.rec.Facts))
