@@ -139,6 +139,29 @@ func TestADrainWaitsOnlyIfAllServersKnowStandIns(t *testing.T) {
 	d.expectEviction(201, "")
 }
 
+// A dry run of kubectl drain does not cordon the node.
 func TestTheEvictionOfAPinnedAppWarns(t *testing.T) {
-	newDrained(t, `,"nodeSelector":{"name":"n1"}`).expectEviction(201, "its app is down until you uncordon node n1")
+	for _, isCordoned := range []bool{true, false} {
+		d := newDrained(t, `,"nodeSelector":{"name":"n1"}`)
+		var node corev1.Node
+		d.must("GET", "/api/v1/nodes/n1", "", 200).decode(t, &node)
+		node.Spec.Unschedulable = isCordoned
+		d.must("PUT", "/api/v1/nodes/n1", marshal(t, node), 200)
+		const warning = "its app is down while node n1 is drained"
+		if got := d.evict("old", `"dryRun":["All"]`).header.Get("Warning"); !strings.Contains(got, warning) {
+			t.Errorf("cordoned %t: a dry run warns %q", isCordoned, got)
+		}
+		d.expectEviction(201, warning)
+	}
+}
+
+func TestABudgetHoldsIfTheStandInFails(t *testing.T) {
+	d := newDrained(t, "")
+	d.guard("b", web, 0, 1)
+	d.expectEviction(429, "")
+	d.elapsed.Store(int64(3 * time.Minute))
+	a := d.evict("old", "")
+	if body := string(a.body); a.code != 429 || !strings.Contains(body, "disruption budget") || !strings.Contains(body, "has not become ready in time") {
+		t.Errorf("got %d %s", a.code, body)
+	}
 }

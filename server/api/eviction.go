@@ -133,15 +133,10 @@ func (e *eviction) protectApp(ctx context.Context, stored *fsm.Object) error {
 		return nil
 	}
 	if failover.DrainsWithStandIn(v, pod) {
-		if e.dry {
-			return nil // a 429 would make kubectl drain wait for a stand-in that a dry run does not start
-		}
-		if err := e.awaitStandIn(ctx, v, stored); err != nil {
-			return err
-		}
-	} else if failover.DrainTakesAppDown(v, pod) && failover.IsStrandedByDrain(v, pod) {
-		e.warn("pod %s/%s cannot run on any other node, so its app is down until you uncordon node %s or move its volumes",
-			pod.Namespace, pod.Name, pod.Spec.NodeName)
+		return e.awaitStandIn(ctx, v, stored)
+	}
+	if failover.DrainTakesAppDown(v, pod) && !failover.Movable(v, pod) {
+		e.warn("pod %s/%s cannot run on any other node, so its app is down while node %s is drained", pod.Namespace, pod.Name, pod.Spec.NodeName)
 	}
 	if err := keepVolumesAvailable(v, pod); err != nil {
 		return err
@@ -149,8 +144,12 @@ func (e *eviction) protectApp(ctx context.Context, stored *fsm.Object) error {
 	return e.chargeBudget(ctx, pod)
 }
 
-// awaitStandIn starts the pod's move, and fails with 429 for as long as there is hope that its stand-in becomes available.
+// awaitStandIn starts the pod's move, and fails with 429 for as long as there is hope that its stand-in becomes available. After
+// that, the pod's budget decides.
 func (e *eviction) awaitStandIn(ctx context.Context, v fsm.View, stored *fsm.Object) error {
+	if e.dry {
+		return nil // a 429 would make kubectl drain wait for a stand-in that a dry run does not start
+	}
 	pod := stored.Value.(*corev1.Pod)
 	move := podmove.Of(pod)
 	standIn := podmove.StandInOf(v, pod)
@@ -173,7 +172,11 @@ func (e *eviction) awaitStandIn(ctx context.Context, v fsm.View, stored *fsm.Obj
 			"Wait, or delete the pod if downtime is acceptable.", 0)
 	}
 	e.warn("the replacement of pod %s/%s %s, so its app is down until a new pod is ready", pod.Namespace, pod.Name, obstacle)
-	return nil
+	err := e.chargeBudget(ctx, pod)
+	if refusal, ok := errors.AsType[*apierrors.StatusError](err); ok {
+		refusal.ErrStatus.Message += " Its replacement " + obstacle + "."
+	}
+	return err
 }
 
 // warn replaces the warning of an earlier attempt.

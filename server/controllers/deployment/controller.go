@@ -129,7 +129,7 @@ func (r *rollout) step(ref metav1.OwnerReference) {
 		r.scaleProportionally()
 	case r.state.new == nil:
 		if r.d.Spec.Strategy.Type == appsv1.RecreateDeploymentStrategyType && !r.state.oldIsGone() {
-			r.scaleDownAll()
+			r.stopOld()
 			return
 		}
 		r.createNew(ref)

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/objects/failover"
 )
 
 // maxSurge and maxUnavailable return numbers of pods. If both were zero, the rollout could not make progress, so
@@ -139,13 +141,18 @@ func (r *rollout) planned(rs *appsv1.ReplicaSet) bool {
 func (r *rollout) recreate() {
 	switch {
 	case !r.state.oldIsGone():
-		r.scaleDownAll()
+		r.stopOld()
 	case *r.state.new.Spec.Replicas != *r.d.Spec.Replicas:
 		r.scaleTo(r.state.new, *r.d.Spec.Replicas)
 	}
 }
 
-func (r *rollout) scaleDownAll() {
+// recheckInterval is how often a Recreate update checks whether the nodes of its old pods have been lost for long enough.
+const recheckInterval = 10 * time.Second
+
+// stopOld scales the old ReplicaSets to zero.
+func (r *rollout) stopOld() {
+	r.plan.At(r.state.now.Add(recheckInterval))
 	for _, rs := range r.state.old {
 		if *rs.Spec.Replicas > 0 {
 			r.scaleTo(rs, 0)
@@ -153,14 +160,14 @@ func (r *rollout) scaleDownAll() {
 	}
 }
 
-// oldIsGone reports whether no pod of an old ReplicaSet can still be running.
+// oldIsGone reports whether every pod of an old ReplicaSet has stopped or has been abandoned with its node.
 func (r *observed) oldIsGone() bool {
 	for _, rs := range r.old {
 		if *rs.Spec.Replicas > 0 {
 			return false
 		}
 		for _, pod := range r.pods(rs) {
-			if !podrules.HasEnded(pod) {
+			if !podrules.HasEnded(pod) && !failover.IsAbandoned(r.view, pod, r.now) {
 				return false
 			}
 		}

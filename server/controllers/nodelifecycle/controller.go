@@ -125,6 +125,10 @@ func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node
 		if volumeutil.CanLeave(v, pod) != nil {
 			p.At(now.Add(copyInterval))
 		}
+	case fence.Lost(node) && failover.LacksQuota(v, pod): // a terminating pod would keep its share for twice its grace period
+		p.ForceDelete("pods", pod)
+		p.Report("pods", pod, corev1.EventTypeNormal, "TaintManagerEviction",
+			"Deleting pod from node "+node.Name+", because a ResourceQuota has no room for its stand-in")
 	default:
 		p.Delete("pods", disrupted(pod, now))
 		p.Report("pods", pod, corev1.EventTypeNormal, "TaintManagerEviction", "Deleting pod from node "+node.Name)

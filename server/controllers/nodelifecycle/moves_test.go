@@ -356,6 +356,32 @@ func TestOnlyAFullQuotaEvictsAnOriginalEarly(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 			a.expect(c.want)
+			if len(a.pods()) != len(a.activeNames()) {
+				t.Error("the evicted pod still takes up the quota")
+			}
+		})
+	}
+}
+
+func TestARecreateUpdateWaitsForALostNodeOnlyIfThatHelps(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodeSelector map[string]string
+		want         string
+	}{
+		"movable": {nil, "b=1 1/1"},
+		"pinned":  {map[string]string{corev1.LabelHostname: "a"}, "0/0"},
+	} {
+		d := web(1)
+		d.Spec.Strategy.Type = appsv1.RecreateDeploymentStrategyType
+		d.Spec.Template.Spec.NodeSelector = c.nodeSelector
+		scenario(t, name, d, func(a *app) {
+			a.expect("a=1 1/1")
+			a.lose("a")
+			a.edit(func(d *appsv1.Deployment) { d.Spec.Template.Spec.Containers[0].Image = "next" })
+			a.run(299 * time.Second)
+			a.expect("0/0")
+			a.run(20 * time.Second)
+			a.expect(c.want)
 		})
 	}
 }

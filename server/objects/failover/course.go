@@ -2,12 +2,14 @@ package failover
 
 import (
 	"slices"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodes/fence"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 	"github.com/holt-project/holt/server/objects/owners"
 	"github.com/holt-project/holt/server/objects/podmove"
@@ -35,7 +37,7 @@ func CourseOf(v fsm.View, pod *corev1.Pod, node *corev1.Node) Course {
 	switch {
 	case !IsReplaceable(v, pod), fence.Exclusive(pod) && !fence.Fenced(pod):
 		return Wait
-	case MayHaveStandIn(v, pod) && !fitsFailedNodes(pod) && !lacksQuota(v, pod):
+	case MayHaveStandIn(v, pod) && !fitsFailedNodes(pod) && !LacksQuota(v, pod):
 		return StandIn
 	case s.isOnlyScratch(), mustStopFirst(v, pod):
 		return Wait
@@ -53,8 +55,8 @@ func fitsFailedNodes(pod *corev1.Pod) bool {
 		nodeselector.Tolerated(pod, &corev1.Taint{Key: corev1.TaintNodeNotReady, Effect: corev1.TaintEffectNoSchedule})
 }
 
-// lacksQuota reports whether a quota has no room for the pod's stand-in.
-func lacksQuota(v fsm.View, pod *corev1.Pod) bool {
+// LacksQuota reports whether a quota has no room for the pod's stand-in.
+func LacksQuota(v fsm.View, pod *corev1.Pod) bool {
 	return podmove.Of(pod).ExceedsQuota && podmove.StandInOf(v, pod) == nil
 }
 
@@ -70,6 +72,17 @@ func mustStopFirst(v fsm.View, pod *corev1.Pod) bool {
 		return record != nil && record.Spec.Mirror != nil
 	}
 	return !slices.ContainsFunc(claimedVolumes(v, pod), isReplicated)
+}
+
+// IsAbandoned reports whether a Recreate update may go on although the pod is not known to have stopped. It waits for a lost node as
+// long as an eviction would. It waits forever for a pinned pod, whose successor could only run beside it.
+func IsAbandoned(v fsm.View, pod *corev1.Pod, now time.Time) bool {
+	node := volumeutil.Node(v, pod.Spec.NodeName)
+	if pod.DeletionTimestamp == nil || node == nil || !fence.Lost(node) {
+		return false
+	}
+	lostFor := now.Sub(podrules.NodeReadyCondition(node).LastTransitionTime.Time)
+	return lostFor >= KubernetesSeconds*time.Second && Movable(v, pod)
 }
 
 // blocksVolume reports whether the pod's node has a volume attached that its replacement would need and cannot share.

@@ -11,14 +11,15 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// DrainTakesAppDown reports whether the pod is ready on a cordoned node, and its app has no ready pod on a node that is not. The
-// app's other pods on cordoned nodes do not count, because a drain evicts them at the same time. Neither does the pod's stand-in.
+// DrainTakesAppDown reports whether the pod is ready, and its app has no ready pod on another node that is not cordoned. The app's
+// other pods on cordoned nodes do not count, because a drain evicts them at the same time. Neither does the pod's stand-in.
 func DrainTakesAppDown(v fsm.View, pod *corev1.Pod) bool {
-	if !Replica(pod) || !isServing(pod) || !isCordoned(v, pod) {
+	if !Replica(pod) || !isServing(pod) {
 		return false
 	}
 	for _, other := range owners.PodsOfSameApp(v, pod) {
-		if isServing(other) && !isCordoned(v, other) && podmove.SlotID(other) != podmove.SlotID(pod) {
+		isDrained := other.Spec.NodeName == pod.Spec.NodeName || isCordoned(v, other)
+		if isServing(other) && !isDrained && podmove.SlotID(other) != podmove.SlotID(pod) {
 			return false
 		}
 	}
@@ -27,7 +28,7 @@ func DrainTakesAppDown(v fsm.View, pod *corev1.Pod) bool {
 
 // DrainsWithStandIn reports whether the pod's eviction first starts a stand-in, and waits for it.
 func DrainsWithStandIn(v fsm.View, pod *corev1.Pod) bool {
-	return DrainTakesAppDown(v, pod) && podrules.NodeReady(volumeutil.Node(v, pod.Spec.NodeName)) && MayHaveStandIn(v, pod)
+	return isCordoned(v, pod) && podrules.NodeReady(volumeutil.Node(v, pod.Spec.NodeName)) && DrainTakesAppDown(v, pod) && MayHaveStandIn(v, pod)
 }
 
 // IsStrandedByDrain reports whether the pod's node is cordoned, and no other node could run the pod's replacement.
