@@ -91,3 +91,24 @@ func TestTheDiagnosisSaysWhyAPodIsNotReplaced(t *testing.T) {
 		t.Errorf("the findings are %+v", findings)
 	}
 }
+
+func TestAStandInThatFitsNowhereLeavesTheAppHealthy(t *testing.T) {
+	c := withOneNode(t)
+	labels := map[string]string{"app": "mine"}
+	c.Create(&appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "mine"},
+		Spec: appsv1.DeploymentSpec{Selector: &metav1.LabelSelector{MatchLabels: labels}, Template: ct.Template(labels, "app")}})
+	loops := c.Loops(deployment.New(), replicaset.New())
+	c.Settle(c.Kubelet("n1"), loops...)
+	original := podmove.Start(ct.List[*corev1.Pod](c)[0], podmove.Drain, time.Now())
+	c.Put(original)
+	c.Settle(nil, loops...)
+	ct.EditStatus(c, podmove.StandInOf(c.Store.View(), original).Name, func(p *corev1.Pod) {
+		p.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse,
+			Reason: corev1.PodReasonUnschedulable, LastTransitionTime: metav1.NewTime(time.Now().Add(-time.Hour))}}
+	})
+	v := c.Store.View()
+	app, _ := v.Get(fsm.Key{Resource: "deployments.apps", Namespace: "default", Name: "mine"})
+	if status := apps.StatusOf(v, app, time.Now().Add(2*time.Minute)); status.Health != apps.Healthy {
+		t.Errorf("the status is %+v", status)
+	}
+}

@@ -60,7 +60,7 @@ func (v visit) tieToNode(pod *corev1.Pod) string {
 	case fence.Exclusive(pod) && !fence.Fenced(pod):
 		return "; the pod is not fenced, so it is not replaced while it may still be running"
 	case failover.CourseOf(v.View, pod, node) == failover.Wait:
-		return "; by default the pod is kept for 5 minutes, because replacing it could lose its files or run it twice"
+		return "; by default the pod is kept for 5 minutes unless you delete it, because replacing it could lose its files or run it twice"
 	}
 	return ""
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/jobutil"
 	"github.com/holt-project/holt/server/objects/podmove"
@@ -171,6 +172,7 @@ type census struct {
 func count(v fsm.View, pods []*corev1.Pod, now time.Time) (c census) {
 	var newest time.Time
 	serving := sets.New[types.UID]()
+	replicas := sets.New(podmove.Replicas(pods)...)
 	for _, pod := range pods {
 		s := PodStatusOf(v, pod, now)
 		c.recheck = Earlier(c.recheck, s.Recheck)
@@ -187,6 +189,7 @@ func count(v fsm.View, pods []*corev1.Pod, now time.Time) (c census) {
 			c.lastFailed = c.lastFailed || s.Faulty && pod.CreationTimestamp.Time.Equal(newest)
 		case s.Faulty && (s.State == Ending || podmove.IsMoving(pod)):
 			c.stranded++
+		case podutil.Active(pod) && !replicas.Has(pod): // another pod is doing its work
 		case s.Faulty:
 			c.faulty++
 		case s.State != Ready:
