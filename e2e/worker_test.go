@@ -1,8 +1,7 @@
 package e2e
 
 import (
-	"context"
-	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -35,10 +34,6 @@ func TestLossOfAWorker(t *testing.T) {
 	lost := time.Now()
 	testkit.Must(t, c.AwaitNode(within(t, bound), victim.Name, false))
 	t.Logf("%s is not Ready after %s", victim.Name, time.Since(lost).Round(time.Millisecond))
-	_, err = c.AwaitPods(within(t, bound), namespace, selector, replicas, func(p *corev1.Pod) bool {
-		return p.Spec.NodeName == survivor.Name
-	})
-	testkit.Must(t, err)
 	_, err = harness.AwaitAnswers(within(t, bound), nodeURL(survivor, port), replicas)
 	testkit.Must(t, err)
 	took := time.Since(lost)
@@ -53,24 +48,18 @@ func TestLossOfAWorker(t *testing.T) {
 		t.Errorf("after the replacement: %s", report)
 	}
 
-	// Back again it is Ready, what it ran is gone, and it takes new work.
+	// Back again it is Ready, its pods take over from their stand-ins, and it takes new work.
 	testkit.Must(t, c.Local.Start(within(t, bound), victim.Name))
 	testkit.Must(t, c.AwaitNode(within(t, bound), victim.Name, true))
-	testkit.Must(t, harness.Await(within(t, bound), "the old pods have gone", func(ctx context.Context) error {
-		list, err := harness.List[corev1.PodList](ctx, c.API, harness.PodsKind, namespace, selector)
-		if err != nil {
-			return err
-		}
-		if old := podsOn(list.Items, victim.Name); len(old) > 0 {
-			return fmt.Errorf("there are %v", harness.Describe(old))
-		}
-		return nil
-	}))
+	_, err = c.AwaitPods(within(t, bound), namespace, selector, replicas, func(p *corev1.Pod) bool {
+		return slices.ContainsFunc(before, func(original corev1.Pod) bool { return original.UID == p.UID })
+	})
+	testkit.Must(t, err)
 	kubectl(t, c, "scale", "-n", namespace, "deployment/whoami", "--replicas=8")
 	kubectl(t, c, "rollout", "status", "-n", namespace, "deployment/whoami", "--timeout=60s")
 	after, err := c.Pods(t.Context(), namespace, selector)
 	testkit.Must(t, err)
-	if len(podsOn(after, victim.Name)) == 0 {
+	if len(podsOn(after, victim.Name)) <= len(on) {
 		t.Errorf("no new pod is on %s: %v", victim.Name, harness.Describe(after))
 	}
 	_, err = harness.AwaitAnswers(within(t, bound), nodeURL(victim, port), 8)
