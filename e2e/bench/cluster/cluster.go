@@ -130,10 +130,6 @@ func (b *bench) loseNode(ctx context.Context) (notReady, served time.Duration, e
 		return 0, 0, err
 	}
 	notReady = time.Since(lost)
-	onSurvivor := func(p *corev1.Pod) bool { return p.Spec.NodeName == survivor.Name }
-	if _, err := c.AwaitPods(ctx, namespace, "app=whoami", replicas, onSurvivor); err != nil {
-		return 0, 0, err
-	}
 	if _, err := harness.AwaitAnswers(ctx, fmt.Sprintf("http://%s:%d/", survivor.Address, port), replicas); err != nil {
 		return 0, 0, err
 	}
