@@ -1,6 +1,7 @@
 package diagnosis_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -110,5 +111,21 @@ func TestAStandInThatFitsNowhereLeavesTheAppHealthy(t *testing.T) {
 	app, _ := v.Get(fsm.Key{Resource: "deployments.apps", Namespace: "default", Name: "mine"})
 	if status := apps.StatusOf(v, app, time.Now().Add(2*time.Minute)); status.Health != apps.Healthy {
 		t.Errorf("the status is %+v", status)
+	}
+}
+
+func TestAnUpdateDuringAnOutageAdvisesNoDeletion(t *testing.T) {
+	c := withOneNode(t)
+	labels := map[string]string{"app": "mine"}
+	c.Create(&appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Name: "mine"},
+		Spec: appsv1.StatefulSetSpec{Selector: &metav1.LabelSelector{MatchLabels: labels}, Template: ct.Template(labels, "app")}})
+	loop := c.Loop(statefulset.New())
+	c.Settle(c.Kubelet("n1"), loop)
+	ct.EditStatus(c, "n1", func(n *corev1.Node) { n.Status.Conditions[0].Status = corev1.ConditionUnknown })
+	ct.EditStatus(c, "mine-0", func(p *corev1.Pod) { ct.SetReady(p, false, time.Now()) })
+	ct.Edit(c, "mine", func(s *appsv1.StatefulSet) { s.Spec.Template.Spec.Containers[0].Image = "next" })
+	c.Settle(nil, loop)
+	if findings, _ := examineApp(t, c, "statefulsets.apps"); len(findings) != 1 || !slices.Contains(findings[0].Chain, "node/n1") {
+		t.Errorf("the findings are %+v", findings)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/replicaset"
 	"github.com/holt-project/holt/server/controllers/statefulset"
+	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/objects/podmove"
 )
 
@@ -142,6 +143,8 @@ func (v visit) statefulSet(s *appsv1.StatefulSet) {
 				continue
 			}
 			switch at := v.at(pods, pod.Namespace, pod.Name); {
+			case isOnLostNode(pod, apps.PodStatusOf(v.View, pod, v.Now)): // the node is the cause, and deleting the pod could lose its files
+				return
 			case s.Spec.UpdateStrategy.Type == appsv1.OnDeleteStatefulSetStrategyType:
 				at.warn("uses an old template, and the update strategy is OnDelete", "delete the pod", at.change("delete"))
 				return
