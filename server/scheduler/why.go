@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
+	"github.com/holt-project/holt/server/objects/podmove"
 	"github.com/holt-project/holt/server/scheduler/dra"
 )
 
@@ -221,9 +222,18 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 	case "InterPodAffinity":
 		return []string{"Run a pod that matches the affinity in the node's topology domain, or make the affinity preferred instead of required."}
 	case "InterPodAntiAffinity", "ExistingPodAntiAffinity":
-		return []string{"Add a node in another topology domain, run fewer of the conflicting pods, or make the anti-affinity preferred instead of required."}
+		return []string{antiAffinityHelp(pod)}
 	}
 	return []string{strings.Join(c.why(slot), ", ")}
+}
+
+func antiAffinityHelp(pod *corev1.Pod) string {
+	const remedies = "Add a node in another topology domain, run fewer of the conflicting pods, or make the anti-affinity preferred instead of required."
+	if podmove.SlotID(pod) == pod.UID {
+		return remedies
+	}
+	return remedies + " The pod that this one replaces counts until it has stopped: if its node is lost and you know that the machine is off, " +
+		"taint the node with " + corev1.TaintNodeOutOfService + ":NoExecute."
 }
 
 const takenHelp = "Other claims are using the node's devices: scale down a workload that holds such a device, or add devices. " +

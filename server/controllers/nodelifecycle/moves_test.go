@@ -258,6 +258,20 @@ func TestStandIns(t *testing.T) {
 		a.run(time.Hour)
 		a.expect("a=1 0/1")
 	})
+	patient := withPod(web(1), tolerating(0))
+	patient.Spec.Template.Spec.Tolerations[0].TolerationSeconds = nil
+	scenario(t, "a pod that tolerates the loss forever", patient, func(a *app) {
+		a.lose("a")
+		a.run(time.Hour)
+		a.expect("a=1 0/1")
+	})
+	tight := web(1)
+	tight.Spec.Strategy.RollingUpdate = &appsv1.RollingUpdateDeployment{MaxSurge: new(intstr.FromInt32(0)), MaxUnavailable: new(intstr.FromInt32(1))}
+	scenario(t, "a Deployment that may not surge", tight, func(a *app) {
+		a.lose("a")
+		a.run(2 * time.Second)
+		a.expect("b=1 1/1")
+	})
 	copied := web(2)
 	copied.Spec.Template.Annotations = map[string]string{podmove.ReplacesAnnotation: "x", podmove.MoveAnnotation: "{}"}
 	scenario(t, "a template that was copied from a pod", copied, func(a *app) { a.expect("a=1 b=1 2/2") })
@@ -304,6 +318,26 @@ func TestStandInsCountInPlaceOfTheirOriginals(t *testing.T) {
 		a.expect("a=1 b=1 2/2")
 		a.lose("b")
 		a.expect("=1 a=1 b=1 1/2") // a second pod in zone x would exceed the skew once the original is gone
+	})
+}
+
+// The original may still be running, so a rule that forbids a second pod in its zone holds.
+func TestAStandInObeysRequiredAntiAffinity(t *testing.T) {
+	d := web(1)
+	d.Spec.Template.Spec.Affinity = &corev1.Affinity{PodAntiAffinity: &corev1.PodAntiAffinity{
+		RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{{TopologyKey: corev1.LabelTopologyZone, LabelSelector: d.Spec.Selector}}}}
+	scenario(t, "one zone", d, func(a *app) {
+		for _, node := range []string{"a", "b", "c"} {
+			ct.Edit(a.Cluster, node, func(n *corev1.Node) { n.Labels[corev1.LabelTopologyZone] = "x" })
+		}
+		original := a.activeNames()[0]
+		a.lose("a")
+		a.expect("=1 a=1 0/1")
+		v := a.Store.View()
+		help := scheduler.Explain(v, podmove.StandInOf(v, ct.Get[*corev1.Pod](a.Cluster, original))).Help
+		if !strings.Contains(strings.Join(help, " "), corev1.TaintNodeOutOfService) {
+			a.t.Errorf("the advice is %q", help)
+		}
 	})
 }
 
