@@ -132,6 +132,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	startAnnouncer(t, cfg, cluster)
 	drivers.start(t)
 	workloads.start(t, cfg.RunDir, cluster, desired)
+	t.start(func(ctx context.Context) { workloads.fence.EndRestart(ctx, cfg.isInTrial) })
 	t.start(sites.Run)
 	readyWithSites(t, cfg, sites)
 	t.start(cluster.reclaimVolumes)

@@ -59,3 +59,6 @@ func (c *Config) upgradeDowntime() time.Duration {
 	}
 	return c.Upgrades.Downtime()
 }
+
+// isInTrial reports whether an upgrade of this process may still be rolled back.
+func (c *Config) isInTrial() bool { return c.upgradeDowntime() > 0 }

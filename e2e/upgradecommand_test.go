@@ -22,6 +22,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/nodes/fence"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/upgrade/upgradetest"
 )
@@ -69,6 +70,7 @@ func TestUpgradeCommand(t *testing.T) {
 			})
 		})
 	})
+	u.awaitEndOfRestarts()
 	u.backUpNote(programs.Holt, "saved-by-this-build")
 	alerts.checkDelivery(programs.Holt)
 	checkProject()
@@ -103,6 +105,17 @@ func TestUpgradeCommand(t *testing.T) {
 	if now, err := os.ReadFile(released); err != nil || !bytes.Equal(now, shared) {
 		t.Errorf("the hosts' shared binary has changed: %v", err)
 	}
+}
+
+// awaitEndOfRestarts ends well before the 90 s after which the leader would remove the announcements.
+func (u *upgrade) awaitEndOfRestarts() {
+	u.t.Helper()
+	testkit.Must(u.t, harness.Await(within(u.t, time.Minute), "no node announces a restart", func(context.Context) error {
+		if strings.Contains(kubectl(u.t, u.cluster, "get", "nodes", "-o", "jsonpath={.items[*].metadata.annotations}"), fence.RestartAnnotation) {
+			return errors.New("one still does")
+		}
+		return nil
+	}))
 }
 
 // underLoad calls install, which takes all machines to the binary, while clients ask the Service and the site.

@@ -61,7 +61,8 @@ type Fence struct {
 	// free holds the pods that are known to have no deadline; guarded by renewing.
 	free map[types.UID]bool
 
-	running atomic.Bool // the caches are complete
+	running   atomic.Bool // the caches are complete
+	announced atomic.Bool // this process has begun to announce its restart
 
 	// unfenced has the resource versions of the exclusive pods that are not fenced. Only PodsChanged uses it.
 	unfenced map[types.UID]string
@@ -163,17 +164,19 @@ func (f *Fence) whileFencing(ctx context.Context, period time.Duration, ask func
 	}
 }
 
-// renew gives each pod's shim the deadline that follows from the latest permit.
-func (f *Fence) renew(ctx context.Context) {
+// renew gives each pod's shim the deadline that follows from the latest permit. It reports whether all fenced pods got theirs.
+func (f *Fence) renew(ctx context.Context) bool {
 	f.renewing.Lock()
 	defer f.renewing.Unlock()
 	began, permitted := f.permit.latest()
 	until := map[*corev1.Pod]time.Duration{}
 	free := map[types.UID]bool{}
+	outstanding := 0
 	for _, pod := range f.cfg.Pods() {
 		deadline := max(began+fence.Term(pod), f.extended)
 		switch {
 		case fence.Fenced(pod):
+			outstanding++
 			if permitted && deadline > f.cfg.Now() {
 				until[pod] = deadline
 			}
@@ -185,8 +188,12 @@ func (f *Fence) renew(ctx context.Context) {
 	}
 	for _, pod := range f.sendDeadlines(ctx, until) {
 		free[pod.UID] = until[pod] == 0
+		if fence.Fenced(pod) {
+			outstanding--
+		}
 	}
 	f.free = free
+	return outstanding == 0
 }
 
 // Extend lets the pods run through a restart of the agent. The caller has written fence.RestartAnnotation with this

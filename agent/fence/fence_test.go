@@ -32,6 +32,8 @@ type world struct {
 	witnesses string            // the Node's annotation
 	others    []string          // the other nodes
 	silent    []string          // of the other nodes
+	restart   string            // the Node's annotation
+	renewErr  error             // of every call of a shim
 	writeErr  error             // of every write of the Node
 	stored    metav1.ObjectMeta // of the pod that has the name db-0 now
 	pods      []*corev1.Pod
@@ -81,6 +83,9 @@ func (w *world) fence() *fence.Fence {
 			}
 			n := &corev1.Node{}
 			n.Annotations = map[string]string{rules.Annotation: rules.Version, rules.WitnessesAnnotation: w.witnesses}
+			if w.restart != "" {
+				n.Annotations[rules.RestartAnnotation] = w.restart
+			}
 			n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: w.ready}}
 			return n, nil
 		},
@@ -89,6 +94,7 @@ func (w *world) fence() *fence.Fence {
 			defer w.mu.Unlock()
 			if w.writeErr == nil {
 				w.witnesses = n.Annotations[rules.WitnessesAnnotation]
+				w.restart = n.Annotations[rules.RestartAnnotation]
 			}
 			return w.writeErr
 		},
@@ -117,8 +123,10 @@ func (w *world) fence() *fence.Fence {
 		Renew: func(_ context.Context, uid types.UID, until time.Duration) error {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			w.until[uid] = until
-			return nil
+			if w.renewErr == nil {
+				w.until[uid] = until
+			}
+			return w.renewErr
 		}}, slog.New(slog.DiscardHandler))
 }
 

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	rules "github.com/holt-project/holt/internal/contract/nodes/fence"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 func TestPodsOutliveARestartOnlyIfItIsAnnounced(t *testing.T) {
@@ -33,6 +34,38 @@ func TestPodsOutliveARestartOnlyIfItIsAnnounced(t *testing.T) {
 			err := w.fence().AnnounceRestart(t.Context(), test.downtime)
 			if (err == nil) != (test.lives > 0) || w.dies("db-0") != want {
 				t.Errorf("%s: %v; the pod dies at %s, want %s", name, err, w.dies("db-0"), want)
+			}
+		})
+	}
+}
+
+func TestARestartEndsOnlyOnceThePodsHaveTheirUsualDeadlines(t *testing.T) {
+	for name, test := range map[string]struct {
+		inTrial, announcesAgain, ends bool
+		renewErr                      error
+	}{
+		"committed":            {ends: true},
+		"still in its trial":   {inTrial: true},
+		"a shim is hanging":    {renewErr: errors.New("timeout")},
+		"the next one follows": {announcesAgain: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld()
+			testkit.Must(t, w.fence().AnnounceRestart(t.Context(), time.Minute))
+			w.renewErr = test.renewErr
+			next := w.fence()
+			if test.announcesAgain {
+				testkit.Must(t, next.AnnounceRestart(t.Context(), time.Minute))
+			}
+			go next.Run(t.Context())
+			go next.EndRestart(t.Context(), func() bool { return test.inTrial })
+			time.Sleep(5 * time.Second)
+			synctest.Wait()
+			var hasEnded bool
+			w.set(func() { hasEnded = w.restart == "" })
+			left := w.dies("db-0") - w.now()
+			if hasEnded != test.ends || hasEnded && left > 10*time.Second {
+				t.Errorf("%s: the restart has ended: %t, and the pod has %s left", name, hasEnded, left)
 			}
 		})
 	}

@@ -108,7 +108,6 @@ step_upgrade() {
 	undisturbed holt upgrade --to "$work/next" --timeout 3m
 	for n in 1 2; do runs "$n" "$work/next" agent; done
 	end_writer
-	kubectl annotate nodes --all holt.dev/restarting- # or the next step's failover waits for the timeout
 }
 
 step_reboot() {

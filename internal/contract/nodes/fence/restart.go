@@ -7,7 +7,7 @@ import (
 
 // RestartAnnotation of a Node announces a restart of its agent. A leader does not declare the node lost during the announced
 // time, counted from when it sees the value. The pods may therefore run for that time, counted from before the agent's
-// write. Only the leader removes the annotation.
+// write. The next agent removes the annotation once the pods have their usual deadlines again, or else the leader does after that time.
 const RestartAnnotation = "holt.dev/restarting"
 
 // MaxDowntime bounds the time that an agent may announce.
