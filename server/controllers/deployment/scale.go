@@ -150,7 +150,7 @@ func (r *rollout) recreate() {
 // recheckInterval is how often a Recreate update checks whether the nodes of its old pods have been lost for long enough.
 const recheckInterval = 10 * time.Second
 
-// stopOld scales the old ReplicaSets to zero.
+// stopOld scales the old ReplicaSets to zero. It asks for another plan, because nothing is written when a pod becomes abandoned.
 func (r *rollout) stopOld() {
 	r.plan.At(r.state.now.Add(recheckInterval))
 	for _, rs := range r.state.old {

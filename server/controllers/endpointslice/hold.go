@@ -50,7 +50,8 @@ func (h hold) replacementMark() (mark appsleep.Mark, recheck time.Time) {
 	previous := appsleep.MarkOf(h.before)
 	hasReady := hasEndpoint(h.after, isReady)
 	begins := !hasReady && hasEndpoint(h.before, h.isReplaced)
-	if !begins && !previous.IsReplacing() || !sleeping.CanHoldClients(h.service) || !h.wantsPods() {
+	isReplacing := begins || previous.IsReplacing()
+	if !isReplacing || !sleeping.CanHoldClients(h.service) || !h.wantsPods() {
 		return "", recheck
 	}
 	oldPodServes := !hasReady && hasEndpoint(h.after, isStopping)

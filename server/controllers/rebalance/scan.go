@@ -100,8 +100,9 @@ func steadyWorkload(v fsm.View, d *appsv1.Deployment, now time.Time) *workload {
 	if rs == nil {
 		return nil
 	}
-	w := &workload{deployment: d, replicaSet: rs, replicas: podmove.Replicas(owners.Pods(v, rs))}
-	hasMove := slices.ContainsFunc(owners.Pods(v, rs), func(pod *corev1.Pod) bool { return podutil.Active(pod) && podmove.IsMoving(pod) })
+	pods := owners.Pods(v, rs)
+	w := &workload{deployment: d, replicaSet: rs, replicas: podmove.Replicas(pods)}
+	hasMove := slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return podutil.Active(pod) && podmove.IsMoving(pod) })
 	if hasMove || !w.allAvailable(now) {
 		return nil
 	}

@@ -87,7 +87,7 @@ func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		}
 	}
 	r.slots = podmove.Slots(r.active)
-	r.active = podmove.Replicas(r.active)
+	r.active = podmove.ReplicasOfSlots(r.slots)
 	if rs.DeletionTimestamp == nil {
 		r.dropRejected()
 		r.scale()

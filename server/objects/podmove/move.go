@@ -32,7 +32,7 @@ const (
 type Move struct {
 	Cause Cause     `json:"cause"`
 	Since time.Time `json:"since"`
-	// Rejection is the first error with which admission has rejected a stand-in. A later attempt may have succeeded.
+	// Rejection is the error with which admission has rejected a stand-in. A later attempt may have succeeded.
 	Rejection string `json:"rejection,omitempty"`
 	// ExceedsQuota is set if that error came from a full ResourceQuota.
 	ExceedsQuota bool `json:"exceedsQuota,omitempty"`

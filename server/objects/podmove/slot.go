@@ -68,8 +68,10 @@ func olderFirst(a, b *corev1.Pod) int {
 }
 
 // Replicas returns the pods that count as a workload's replicas, one for each slot.
-func Replicas(pods []*corev1.Pod) []*corev1.Pod {
-	slots := Slots(pods)
+func Replicas(pods []*corev1.Pod) []*corev1.Pod { return ReplicasOfSlots(Slots(pods)) }
+
+// ReplicasOfSlots returns the pod that represents each slot, in the same order.
+func ReplicasOfSlots(slots []Slot) []*corev1.Pod {
 	replicas := make([]*corev1.Pod, len(slots))
 	for i, slot := range slots {
 		replicas[i] = slot.Replica()
