@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"strconv"
 
 	"github.com/holt-project/holt/e2e/chaos/judge"
 	"github.com/holt-project/holt/internal/linux/datadir"
@@ -14,7 +16,10 @@ import (
 var withEmptyDir = map[string]bool{"scratch": true, "cache": true}
 
 // markPath leads through the container's own mounts, so it shows what the pod sees.
-func markPath(c judge.Container) string { return fmt.Sprintf("/proc/%d/root/files/mark", c.PID) }
+func markPath(c judge.Container) string {
+	containerRoot := filepath.Join("/proc", strconv.Itoa(c.PID), "root")
+	return filepath.Join(containerRoot, "files", "mark")
+}
 
 // markFiles writes and syncs a file in every emptyDir, and returns the UIDs of their pods.
 func markFiles(running []judge.Container) (marked map[string]bool, err error) {
