@@ -21,7 +21,7 @@ func (p *Proxy) SetSilence(nodes silence.Nodes) {
 	defer p.updating.Unlock()
 	old, _ := p.nodes.Get()
 	p.nodes.Set(nodes)
-	if !old.AnyLost() && !nodes.AnyLost() {
+	if !old.AnyMayBeDead() && !nodes.AnyMayBeDead() {
 		return
 	}
 	for _, l := range p.loops {

@@ -7,7 +7,7 @@
 // # Invariants
 //
 //   - A proxy's report only starts probes. A node is silent because of the probes' results alone.
-//   - A node is dead only if the cluster has marked it as lost, and its kernel has then left a whole round of probes unanswered.
+//   - A node is dead only if the cluster has marked it as lost, and its kernel has left the latest round of probes unanswered.
 //   - A connection is given up only if its node is dead, and its own peer has been silent too.
 //   - Nothing is probed while no node is lost and no proxy has reported one.
 //

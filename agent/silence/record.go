@@ -128,11 +128,21 @@ func (r *Record) setLost(p *peer, isLost bool) {
 	}
 	p.stopWatching()
 	if isLost {
-		p.state.Lost = true
+		r.changeState(p, func(s *State) { s.Lost = true })
 		r.startWatching(p, (*watcher).watchLost)
 	} else {
 		p.state = State{RoundTrip: p.state.RoundTrip}
 	}
+}
+
+// changeState reports whether the change made a difference. The caller holds r.mu.
+func (r *Record) changeState(p *peer, change func(*State)) bool {
+	old := p.state
+	change(&p.state)
+	if p.state.IsDead() && !old.IsDead() {
+		r.cfg.Log.Warn("a lost node does not respond, so the connections to its pods are being reset", "peer", p.name)
+	}
+	return p.state != old
 }
 
 // Suspect reports that an answer from an address is overdue, which makes the record probe its node. It does not block.
@@ -177,15 +187,7 @@ func (p *peer) stopWatching() {
 func (r *Record) update(ctx context.Context, p *peer, change func(*State)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if ctx.Err() != nil {
-		return
-	}
-	old := p.state
-	change(&p.state)
-	if p.state.Dead && !old.Dead {
-		r.cfg.Log.Warn("a lost node does not respond, so the connections to its pods are being reset", "peer", p.name)
-	}
-	if p.state != old {
+	if ctx.Err() == nil && r.changeState(p, change) {
 		r.publish()
 	}
 }

@@ -132,7 +132,7 @@ func TestSuspectIsSilentUntilItAnswers(t *testing.T) {
 		f.setLink(time.Millisecond, 1)
 		f.Suspect(peerPod)
 		f.wantAfter(minSilence, State{Silent: true})
-		f.wantAfter(5*time.Second, State{Silent: true})
+		f.wantAfter(5*time.Second, State{Silent: true, Unreachable: true})
 		f.setLink(time.Millisecond, 0)
 		f.wantAfter(2*probeInterval, State{})
 		f.wantNoMoreProbes()
@@ -150,7 +150,7 @@ func TestSilenceExpiresUnlessTheNodeIsLost(t *testing.T) {
 
 func TestLostNodeIsDeadOnlyIfItsKernelIsSilent(t *testing.T) {
 	simulate(t, func(f *fixture) {
-		dead := State{Lost: true, Silent: true, Dead: true}
+		dead := State{Lost: true, Silent: true, Unreachable: true}
 		f.setReady(corev1.ConditionUnknown)
 		f.wantAfter(time.Minute, State{Lost: true})
 		f.setLink(time.Millisecond, 1)
@@ -158,11 +158,33 @@ func TestLostNodeIsDeadOnlyIfItsKernelIsSilent(t *testing.T) {
 		f.setReady(corev1.ConditionTrue)
 		f.wantAfter(0, State{})
 		f.wantNoMoreProbes()
+	})
+}
 
+func TestUnreachableNodeIsDeadAsSoonAsItIsLost(t *testing.T) {
+	simulate(t, func(f *fixture) {
+		f.setLink(time.Millisecond, 1)
 		f.Suspect(peerPod)
-		f.wantAfter(2500*time.Millisecond, State{Silent: true})
+		time.Sleep(2500 * time.Millisecond)
+		if f.latest.Of(peerPod).IsDead() {
+			t.Error("the node is dead although the cluster has not lost it")
+		}
 		f.setReady(corev1.ConditionUnknown)
-		f.wantAfter(700*time.Millisecond, dead)
+		if got := f.latest.Of(peerPod); !got.IsDead() {
+			t.Errorf("the lost node is %+v", got)
+		}
+	})
+}
+
+func TestNodeThatAnswersAgainIsNotDeadOnceItIsLost(t *testing.T) {
+	simulate(t, func(f *fixture) {
+		f.setLink(time.Millisecond, 1)
+		f.Suspect(peerPod)
+		time.Sleep(2500 * time.Millisecond)
+		f.setLink(time.Millisecond, 0)
+		time.Sleep(2 * probeInterval)
+		f.setReady(corev1.ConditionUnknown)
+		f.wantAfter(0, State{Lost: true})
 	})
 }
 
@@ -173,7 +195,7 @@ func TestLossDoesNotKillALostNode(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 		defer cancel()
 		f.Follow(ctx, func(nodes Nodes) {
-			if nodes.Of(peerPod).Dead {
+			if nodes.Of(peerPod).IsDead() {
 				t.Error("the node was taken for dead")
 			}
 		})

@@ -11,8 +11,8 @@ import (
 const (
 	// RecheckInterval is how often a proxy should call Vigil.Check again while that returns Undecided.
 	RecheckInterval = 250 * time.Millisecond
-	// minUnheard is how long the peer of a connection to a dead node must have been silent. The cluster needs longer than that
-	// to mark a node as lost, so it delays nothing after a power cut.
+	// minUnheard is how long the peer of a connection to a dead node must have been silent. The cluster needs about as long
+	// to mark a node as lost, so it hardly delays a reset after a power cut.
 	minUnheard = 3 * time.Second
 	// minVigil leaves the peer of an idle connection time to answer its first quick keepalive.
 	minVigil = 600 * time.Millisecond
@@ -33,7 +33,7 @@ type Verdict int
 const (
 	// Keep needs no further check until the node's state changes.
 	Keep Verdict = iota
-	// Recovered means that the node is no longer lost. The proxy sets its usual keepalive again.
+	// Recovered means that the node has turned out to be alive. The proxy sets its usual keepalive again.
 	Recovered
 	// Undecided means that the node is dead, but the connection has not been silent for long enough.
 	Undecided
@@ -53,11 +53,11 @@ func (v *Vigil) IsActive() bool { return v.began != 0 }
 
 // Check judges a connection by the state of its node. A proxy calls it whenever that state changes.
 func (v *Vigil) Check(fd int, node State) Verdict {
-	if !node.Lost && v.IsActive() {
+	if !node.MayBeDead() && v.IsActive() {
 		v.began = 0
 		return Recovered
 	}
-	if !node.Lost {
+	if !node.MayBeDead() {
 		return Keep
 	}
 	now := time.Since(processStart)
@@ -66,7 +66,7 @@ func (v *Vigil) Check(fd int, node State) Verdict {
 		_ = rawip.SetDescriptorOptions(fd, quickKeepAlive...) // the values are valid for any TCP socket
 	}
 	switch {
-	case !node.Dead:
+	case !node.IsDead():
 		return Keep
 	case now-v.began >= minVigil && PeerOf(fd).Unheard >= minUnheard:
 		return Reset

@@ -18,14 +18,20 @@ type State struct {
 	Lost bool
 	// Silent means that the node's kernel does not answer probes.
 	Silent bool
-	// Dead means that the node is lost, and has been silent for long enough to give up its connections.
-	Dead bool
+	// Unreachable means that it has been silent for a whole round of probes.
+	Unreachable bool
 	// RoundTrip is zero unless the node is so distant that it affects AnswerDelay.
 	RoundTrip time.Duration
 }
 
 // IsLastChoice reports whether new clients should go to other nodes if they can.
 func (s State) IsLastChoice() bool { return s.Lost || s.Silent }
+
+// IsDead reports whether both the cluster and the probes say that the node is gone, in whichever order they have found out.
+func (s State) IsDead() bool { return s.Lost && s.Unreachable }
+
+// MayBeDead reports whether at least one of the two says so.
+func (s State) MayBeDead() bool { return s.Lost || s.Unreachable }
 
 // AnswerDelay returns the time after which the answer to a packet is overdue.
 func (s State) AnswerDelay() time.Duration {
@@ -61,9 +67,9 @@ func (n Nodes) Of(addr netip.Addr) State {
 	return lookUp(n, addr)
 }
 
-// AnyLost reports whether any node is lost.
-func (n Nodes) AnyLost() bool {
-	return slices.ContainsFunc(n, func(r Range[State]) bool { return r.Value.Lost })
+// AnyMayBeDead reports whether any node may be dead.
+func (n Nodes) AnyMayBeDead() bool {
+	return slices.ContainsFunc(n, func(r Range[State]) bool { return r.Value.MayBeDead() })
 }
 
 // Latest holds the current Nodes for readers that must not wait for a lock. Create it with NewLatest.

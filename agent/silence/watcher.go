@@ -44,7 +44,12 @@ func (w *watcher) watchSuspect(ctx context.Context) {
 			return
 		}
 	}
-	w.update(func(s *State) { s.Silent = false })
+	w.update((*State).endSilence)
+}
+
+func (s *State) endSilence() {
+	s.Silent = false
+	s.Unreachable = false
 }
 
 // watchLost finds out whether a lost node is dead, or has only lost its agent or its servers. It runs until ctx is done.
@@ -52,7 +57,6 @@ func (w *watcher) watchLost(ctx context.Context) {
 	for ctx.Err() == nil {
 		pause := pauseWhileLost
 		if !w.check(ctx, probesWhileLost) {
-			w.update(func(s *State) { s.Dead = true })
 			pause = pauseWhileDead
 		}
 		sleep.For(ctx, pause)
@@ -63,12 +67,10 @@ func (w *watcher) watchLost(ctx context.Context) {
 func (w *watcher) check(ctx context.Context, count int) bool {
 	roundTrip, answered := w.round(ctx, count)
 	if !answered {
+		w.update(func(s *State) { s.Unreachable = true })
 		return false
 	}
-	w.update(func(s *State) {
-		s.Silent = false
-		s.Dead = false
-	})
+	w.update((*State).endSilence)
 	if isDistant(roundTrip) { // measure again, because either machine may only have stalled for a moment
 		if second, answered := w.round(ctx, count); answered {
 			roundTrip = min(roundTrip, second)

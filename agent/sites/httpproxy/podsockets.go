@@ -33,7 +33,7 @@ type podSocket struct {
 func (p *Proxy) SetSilence(nodes silence.Nodes) {
 	old, _ := p.config.nodes.Get()
 	p.config.nodes.Set(nodes)
-	if old.AnyLost() || nodes.AnyLost() {
+	if old.AnyMayBeDead() || nodes.AnyMayBeDead() {
 		p.config.sockets.checkAll()
 	}
 }
@@ -67,7 +67,7 @@ func (s *podSockets) checkAll() {
 // check closes a socket if it has died with its node. The caller holds s.mu.
 func (s *podSockets) check(socket *podSocket) {
 	node := s.nodes.Of(socket.pod)
-	if !node.Lost && !socket.vigil.IsActive() {
+	if !node.MayBeDead() && !socket.vigil.IsActive() {
 		return
 	}
 	var verdict silence.Verdict

@@ -220,7 +220,7 @@ func TestConnectionsToADeadNodeAreClosed(t *testing.T) {
 			io.Copy(io.Discard, r.Body)
 			copies.Add(1)
 		})
-		remote.setNode(silence.State{Lost: true, Silent: true, Dead: true})
+		remote.setNode(silence.State{Lost: true, Silent: true, Unreachable: true})
 		(<-post).want(http.StatusBadGateway)
 		equal(t, "copies of the POST", copies.Load(), 0)
 	})
