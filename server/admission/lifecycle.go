@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -69,7 +70,7 @@ func namespace(v fsm.View, name string) (fsm.Value, bool) {
 // terminatingError returns Kubernetes' error for a namespace that is being deleted. Clients recognize it by its cause.
 func terminatingError(k *kinds.Kind, name, namespace string) error {
 	err := apierrors.NewForbidden(k.GroupResource(), name,
-		fmt.Errorf("unable to create new content in namespace %s because it is being terminated", namespace))
+		fmt.Errorf("unable to create new content in namespace %s %s", namespace, problem.TextTerminating))
 	err.ErrStatus.Details.Causes = append(err.ErrStatus.Details.Causes, metav1.StatusCause{
 		Type:    corev1.NamespaceTerminatingCause,
 		Message: fmt.Sprintf("namespace %s is being terminated", namespace),

@@ -1,6 +1,7 @@
 package diagnosis_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
@@ -89,6 +91,31 @@ func TestTheDiagnosisSaysWhyAPodIsNotReplaced(t *testing.T) {
 	ct.EditStatus(c, ct.List[*corev1.Pod](c)[0].Name, func(p *corev1.Pod) { ct.SetReady(p, false, time.Now()) })
 	c.Settle(nil, loops...)
 	if findings, _ := examineApp(t, c, "deployments.apps"); len(findings) != 1 || !strings.Contains(findings[0].Cause, "kept for 5 minutes") {
+		t.Errorf("the findings are %+v", findings)
+	}
+
+	ct.Edit(c, "mine", func(d *appsv1.Deployment) { d.Spec.Template.Spec.Containers[0].Image = "next" })
+	c.Settle(nil, loops...)
+	if findings, _ := examineApp(t, c, "deployments.apps"); len(findings) != 1 || !strings.Contains(findings[0].Cause, "the Recreate update") {
+		t.Errorf("during an update, the findings are %+v", findings)
+	}
+}
+
+func TestADeletedNamespaceIsNotBlamedOnTheTemplate(t *testing.T) {
+	c := withOneNode(t)
+	c.Reject = func(obj fsm.Value) error {
+		if _, isPod := obj.(*corev1.Pod); !isPod {
+			return nil
+		}
+		cause := errors.New("unable to create new content in namespace default because it is being terminated")
+		return apierrors.NewForbidden(corev1.Resource("pods"), obj.GetName(), cause)
+	}
+	labels := map[string]string{"app": "mine"}
+	c.Create(&appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "mine"},
+		Spec: appsv1.DeploymentSpec{Selector: &metav1.LabelSelector{MatchLabels: labels}, Template: ct.Template(labels, "app")}})
+	c.Settle(nil, c.Loop(deployment.New()))
+	c.Loop(replicaset.New()).Step() // it never settles, because it keeps trying
+	if findings, _ := examineApp(t, c, "deployments.apps"); len(findings) != 1 || !strings.Contains(findings[0].Next, "namespace has been deleted") {
 		t.Errorf("the findings are %+v", findings)
 	}
 }

@@ -56,7 +56,10 @@ func (v visit) tieToNode(pod *corev1.Pod) string {
 	}
 	node := volumeutil.Node(v.View, pod.Spec.NodeName)
 	switch {
-	case node == nil || !podutil.Active(pod) || !failover.Movable(v.View, pod):
+	case node == nil || !failover.Movable(v.View, pod):
+	case failover.DelaysUpdate(v.View, pod, v.Now):
+		return "; the Recreate update starts no new pod until this one is known to have stopped, or its node has been lost for 5 minutes"
+	case !podutil.Active(pod):
 	case fence.Exclusive(pod) && !fence.Fenced(pod):
 		return "; the pod is not fenced, so it is not replaced while it may still be running"
 	case failover.CourseOf(v.View, pod, node) == failover.Wait:

@@ -25,6 +25,7 @@ var (
 		{problem.TextQuotaExceeded, "raise the quota, request less, or delete other objects that count against it"},
 		{problem.TextQuotaFailed, "set those requests and limits in the template, or add a LimitRange with defaults"},
 		{problem.TextPodSecurity, "change the template's securityContext as the message says, or change the namespace's label pod-security.kubernetes.io/enforce"},
+		{problem.TextTerminating, "wait until the namespace has been deleted, and create the app again if you still need it"},
 		{"service account", "create the ServiceAccount, or fix serviceAccountName"},
 		{"PriorityClass", "create the PriorityClass, or fix priorityClassName"},
 		{"RuntimeClass", "create the RuntimeClass, or remove runtimeClassName"},

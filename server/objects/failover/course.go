@@ -33,13 +33,13 @@ const (
 
 // CourseOf returns the course for a pod on a node that has failed.
 func CourseOf(v fsm.View, pod *corev1.Pod, node *corev1.Node) Course {
-	s := storageOf(&pod.Spec)
+	s := podrules.StorageOf(&pod.Spec)
 	switch {
 	case !IsReplaceable(v, pod), fence.Exclusive(pod) && !fence.Fenced(pod):
 		return Wait
 	case MayHaveStandIn(v, pod) && !fitsFailedNodes(pod) && !LacksQuota(v, pod):
 		return StandIn
-	case s.isOnlyScratch(), mustStopFirst(v, pod):
+	case s.IsOnlyScratch(), mustStopFirst(v, pod):
 		return Wait
 	case fence.Lost(node) && fence.Exclusive(pod):
 		return Fence
@@ -63,8 +63,7 @@ func LacksQuota(v fsm.View, pod *corev1.Pod) bool {
 // mustStopFirst reports whether the pod's Deployment forbids two pods at once. A replicated volume enforces that by itself,
 // because the old pod can no longer write once the other copy has taken over.
 func mustStopFirst(v fsm.View, pod *corev1.Pod) bool {
-	d := owners.DeploymentOf(v, pod)
-	if d == nil || d.Spec.Strategy.Type != appsv1.RecreateDeploymentStrategyType {
+	if !isRecreated(v, pod) {
 		return false
 	}
 	isReplicated := func(pv *corev1.PersistentVolume) bool {
@@ -72,6 +71,20 @@ func mustStopFirst(v fsm.View, pod *corev1.Pod) bool {
 		return record != nil && record.Spec.Mirror != nil
 	}
 	return !slices.ContainsFunc(claimedVolumes(v, pod), isReplicated)
+}
+
+func isRecreated(v fsm.View, pod *corev1.Pod) bool {
+	d := owners.DeploymentOf(v, pod)
+	return d != nil && d.Spec.Strategy.Type == appsv1.RecreateDeploymentStrategyType
+}
+
+// DelaysUpdate reports whether a Recreate update has deleted the pod, and is waiting for it to stop.
+func DelaysUpdate(v fsm.View, pod *corev1.Pod, now time.Time) bool {
+	if pod.DeletionTimestamp == nil || !isRecreated(v, pod) || IsAbandoned(v, pod, now) {
+		return false
+	}
+	sets := owners.Controlled[*appsv1.ReplicaSet](v, owners.DeploymentOf(v, pod))
+	return !slices.ContainsFunc(sets, func(rs *appsv1.ReplicaSet) bool { return *rs.Spec.Replicas > 0 })
 }
 
 // IsAbandoned reports whether a Recreate update may go on although the pod is not known to have stopped. It waits for a lost node as

@@ -9,6 +9,7 @@ const (
 	TextQuotaExceeded = "exceeded quota"
 	TextQuotaFailed   = "failed quota"
 	TextPodSecurity   = "violates PodSecurity"
+	TextTerminating   = "because it is being terminated"
 	TextInsufficient  = "Insufficient "
 	TextTooManyPods   = "Too many pods"
 )
