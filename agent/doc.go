@@ -30,7 +30,7 @@
 // When the context of Run ends:
 //
 //  1. The proxy holds new clients of sites for the next agent. In an upgrade, the agent announces its restart (upgrade.go).
-//  2. If the machine is shutting down, the agent waits until its pods have terminated.
+//  2. If the machine is shutting down, the agent waits until its pods have stopped.
 //  3. All loops are canceled. Requests on the kubelet port get 2 s, and requests of sites 5 s. Then the site process exits.
 //  4. After the last loop has returned, the proxy stores its sockets for the next agent. Then the network, the image store,
 //     gossip and the API client are closed, and the data directory is unlocked.

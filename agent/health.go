@@ -109,7 +109,7 @@ func (h *health) start(t *tasks) {
 	t.start(h.shutdown.Follow)
 }
 
-// awaitShutdown waits until the pods have terminated, if the machine is shutting down. Otherwise it returns at once.
+// awaitShutdown waits until the pods have stopped, if the machine is shutting down. Otherwise it returns at once.
 func (h *health) awaitShutdown(ctx context.Context) { client.AwaitAll(ctx, h.shutdown.Settled()) }
 
 // admit returns why the node currently rejects the pod, or empty strings.

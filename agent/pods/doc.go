@@ -3,7 +3,7 @@
 //
 // A worker has the kubelet's three states, and only moves forward:
 //
-//	syncing      admission (admit.go), sandbox (sandbox.go), containers (containers.go)
+//	syncing      admission (admit.go), sandbox (sandbox.go), containers (containers.go), suspension (suspend.go)
 //	terminating  preStop hook, signal, grace period, SIGKILL, cleanup (terminate.go)
 //	terminated   last status, unmount of CSI volumes, deletion of the object, removal of logs and record (terminate.go)
 //

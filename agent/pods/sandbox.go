@@ -299,7 +299,9 @@ func (box *sandbox) cleanUpDeadShim(ctx context.Context) error {
 	box.state.rec.Facts.SetPodIPs(nil)
 	pod, gone := box.state.desired()
 	if box.state.rec.Stage == syncing && !gone && box.state.terminationReason(pod, gone) == "" {
-		box.state.event("", corev1.EventTypeNormal, "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
+		if box.state.rec.Facts.Suspension == "" {
+			box.state.event("", corev1.EventTypeNormal, "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
+		}
 		box.resetInitContainers(pod)
 	}
 	return box.state.save()

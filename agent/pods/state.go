@@ -40,6 +40,8 @@ type podState struct {
 	cancelSync context.CancelFunc
 	// pendingEviction is set by Manager.End until the worker applies it; guarded by mu.
 	pendingEviction *eviction
+	// suspension is set by Manager.Suspend; guarded by mu.
+	suspension *suspension
 	// done is closed when nothing of the pod is running and the API has its last status, or when the worker exits.
 	done chan struct{}
 
@@ -200,8 +202,13 @@ func (p *podState) cameBack(pod *corev1.Pod) bool {
 	return p.rec.Deleted && pod.DeletionTimestamp == nil && oci.Static(pod)
 }
 
-// closeDone releases the callers of Manager.End.
+// closeDone releases the callers of Manager.End and Manager.Suspend.
 func (p *podState) closeDone() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.suspension != nil {
+		p.suspension.finish()
+	}
 	select {
 	case <-p.done:
 	default:

@@ -180,12 +180,17 @@ func (t *terminator) syncTerminatingPod(ctx context.Context, pod *corev1.Pod, go
 	if !t.state.rec.Facts.AnyRunning() || t.box.shim == nil || t.overdue() {
 		return 0, t.release(ctx)
 	}
-	wait := t.m.cfg.Timing.KillWait - time.Since(t.state.rec.StopUntil)
+	return t.stopContainers(ctx, pod, t.state.rec.StopUntil)
+}
+
+// stopContainers takes the next step for each container that is still running, and returns how long to wait.
+func (t *terminator) stopContainers(ctx context.Context, pod *corev1.Pod, until time.Time) (time.Duration, error) {
+	wait := t.m.cfg.Timing.KillWait - time.Since(until)
 	for name, f := range t.state.rec.Facts.Containers {
 		if !f.Running() {
 			continue
 		}
-		next, err := t.killer.kill(ctx, findContainer(pod, name), f, t.state.rec.StopUntil, t.maySignal(pod, name))
+		next, err := t.killer.kill(ctx, findContainer(pod, name), f, until, t.maySignal(pod, name))
 		if err != nil {
 			return 0, err
 		}
@@ -303,11 +308,8 @@ func (t *terminator) overdue() bool {
 // fails, except for the shim's shutdown, and is safe to call again.
 func (t *terminator) release(ctx context.Context) error {
 	if t.box.shim != nil {
-		shutdown, cancel := context.WithTimeout(ctx, 6*t.m.cfg.Timing.Call)
-		defer cancel()
 		// A failure is only logged, because killSandbox below kills whatever is left.
-		err := t.m.metrics.call("stop_podsandbox", func() error { return t.box.shim.Shutdown(shutdown) })
-		if err != nil && !errors.Is(err, client.ErrGone) {
+		if err := t.box.shutDown(ctx); err != nil {
 			t.state.log.Error("the shim did not shut down; killing it", "error", err)
 		}
 		t.box.shim = nil

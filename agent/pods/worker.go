@@ -225,7 +225,7 @@ func (w *worker) step(ctx, syncCtx context.Context) (time.Duration, error) {
 		if !gone && pod.DeletionTimestamp != nil && w.m.parts.AwaitWithdrawal != nil {
 			w.m.parts.AwaitWithdrawal(ctx, pod)
 		}
-		return w.syncPod(syncCtx, pod, gone, shimErr)
+		return w.syncPod(ctx, syncCtx, pod, gone, shimErr)
 	case terminating:
 		return w.terminator.syncTerminatingPod(ctx, pod, gone, shimErr)
 	default:
@@ -234,7 +234,7 @@ func (w *worker) step(ctx, syncCtx context.Context) (time.Duration, error) {
 }
 
 // syncPod takes one step for a pod that should run, or begins its termination. shimErr says why the shim did not answer.
-func (w *worker) syncPod(ctx context.Context, pod *corev1.Pod, gone bool, shimErr error) (time.Duration, error) {
+func (w *worker) syncPod(ctx, syncCtx context.Context, pod *corev1.Pod, gone bool, shimErr error) (time.Duration, error) {
 	w.terminator.checkVolumes()
 	untilDeadline := w.terminator.checkDeadline(pod)
 	if why := w.state.terminationReason(pod, gone); why != "" {
@@ -243,15 +243,19 @@ func (w *worker) syncPod(ctx context.Context, pod *corev1.Pod, gone bool, shimEr
 	if shimErr != nil {
 		return 0, shimErr
 	}
+	if s := w.state.currentSuspension(); s != nil {
+		return w.syncSuspendedPod(ctx, pod, s)
+	}
+	w.state.rec.Facts.Suspension = ""
 	if !w.state.rec.wasAdmitted() {
-		if err := w.admit(ctx, pod); err != nil || w.state.rec.Stage != syncing {
+		if err := w.admit(syncCtx, pod); err != nil || w.state.rec.Stage != syncing {
 			return 0, err
 		}
 		if !w.state.rec.Admitted {
 			return untilDeadline, nil
 		}
 	}
-	wait, err := w.starter.converge(ctx, pod)
+	wait, err := w.starter.converge(syncCtx, pod)
 	return min(wait, untilDeadline), err
 }
 

@@ -17,7 +17,6 @@ import (
 
 // The reasons and messages, in the kubelet's words.
 const (
-	notReady          = "node is shutting down"
 	rejectedReason    = "NodeShutdown"
 	rejectedMessage   = "Pod was rejected as the node is shutting down."
 	terminated        = "Terminated"
@@ -47,6 +46,8 @@ func (p Periods) Check() error {
 type Pods interface {
 	// End terminates a pod. The channel is closed when it has terminated and the API has its last status.
 	End(uid types.UID, why status.Failure, grace time.Duration) <-chan struct{}
+	// Suspend stops a pod's containers until ctx is done or the next agent starts. The channel is closed when they have stopped.
+	Suspend(ctx context.Context, uid types.UID, why string, grace time.Duration) <-chan struct{}
 }
 
 // Parts are the inputs of a Manager; they are used from Run on.
@@ -60,15 +61,23 @@ type Parts struct {
 	Changed func()
 }
 
-// Manager terminates all pods of a node before the node shuts down.
+// Manager stops all pods of a node before the node shuts down.
 type Manager struct {
 	periods Periods
 	parts   Parts
 	log     *slog.Logger
 	begun   chan struct{} // holds one wake-up of Run
 
-	mu   sync.Mutex
-	done chan struct{} // nil unless the node shuts down; closed when its pods have terminated; guarded by mu
+	mu      sync.Mutex
+	current *attempt // nil unless the node shuts down; guarded by mu
+}
+
+// attempt is one shutdown.
+type attempt struct {
+	// ctx lasts until callOff. It outlives Run, or the suspended pods would start again when the agent stops.
+	ctx     context.Context
+	callOff context.CancelFunc
+	done    chan struct{} // closed when the pods have stopped
 }
 
 // New creates a Manager. It does nothing until Run is called.
@@ -76,27 +85,29 @@ func New(periods Periods, parts Parts, log *slog.Logger) *Manager {
 	return &Manager{periods: periods, parts: parts, log: log, begun: make(chan struct{}, 1)}
 }
 
-// Begin starts to terminate all pods, and returns a channel that is closed when that is done. It may be called repeatedly.
+// Begin starts to stop all pods, and returns a channel that is closed when that is done. It may be called repeatedly.
 func (m *Manager) Begin() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.done == nil {
-		m.done = make(chan struct{})
+	if m.current == nil {
+		m.current = &attempt{done: make(chan struct{})}
+		m.current.ctx, m.current.callOff = context.WithCancel(context.Background())
 		select {
 		case m.begun <- struct{}{}:
 		default:
 		}
 	}
-	return m.done
+	return m.current.done
 }
 
-// CallOff cancels the shutdown, so the node admits pods again. Pods that have already terminated are not restarted.
+// CallOff cancels the shutdown, so the node admits pods again. Suspended pods start again, but terminated ones do not.
 func (m *Manager) CallOff() {
 	m.mu.Lock()
-	wasShuttingDown := m.done != nil
-	m.done = nil
+	canceled := m.current
+	m.current = nil
 	m.mu.Unlock()
-	if wasShuttingDown {
+	if canceled != nil {
+		canceled.callOff()
 		m.parts.Event(corev1.EventTypeNormal, "NodeShutdown", "Shutdown manager detected shutdown cancellation")
 		m.parts.Changed()
 	}
@@ -106,8 +117,8 @@ func (m *Manager) CallOff() {
 func (m *Manager) Settled() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.done != nil {
-		return m.done
+	if m.current != nil {
+		return m.current.done
 	}
 	none := make(chan struct{})
 	close(none)
@@ -118,10 +129,10 @@ func (m *Manager) Settled() <-chan struct{} {
 func (m *Manager) NotReady() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.done == nil {
+	if m.current == nil {
 		return ""
 	}
-	return notReady
+	return podrules.ShuttingDownMessage
 }
 
 // Admit returns why the node rejects new pods, or empty strings.
@@ -132,9 +143,9 @@ func (m *Manager) Admit(*corev1.Pod) (reason, message string) {
 	return rejectedReason, rejectedMessage
 }
 
-// Run terminates the pods after each Begin, until ctx ends.
+// Run stops the pods after each Begin, until ctx ends.
 func (m *Manager) Run(ctx context.Context) {
-	var finished chan struct{}
+	var finished *attempt
 	for {
 		select {
 		case <-m.begun:
@@ -142,42 +153,51 @@ func (m *Manager) Run(ctx context.Context) {
 			return
 		}
 		m.mu.Lock()
-		done := m.done
+		current := m.current
 		m.mu.Unlock()
-		if done == nil || done == finished {
+		if current == nil || current == finished {
 			continue // the shutdown was called off, or an earlier wake-up has handled it
 		}
-		m.log.Info("the node is shutting down; terminating its pods", "within", m.periods.All)
+		m.log.Info("the node is shutting down; stopping its pods", "within", m.periods.All)
 		m.parts.Event(corev1.EventTypeNormal, "NodeShutdown", "Shutdown manager detected shutdown event")
 		m.parts.Changed()
-		m.endAll(ctx)
-		close(done)
-		finished = done
+		m.stopAll(ctx, current)
+		close(current.done)
+		finished = current
 	}
 }
 
-// endAll terminates the ordinary pods first, and then the critical pods.
-func (m *Manager) endAll(ctx context.Context) {
+// stopAll stops the ordinary pods first, and then the critical pods.
+func (m *Manager) stopAll(ctx context.Context, a *attempt) {
 	if m.periods.All == 0 {
 		return
 	}
+	ordinaryTime := m.periods.All - m.periods.Critical
+	began := time.Now()
+	m.awaitStandInRequests(ctx, min(standInTimeout, ordinaryTime/10))
 	for _, critical := range []bool{false, true} {
-		period := m.periods.All - m.periods.Critical
+		period := ordinaryTime - time.Since(began)
 		if critical {
 			period = m.periods.Critical
 		}
-		why := status.Failure{Reason: terminated, Message: terminatedMessage, Disrupted: true}
 		grace := max(period-cleanupTime, period/2)
 		var done []<-chan struct{}
 		for _, pod := range m.parts.List() {
 			if oci.Critical(pod) == critical && !podrules.HasEnded(pod) {
-				done = append(done, m.parts.Pods().End(pod.UID, why, grace))
+				done = append(done, m.stop(a, pod, grace))
 			}
 		}
 		if left := await(ctx, done, period); left > 0 {
-			m.log.Warn("some pods did not terminate in time", "critical", critical, "left", left)
+			m.log.Warn("some pods did not stop in time", "critical", critical, "left", left)
 		}
 	}
+}
+
+func (m *Manager) stop(a *attempt, pod *corev1.Pod, grace time.Duration) <-chan struct{} {
+	if staysOnNode(pod) {
+		return m.parts.Pods().Suspend(a.ctx, pod.UID, "the "+podrules.ShuttingDownMessage, grace)
+	}
+	return m.parts.Pods().End(pod.UID, status.Failure{Reason: terminated, Message: terminatedMessage, Disrupted: true}, grace)
 }
 
 // await waits until all channels are closed, for at most period. It returns how many it was still waiting for.

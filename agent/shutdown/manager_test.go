@@ -29,10 +29,13 @@ type node struct {
 	events []string
 	log    *slog.Logger
 	first  chan struct{} // closed when the first pod is ended
+	// suspended has the context until whose end each pod is suspended.
+	suspended map[types.UID]context.Context
 }
 
 func newNode(names ...string) *node {
 	n := &node{slow: map[types.UID]bool{}, begun: time.Now(), first: make(chan struct{}), log: slog.New(slog.DiscardHandler)}
+	n.suspended = map[types.UID]context.Context{}
 	for _, name := range names {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, UID: types.UID(name)}}
 		if strings.HasPrefix(name, "system") {
@@ -63,6 +66,21 @@ func (n *node) End(uid types.UID, why status.Failure, grace time.Duration) <-cha
 	return over
 }
 
+func (n *node) Suspend(ctx context.Context, uid types.UID, _ string, _ time.Duration) <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.suspended[uid] = ctx
+	over := make(chan struct{})
+	close(over)
+	return over
+}
+
+func (n *node) list() []*corev1.Pod {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.pods)
+}
+
 // all are the pods that were ended.
 func (n *node) all() []string {
 	n.mu.Lock()
@@ -71,7 +89,7 @@ func (n *node) all() []string {
 }
 
 func (n *node) manager(periods shutdown.Periods) *shutdown.Manager {
-	return shutdown.New(periods, shutdown.Parts{Pods: func() shutdown.Pods { return n }, List: func() []*corev1.Pod { return n.pods }, Changed: func() {},
+	return shutdown.New(periods, shutdown.Parts{Pods: func() shutdown.Pods { return n }, List: n.list, Changed: func() {},
 		Event: func(_, reason, message string) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
@@ -133,7 +151,7 @@ func TestPodsThatDoNotEndHoldUpNobody(t *testing.T) {
 	})
 }
 
-type stuck struct{}
+type stuck struct{ shutdown.Pods }
 
 func (stuck) End(types.UID, status.Failure, time.Duration) <-chan struct{} {
 	return make(chan struct{})

@@ -135,7 +135,8 @@ step_reboot() {
 	reboot_machine 1
 	eventually all_answer 1
 	prints '^1$' on 1 'cat /sys/fs/cgroup/holt/pods/besteffort/cpu.weight'
-	prints 'node shutdown' kubectl get pod client -o 'jsonpath={.status.message}' # the agent reported it before the server ended
+	eventually pod_reaches_service # a pod without a controller outlives the reboot
+	prints '^Completed$' kubectl get pod client -o 'jsonpath={.status.containerStatuses[0].lastState.terminated.reason}' # it got its signal
 }
 
 step_local_cluster() {

@@ -60,3 +60,15 @@ func NodeReady(node *corev1.Node) bool {
 	c := NodeReadyCondition(node)
 	return c != nil && c.Status == corev1.ConditionTrue
 }
+
+// ShuttingDownMessage is the message of a Node's Ready condition while its agent stops the pods before the machine shuts down.
+const ShuttingDownMessage = "node is shutting down"
+
+// NodeIsShuttingDown reports whether the node's agent has announced a shutdown, and has not been lost since.
+func NodeIsShuttingDown(node *corev1.Node) bool {
+	ready := NodeReadyCondition(node)
+	return ready != nil && ready.Status == corev1.ConditionFalse && ready.Message == ShuttingDownMessage
+}
+
+// MoveAnnotation marks a pod that has asked for a stand-in. Package podmove defines its value.
+const MoveAnnotation = "holt.dev/move"

@@ -28,6 +28,8 @@ type Facts struct {
 	RestartAll bool `json:"restartAll,omitempty"`
 	// Failure is why the node terminated the pod. It makes the pod Failed, regardless of the containers' exit codes.
 	Failure *Failure `json:"failure,omitempty"`
+	// Suspension says why the node keeps the pod's containers stopped for now. The next agent starts them again.
+	Suspension string `json:"-"`
 	// Reason and Message describe a fault of a whole pod that has not ended.
 	Reason  string `json:"-"`
 	Message string `json:"-"`

@@ -71,10 +71,6 @@ var pressures = map[string]corev1.NodeConditionType{
 	corev1.TaintNodeNetworkUnavailable: corev1.NodeNetworkUnavailable,
 }
 
-// shuttingDown is the Ready message of a node that is stopping its pods in order before the machine shuts down. The
-// cluster must not evict those pods in the meantime, because that would break the order.
-const shuttingDown = "node is shutting down"
-
 func isManaged(key string) bool {
 	for _, t := range managedTaints {
 		if t.Key == key {
@@ -91,8 +87,8 @@ func desiredTaints(node *corev1.Node, ready corev1.ConditionStatus) map[corev1.T
 		case corev1.TaintNodeUnreachable:
 			want[t] = ready == corev1.ConditionUnknown
 		case corev1.TaintNodeNotReady:
-			condition := podrules.NodeReadyCondition(node)
-			sparePods := condition != nil && condition.Message == shuttingDown && t.Effect == corev1.TaintEffectNoExecute
+			// The agent is stopping its pods in order, and evictions would break that order.
+			sparePods := podrules.NodeIsShuttingDown(node) && t.Effect == corev1.TaintEffectNoExecute
 			want[t] = ready == corev1.ConditionFalse && !sparePods
 		case corev1.TaintNodeUnschedulable:
 			want[t] = node.Spec.Unschedulable

@@ -36,7 +36,13 @@ func (l *lifecycle) planMove(v fsm.View, p *controllers.Plan, pod *corev1.Pod, n
 
 // healthTaint returns the taint which says that the node has failed, or nil. No stand-in may start before the node has it,
 // because the scheduler could choose the same node.
+//
+// A node that is shutting down has no NoExecute taint, because its agent stops the pods in order. Its pods need stand-ins all the same.
 func healthTaint(node *corev1.Node) *corev1.Taint {
+	repelsPods := slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == corev1.TaintNodeNotReady })
+	if repelsPods && podrules.NodeIsShuttingDown(node) {
+		return &corev1.Taint{Key: corev1.TaintNodeNotReady, Effect: corev1.TaintEffectNoExecute}
+	}
 	i := slices.IndexFunc(node.Spec.Taints, func(t corev1.Taint) bool { return failover.HealthTaint(t.Key) && evicts(&t, node) })
 	if i < 0 {
 		return nil
@@ -50,14 +56,21 @@ func (l *lifecycle) needsStandIn(v fsm.View, pod *corev1.Pod, node *corev1.Node,
 	return !forever && failover.CourseOf(v, pod, node) == failover.StandIn
 }
 
-// requestStandIn waits for the same outages as an eviction. A node that reports itself as not ready is still serving, and may only
-// be starting, so it also gets the default toleration.
-func (l *lifecycle) requestStandIn(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node *corev1.Node, taint *corev1.Taint, now time.Time) {
+// standInTime waits for the same outages as an eviction. A node that reports itself as not ready is still serving, and may only
+// be starting, so it also gets the default toleration. An announced shutdown leaves no doubt.
+func (l *lifecycle) standInTime(v fsm.View, node *corev1.Node, taint *corev1.Taint, now time.Time) time.Time {
+	if podrules.NodeIsShuttingDown(node) {
+		return now
+	}
 	due := l.outages.holdUntil(v, node, now)
 	if taint.Key == corev1.TaintNodeNotReady {
 		due = later(due, addedAt(taint, time.Time{}, now).Add(time.Duration(l.defaultSeconds)*time.Second))
 	}
-	if now.Before(due) {
+	return due
+}
+
+func (l *lifecycle) requestStandIn(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node *corev1.Node, taint *corev1.Taint, now time.Time) {
+	if due := l.standInTime(v, node, taint, now); now.Before(due) {
 		p.At(due)
 		return
 	}

@@ -6,11 +6,13 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 const (
 	// MoveAnnotation on an original has its Move, as JSON.
-	MoveAnnotation = "holt.dev/move"
+	MoveAnnotation = podrules.MoveAnnotation
 	// ReplacesAnnotation on a stand-in has the UID of the first pod in its slot.
 	ReplacesAnnotation = "holt.dev/replaces"
 

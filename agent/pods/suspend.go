@@ -1,0 +1,124 @@
+package pods
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/agent/shim/client"
+)
+
+// suspension keeps a pod's containers stopped and its volumes unmounted, but does not terminate the pod.
+type suspension struct {
+	why   string
+	began time.Time
+	grace time.Duration
+	// lifted is closed when the pod may run again.
+	lifted <-chan struct{}
+	// finish releases the caller of Suspend.
+	finish func()
+	// isReleased says that the sandbox and the mounts are gone. It belongs to the worker.
+	isReleased bool
+}
+
+// Suspend stops a pod as End does, but keeps its phase, its addresses and its files on the disk. The pod starts again once ctx is done,
+// or with the next agent. The channel is closed when nothing is running or mounted and the API has that status, or immediately for an
+// unknown pod.
+func (m *Manager) Suspend(ctx context.Context, uid types.UID, why string, grace time.Duration) <-chan struct{} {
+	done := make(chan struct{})
+	s := &suspension{why: why, began: time.Now(), grace: grace, lifted: ctx.Done(), finish: sync.OnceFunc(func() { close(done) })}
+	m.mu.Lock()
+	w := m.workers[uid]
+	m.mu.Unlock()
+	if w == nil {
+		s.finish()
+		return done
+	}
+	w.state.mu.Lock()
+	defer w.state.mu.Unlock()
+	w.state.suspension = s
+	if w.state.cancelSync != nil {
+		w.state.cancelSync()
+	}
+	select {
+	case <-w.state.done:
+		s.finish()
+	default:
+	}
+	w.state.wakeUp()
+	context.AfterFunc(ctx, w.state.wakeUp)
+	return done
+}
+
+// currentSuspension returns nil if the pod may run.
+func (p *podState) currentSuspension() *suspension {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.suspension == nil {
+		return nil
+	}
+	select {
+	case <-p.suspension.lifted:
+		p.suspension.finish()
+		p.suspension = nil
+	default:
+	}
+	return p.suspension
+}
+
+// syncSuspendedPod takes the next step for a pod that is suspended.
+func (w *worker) syncSuspendedPod(ctx context.Context, pod *corev1.Pod, s *suspension) (time.Duration, error) {
+	facts := &w.state.rec.Facts
+	stopUntil := s.began.Add(min(s.grace, w.terminator.ownGrace(pod, false)))
+	isOverdue := time.Since(stopUntil) >= w.m.cfg.Timing.KillWait
+	switch {
+	case facts.Suspension == "":
+		facts.Suspension = s.why
+		w.m.pauses.interrupt(w.state.uid, s.why)
+		for name, f := range facts.Containers {
+			if f.Running() {
+				w.state.killing(f, "Stopping container "+name+": "+s.why)
+			}
+		}
+		return 0, nil // the pod's status must take it out of its Services first
+	case w.box.shim != nil && facts.AnyRunning() && !isOverdue:
+		return w.terminator.stopContainers(ctx, pod, stopUntil)
+	case w.box.shim != nil:
+		return 0, w.box.shutDown(ctx) // the next step finds the shim gone, and cleans up as after a reboot
+	case !s.isReleased:
+		return 0, w.releaseVolumes(ctx, s)
+	case w.writer.done():
+		s.finish()
+	}
+	return forever, nil
+}
+
+// shutDown makes the shim exit.
+func (box *sandbox) shutDown(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 6*box.m.cfg.Timing.Call)
+	defer cancel()
+	err := box.m.metrics.call("stop_podsandbox", func() error { return box.shim.Shutdown(ctx) })
+	if errors.Is(err, client.ErrGone) {
+		return nil
+	}
+	return err
+}
+
+// releaseVolumes unmounts everything, because a volume on the network could not be flushed later in the machine's shutdown.
+func (w *worker) releaseVolumes(ctx context.Context, s *suspension) error {
+	if err := w.terminator.releaseSandboxFiles(ctx); err != nil {
+		return err
+	}
+	keeper := w.starter.volumes
+	keeper.places = nil
+	w.state.rec.Volumes = false
+	if err := keeper.set.Unpublish(ctx); err != nil {
+		return err
+	}
+	s.isReleased = true
+	return w.state.save()
+}
