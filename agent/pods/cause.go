@@ -14,15 +14,10 @@ import (
 
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // This file tells users why the node stopped a container: in an Event, and in the container's terminated state.
-
-// The reasons of Events and of terminated states for containers that died with their shim.
-const (
-	reasonFenced   = "Fenced"
-	reasonShimDied = "ShimDied"
-)
 
 const fencedMessage = "The node could not confirm in time that the cluster still considers it alive. " +
 	"The pod must not run twice, so its containers were killed."
@@ -57,12 +52,12 @@ func deletionCause(pod *corev1.Pod) string {
 // exits that the shim itself observed.
 func (box *sandbox) recordShimExit(recorded []protocol.ContainerStatus) {
 	p := box.state
-	reason := reasonShimDied
+	reason := podrules.ReasonShimDied
 	message := "The pod's shim has died or the node has restarted, which also stopped the containers. " +
 		"See the shim's log on the node at " + filepath.Join(p.runDir, protocol.LogFile)
 	fencedFor := box.deadline.fencedFor()
 	if fencedFor >= 0 {
-		reason = reasonFenced
+		reason = podrules.ReasonFenced
 		message = fencedMessage
 	} else if loss := box.m.volumeLoss(p.uid); loss != nil { // the agent itself has killed the shim
 		reason = loss.Reason

@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/record"
 	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/linux/datadir"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // podState holds the desired and the observed state of one pod. All parts of the pod's worker point to it.
@@ -165,6 +166,10 @@ func (p *podState) recordExit(f *status.Container, ended *corev1.ContainerStateT
 		p.unsyncedExit = true
 	}
 	if ended.FinishedAt.Sub(ended.StartedAt.Time) >= p.cfg.Timing.RestartReset && !ended.StartedAt.IsZero() {
+		f.Delay = 0
+	}
+	if p.rec.Facts.Suspension != "" { // this is no crash
+		ended.Reason = podrules.ReasonNodeShutdown
 		f.Delay = 0
 	}
 	if f.ID != "" {

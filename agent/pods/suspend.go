@@ -9,7 +9,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/client"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // suspension keeps a pod's containers stopped and its volumes unmounted, but does not terminate the pod.
@@ -79,22 +81,32 @@ func (w *worker) syncSuspendedPod(ctx context.Context, pod *corev1.Pod, s *suspe
 	case facts.Suspension == "":
 		facts.Suspension = s.why
 		w.m.pauses.interrupt(w.state.uid, s.why)
-		for name, f := range facts.Containers {
-			if f.Running() {
-				w.state.killing(f, "Stopping container "+name+": "+s.why)
+		eachContainer(pod, func(c *corev1.Container, _ bool) {
+			if f := facts.Containers[c.Name]; f.Running() { // without the mark, a Job would take an exit code of 0 for success
+				w.terminator.killer.markForRestart(pod, c, f, "Stopping container "+c.Name+": "+s.why, nil)
 			}
-		}
-		return 0, nil // the pod's status must take it out of its Services first
+		})
+		return 0, w.state.save() // the pod's status takes it out of its Services before the next step
 	case w.box.shim != nil && facts.AnyRunning() && !isOverdue:
 		return w.terminator.stopContainers(ctx, pod, stopUntil)
 	case w.box.shim != nil:
 		return 0, w.box.shutDown(ctx) // the next step finds the shim gone, and cleans up as after a reboot
 	case !s.isReleased:
+		showAsSuspended(pod, facts)
 		return 0, w.releaseVolumes(ctx, s)
 	case w.writer.done():
 		s.finish()
 	}
 	return forever, nil
+}
+
+// showAsSuspended makes kubectl show why the containers are not running.
+func showAsSuspended(pod *corev1.Pod, facts *status.Facts) {
+	for i := range pod.Spec.Containers {
+		if f := facts.Containers[pod.Spec.Containers[i].Name]; f != nil && f.Unhealthy {
+			f.Waiting = waitFor(podrules.ReasonNodeShutdown, facts.Suspension)
+		}
+	}
 }
 
 // shutDown makes the shim exit.

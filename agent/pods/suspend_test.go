@@ -11,6 +11,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/testkit"
@@ -19,7 +20,7 @@ import (
 // withJournal returns a pod whose container notes its starts and stops in an emptyDir. Its init container adds a line too.
 func withJournal(name string) *corev1.Pod {
 	pod := newPod(name, container("main", "journal", "/data/journal", "main"))
-	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+	pod.Spec.RestartPolicy = corev1.RestartPolicyOnFailure // the container exits with 0 at its signal
 	pod.Spec.InitContainers = []corev1.Container{container("init", "append", "/data/journal", "init")}
 	pod.Spec.Volumes = []corev1.Volume{
 		{Name: "data", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}},
@@ -97,4 +98,26 @@ func TestASuspendedPodLeavesItsServicesFirstAndCanBeDeleted(t *testing.T) {
 	n.api.delete("slow", 1)
 	<-stopped
 	n.waitGone("slow")
+}
+
+func TestSuspensionsAreNoCrashes(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, func(c *pods.Config) {
+		c.Timing.Restart = time.Hour
+		c.Timing.RestartMax = time.Hour
+	})
+	pod := newPod("web", container("main", "sleep"))
+	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+	n.api.create(pod)
+	for range 3 {
+		n.waitReady("web")
+		n.waitHandler("web")
+		ctx, callOff := context.WithCancel(t.Context())
+		<-n.Suspend(ctx, pod.UID, "the node is shutting down", time.Minute)
+		callOff()
+	}
+	last := n.waitReady("web").Status.ContainerStatuses[0].LastTerminationState.Terminated
+	if last == nil || !podrules.StoppedByNode(last) {
+		t.Errorf("the last run ended with %+v", last)
+	}
 }

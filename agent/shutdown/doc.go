@@ -2,9 +2,9 @@
 //
 //	logind says PrepareForShutdown, or somebody runs holt agent shutdown
 //	  -> the Node is not ready ("node is shutting down"), and admits no new pods
+//	  -> the leader decides which pods are better replaced elsewhere
 //	  -> pods stop within the grace period, critical ones (static, or of system priority) in the last part of it
-//	  -> pods with stand-ins, with files on the node or without a controller are suspended, and run again after the reboot
-//	  -> the others get the phase Failed and the reason Terminated, so that they are replaced elsewhere
+//	  -> those pods get the phase Failed and the reason Terminated, and the others are suspended until after the reboot
 //
 // A signal stops only the agent and touches no pod, so an upgrade leaves pods running. Where logind runs, the agent holds a
 // delay inhibitor and learns of a reboot before any unit is stopped. Other machines must run the command before they go down.

@@ -15,38 +15,29 @@ import (
 )
 
 const (
-	// standInTimeout bounds the wait for the leader, which may be down, and does not answer for a pod that gets no stand-in.
-	standInTimeout = time.Second
-	standInPoll    = 20 * time.Millisecond
+	// decisionTimeout bounds the wait for the leader, which may be down, or too old to decide.
+	decisionTimeout = 3 * time.Second
+	decisionPoll    = 20 * time.Millisecond
 )
 
-// staysOnNode reports whether a pod should wait for the machine to come back. The leader then treats it like any pod of a lost node.
-// All other pods terminate, because their controllers can replace them at once and without a loss.
+// staysOnNode reports whether a pod waits for the machine to come back, as it would after a power cut. It does unless it cannot run
+// again, or the leader has found that a replacement would lack nothing.
 func staysOnNode(pod *corev1.Pod) bool {
-	if pod.Spec.RestartPolicy != corev1.RestartPolicyAlways || pod.DeletionTimestamp != nil || oci.Static(pod) {
-		return false
-	}
-	storage := podrules.StorageOf(&pod.Spec)
-	hasFilesHere := storage.WritesHostPath || storage.IsOnlyScratch()
-	return hasFilesHere || hasAskedForStandIn(pod) || metav1.GetControllerOfNoCopy(pod) == nil
+	mayRunAgain := pod.Spec.RestartPolicy != corev1.RestartPolicyNever && pod.DeletionTimestamp == nil
+	return mayRunAgain && pod.Annotations[podrules.ShutdownAnnotation] != podrules.TerminateAtShutdown
 }
 
-func hasAskedForStandIn(pod *corev1.Pod) bool {
-	return isReplica(pod) && pod.Annotations[podrules.MoveAnnotation] != ""
-}
-
-func isReplica(pod *corev1.Pod) bool {
-	owner := metav1.GetControllerOfNoCopy(pod)
-	return owner != nil && owner.Kind == "ReplicaSet"
-}
-
-// awaitStandInRequests gives the leader time to mark the pods that get stand-ins. The pods keep serving meanwhile.
-func (m *Manager) awaitStandInRequests(ctx context.Context, timeout time.Duration) {
+// awaitDecisions waits until the leader has decided about all pods that have a controller. The pods keep serving meanwhile.
+func (m *Manager) awaitDecisions(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	mayStillAsk := func(pod *corev1.Pod) bool {
-		return isReplica(pod) && podutil.Active(pod) && !podrules.StorageOf(&pod.Spec).Shared && !staysOnNode(pod)
+	isUndecided := func(pod *corev1.Pod) bool {
+		hasController := metav1.GetControllerOfNoCopy(pod) != nil && !oci.Static(pod)
+		return hasController && podutil.Active(pod) && pod.Annotations[podrules.ShutdownAnnotation] == ""
 	}
-	for slices.ContainsFunc(m.parts.List(), mayStillAsk) && sleep.For(ctx, standInPoll) {
+	for slices.ContainsFunc(m.parts.List(), isUndecided) {
+		if !sleep.For(ctx, decisionPoll) {
+			return
+		}
 	}
 }

@@ -15,42 +15,35 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-var (
-	emptyDir = corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}
-	hostPath = corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: "/srv"}}
-	claim    = corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}}
-)
+var defaultPeriods = shutdown.Periods{All: 30 * time.Second, Critical: 10 * time.Second}
 
-func podOf(controller, name string, volumes ...corev1.VolumeSource) *corev1.Pod {
+// replica returns a pod with a controller, and with the leader's decision unless that is empty.
+func replica(name, decision string) *corev1.Pod {
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, UID: types.UID(name)}}
+	pod.Annotations = map[string]string{podrules.ShutdownAnnotation: decision}
+	pod.OwnerReferences = []metav1.OwnerReference{{Kind: "ReplicaSet", Controller: new(true)}}
 	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
-	if controller == "Job" {
-		pod.Spec.RestartPolicy = corev1.RestartPolicyNever
-	}
-	if controller != "" {
-		pod.OwnerReferences = []metav1.OwnerReference{{Kind: controller, Controller: new(true)}}
-	}
-	pod.Spec.Containers = []corev1.Container{{VolumeMounts: []corev1.VolumeMount{{Name: "v"}}}}
-	for _, source := range volumes {
-		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: "v", VolumeSource: source})
-	}
 	return pod
 }
 
-func TestPodsThatCannotBeReplacedWithoutALossAreKept(t *testing.T) {
+func TestTheLeaderDecidesWhichPodsTerminate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNode()
-		n.pods = []*corev1.Pod{
-			podOf("", "bare"), podOf("ReplicaSet", "host-path", hostPath), podOf("StatefulSet", "scratch", emptyDir),
-			podOf("StatefulSet", "stateless"), podOf("ReplicaSet", "claim", claim, emptyDir), podOf("Job", "job", emptyDir),
-		}
-		m := n.manager(shutdown.Periods{All: 30 * time.Second, Critical: 10 * time.Second})
+		n := newNode("once")
+		bare := replica("bare", "")
+		bare.OwnerReferences = nil
+		n.pods = append(n.pods, bare, replica("stays", podrules.StayAtShutdown), replica("leaves", ""))
+		m := n.manager(defaultPeriods)
 		start(t, m.Run)
-		<-m.Begin()
-		if got := slices.Sorted(maps.Keys(n.suspended)); !slices.Equal(got, []types.UID{"bare", "host-path", "scratch"}) {
+		done := m.Begin()
+		time.Sleep(990 * time.Millisecond)
+		n.mu.Lock()
+		n.pods[3] = replica("leaves", podrules.TerminateAtShutdown)
+		n.mu.Unlock()
+		<-done
+		if got := slices.Sorted(maps.Keys(n.suspended)); !slices.Equal(got, []types.UID{"bare", "stays"}) {
 			t.Errorf("suspended %q", got)
 		}
-		if got := n.all(); !slices.Equal(got, []string{"0 stateless 18s", "0 claim 18s", "0 job 18s"}) {
+		if got := n.all(); !slices.Equal(got, []string{"1 once 17s", "1 leaves 17s"}) {
 			t.Errorf("ended %q", got)
 		}
 		if n.suspended["bare"].Err() != nil {
@@ -63,22 +56,15 @@ func TestPodsThatCannotBeReplacedWithoutALossAreKept(t *testing.T) {
 	})
 }
 
-func TestAReplicaIsKeptOnlyIfItGetsAStandIn(t *testing.T) {
+func TestWithoutALeaderPodsStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode()
-		n.pods = []*corev1.Pod{podOf("ReplicaSet", "rolling"), podOf("ReplicaSet", "recreate")}
-		m := n.manager(shutdown.Periods{All: 30 * time.Second, Critical: 10 * time.Second})
+		n.pods = []*corev1.Pod{replica("web", "")}
+		m := n.manager(defaultPeriods)
 		start(t, m.Run)
-		done := m.Begin()
-		time.Sleep(300 * time.Millisecond)
-		marked := podOf("ReplicaSet", "rolling")
-		marked.Annotations = map[string]string{podrules.MoveAnnotation: "{}"}
-		n.mu.Lock()
-		n.pods[0] = marked
-		n.mu.Unlock()
-		<-done
-		if got := n.all(); n.suspended["rolling"] == nil || !slices.Equal(got, []string{"1 recreate 17s"}) {
-			t.Errorf("suspended %v, ended %q", n.suspended, got)
+		<-m.Begin()
+		if waited := time.Since(n.begun); n.suspended["web"] == nil || len(n.all()) > 0 || waited != 3*time.Second {
+			t.Errorf("after %s: suspended %v, ended %q", waited, n.suspended, n.all())
 		}
 	})
 }

@@ -17,7 +17,7 @@ import (
 
 // The reasons and messages, in the kubelet's words.
 const (
-	rejectedReason    = "NodeShutdown"
+	rejectedReason    = podrules.ReasonNodeShutdown
 	rejectedMessage   = "Pod was rejected as the node is shutting down."
 	terminated        = "Terminated"
 	terminatedMessage = "Pod was terminated in response to imminent node shutdown."
@@ -174,7 +174,7 @@ func (m *Manager) stopAll(ctx context.Context, a *attempt) {
 	}
 	ordinaryTime := m.periods.All - m.periods.Critical
 	began := time.Now()
-	m.awaitStandInRequests(ctx, min(standInTimeout, ordinaryTime/10))
+	m.awaitDecisions(ctx, min(decisionTimeout, ordinaryTime/5))
 	for _, critical := range []bool{false, true} {
 		period := ordinaryTime - time.Since(began)
 		if critical {

@@ -38,6 +38,7 @@ func newNode(names ...string) *node {
 	n.suspended = map[types.UID]context.Context{}
 	for _, name := range names {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, UID: types.UID(name)}}
+		pod.Spec.RestartPolicy = corev1.RestartPolicyNever
 		if strings.HasPrefix(name, "system") {
 			priority := int32(2_000_001_000)
 			pod.Spec.Priority = &priority

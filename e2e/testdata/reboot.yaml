@@ -47,3 +47,20 @@ spec:
     spec:
       containers: [{name: main, image: "holt.local/toolbox:1", volumeMounts: [{name: data, mountPath: /data}]}]
       volumes: [{name: data, emptyDir: {}}]
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: pinned}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Mi}}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: pinned}
+spec:
+  selector: {matchLabels: {app: pinned}}
+  template:
+    metadata: {labels: {app: pinned}}
+    spec:
+      containers:
+      - {name: main, image: "holt.local/toolbox:1", volumeMounts: [{name: data, mountPath: /data}, {name: claim, mountPath: /claim}]}
+      volumes: [{name: data, emptyDir: {}}, {name: claim, persistentVolumeClaim: {claimName: pinned}}]

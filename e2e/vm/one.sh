@@ -136,7 +136,7 @@ step_reboot() {
 	eventually all_answer 1
 	prints '^1$' on 1 'cat /sys/fs/cgroup/holt/pods/besteffort/cpu.weight'
 	eventually pod_reaches_service # a pod without a controller outlives the reboot
-	prints '^Completed$' kubectl get pod client -o 'jsonpath={.status.containerStatuses[0].lastState.terminated.reason}' # it got its signal
+	prints '^NodeShutdown$' kubectl get pod client -o 'jsonpath={.status.containerStatuses[0].lastState.terminated.reason}' # it got its signal
 }
 
 step_local_cluster() {

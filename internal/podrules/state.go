@@ -70,5 +70,23 @@ func NodeIsShuttingDown(node *corev1.Node) bool {
 	return ready != nil && ready.Status == corev1.ConditionFalse && ready.Message == ShuttingDownMessage
 }
 
-// MoveAnnotation marks a pod that has asked for a stand-in. Package podmove defines its value.
-const MoveAnnotation = "holt.dev/move"
+// ShutdownAnnotation has the leader's decision about a pod with a controller while the pod's node is shutting down.
+const ShutdownAnnotation = "holt.dev/at-shutdown"
+
+// The values of ShutdownAnnotation.
+const (
+	StayAtShutdown      = "stay"
+	TerminateAtShutdown = "terminate"
+)
+
+// The reasons of a container's terminated state if its node has stopped it, through no fault of the program.
+const (
+	ReasonFenced       = "Fenced"
+	ReasonShimDied     = "ShimDied"
+	ReasonNodeShutdown = "NodeShutdown"
+)
+
+// StoppedByNode reports whether a container's run has ended for one of those reasons.
+func StoppedByNode(end *corev1.ContainerStateTerminated) bool {
+	return end.Reason == ReasonFenced || end.Reason == ReasonShimDied || end.Reason == ReasonNodeShutdown
+}

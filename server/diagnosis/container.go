@@ -190,7 +190,7 @@ func exitAdvice(pod *corev1.Pod, c *corev1.Container, end *corev1.ContainerState
 		return "raise the container's memory limit of " + limit.String() + originOfLimit(pod, c) + ", or make the program use less memory"
 	case end.Reason == "OOMKilled":
 		return "set a memory request that covers what the program needs, or free memory on the node"
-	case end.Reason == "Fenced", end.Reason == "ShimDied":
+	case podrules.StoppedByNode(end):
 		return "check the pod's node: it lost contact with the cluster, rebooted, or killed the pod's shim"
 	case end.Reason == "StartError" && hidingMount(c, end.Message) != "":
 		return "check the volume at " + hidingMount(c, end.Message) + ", which hides the image's files there; " +

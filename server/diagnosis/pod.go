@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/holtapi"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
@@ -153,7 +154,7 @@ func (v visit) blockedRestart(pod *corev1.Pod) {
 func hasLostShim(pod *corev1.Pod) bool {
 	for _, s := range containers(pod) {
 		end := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated)
-		if s.State.Running == nil && end != nil && (end.Reason == "ShimDied" || end.Reason == "Fenced") {
+		if s.State.Running == nil && end != nil && podrules.StoppedByNode(end) {
 			return true
 		}
 	}

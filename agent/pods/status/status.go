@@ -187,7 +187,7 @@ func conditions(pod *corev1.Pod, f *Facts, status *corev1.PodStatus) []corev1.Po
 		ready = cond(corev1.PodReady, false, corev1.PodReasonTerminationByKubelet, f.Failure.Message)
 	}
 	if f.Suspension != "" {
-		ready = cond(corev1.PodReady, false, "Suspended", f.Suspension)
+		ready = cond(corev1.PodReady, false, podrules.ReasonNodeShutdown, f.Suspension)
 	}
 	var incomplete []corev1.ContainerStatus
 	for i := range pod.Spec.InitContainers {

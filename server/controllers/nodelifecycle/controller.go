@@ -87,6 +87,9 @@ func (l *lifecycle) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pla
 		if len(p.Changes) == 0 && podutil.Active(pod) {
 			l.planMove(v, &p, pod, node, now)
 		}
+		if len(p.Changes) == 0 && podutil.Active(pod) { // after planMove, because a pod with a stand-in stays
+			planShutdown(v, &p, pod, node)
+		}
 	}
 	return p
 }

@@ -39,8 +39,7 @@ func (l *lifecycle) planMove(v fsm.View, p *controllers.Plan, pod *corev1.Pod, n
 //
 // A node that is shutting down has no NoExecute taint, because its agent stops the pods in order. Its pods need stand-ins all the same.
 func healthTaint(node *corev1.Node) *corev1.Taint {
-	repelsPods := slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == corev1.TaintNodeNotReady })
-	if repelsPods && podrules.NodeIsShuttingDown(node) {
+	if isShuttingDown(node) {
 		return &corev1.Taint{Key: corev1.TaintNodeNotReady, Effect: corev1.TaintEffectNoExecute}
 	}
 	i := slices.IndexFunc(node.Spec.Taints, func(t corev1.Taint) bool { return failover.HealthTaint(t.Key) && evicts(&t, node) })
@@ -59,7 +58,7 @@ func (l *lifecycle) needsStandIn(v fsm.View, pod *corev1.Pod, node *corev1.Node,
 // standInTime waits for the same outages as an eviction. A node that reports itself as not ready is still serving, and may only
 // be starting, so it also gets the default toleration. An announced shutdown leaves no doubt.
 func (l *lifecycle) standInTime(v fsm.View, node *corev1.Node, taint *corev1.Taint, now time.Time) time.Time {
-	if podrules.NodeIsShuttingDown(node) {
+	if isShuttingDown(node) {
 		return now
 	}
 	due := l.outages.holdUntil(v, node, now)

@@ -19,7 +19,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
@@ -452,27 +451,5 @@ func TestFlappingNodesLeaveNoExtraPods(t *testing.T) {
 				rt.Fatalf("%d replicas have the pods %v and the status %+v", *d.Spec.Replicas, a.activeNames(), d.Status)
 			}
 		})
-	})
-}
-
-func TestAShutdownStartsStandInsAtOnce(t *testing.T) {
-	scenario(t, "reboot", web(1), func(a *app) {
-		original := a.pods()[0]
-		node := ct.Get[*corev1.Node](a.Cluster, original.Spec.NodeName)
-		node.Status.Conditions[0] = corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionFalse, Message: podrules.ShuttingDownMessage}
-		node.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeNotReady, Effect: corev1.TaintEffectNoSchedule}}
-		a.Put(node)
-		a.settle()
-		standIn := podmove.StandInOf(a.Store.View(), ct.Get[*corev1.Pod](a.Cluster, original.Name))
-		if standIn == nil || standIn.Spec.NodeName == node.Name || !podutil.Ready(standIn) {
-			t.Fatalf("the stand-in is %+v", standIn)
-		}
-		a.setLost(node.Name, true)
-		a.run(time.Minute)
-		a.bringBack(node.Name)
-		a.run(time.Minute)
-		if pods := a.pods(); len(pods) != 1 || pods[0].UID != original.UID {
-			t.Errorf("%d pods are left, and the first is %s instead of %s", len(pods), pods[0].Name, original.Name)
-		}
 	})
 }

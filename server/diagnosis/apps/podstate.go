@@ -164,7 +164,7 @@ func CannotStart(s *corev1.ContainerStatus) bool {
 // The time is zero for other containers, and after an exit that the node has caused.
 func RecoversAt(s *corev1.ContainerStatus) time.Time {
 	last := s.LastTerminationState.Terminated
-	if s.State.Running == nil || last == nil || last.Reason == "Fenced" || last.Reason == "ShimDied" {
+	if s.State.Running == nil || last == nil || podrules.StoppedByNode(last) {
 		return time.Time{}
 	}
 	ran := last.FinishedAt.Sub(last.StartedAt.Time)

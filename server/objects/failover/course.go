@@ -33,13 +33,13 @@ const (
 
 // CourseOf returns the course for a pod on a node that has failed.
 func CourseOf(v fsm.View, pod *corev1.Pod, node *corev1.Node) Course {
-	s := podrules.StorageOf(&pod.Spec)
+	s := storageOf(&pod.Spec)
 	switch {
 	case !IsReplaceable(v, pod), fence.Exclusive(pod) && !fence.Fenced(pod):
 		return Wait
 	case MayHaveStandIn(v, pod) && !fitsFailedNodes(pod) && !LacksQuota(v, pod):
 		return StandIn
-	case s.IsOnlyScratch(), mustStopFirst(v, pod):
+	case s.isOnlyScratch(), mustStopFirst(v, pod):
 		return Wait
 	case fence.Lost(node) && fence.Exclusive(pod):
 		return Fence
@@ -47,6 +47,13 @@ func CourseOf(v fsm.View, pod *corev1.Pod, node *corev1.Node) Course {
 		return Wait
 	}
 	return Evict
+}
+
+// LeavesAtShutdown reports whether a pod should terminate when its node shuts down, instead of waiting for it to return. The pod is
+// then known to have stopped, so it only matters that a replacement can start at once, and would lack none of its files.
+func LeavesAtShutdown(v fsm.View, pod *corev1.Pod) bool {
+	hasStandIn := podmove.IsMoving(pod)
+	return !hasStandIn && IsReplaceable(v, pod) && !storageOf(&pod.Spec).isOnlyScratch() && volumeutil.CanLeave(v, pod) == nil
 }
 
 // fitsFailedNodes reports whether the scheduler could put the pod's stand-in on a failed node, where it would need a stand-in again.

@@ -5,6 +5,6 @@
 //	MayHaveStandIn  it is replaceable, and its replacement may start while it is still running
 //	MovesUnnoticed  it may have a stand-in, which would lack nothing at all; only such a pod is rebalanced
 //
-// CourseOf combines these into what happens when the pod's node fails. Admission, the node lifecycle controller, evictions,
-// rebalancing and sleep share these rules. The functions are pure.
+// CourseOf combines these into what happens when the pod's node fails, and LeavesAtShutdown into what happens when it shuts
+// down. Admission, the node lifecycle controller, evictions, rebalancing and sleep share these rules. The functions are pure.
 package failover

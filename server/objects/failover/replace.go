@@ -8,20 +8,19 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/objects/features"
 	"github.com/holt-project/holt/server/objects/owners"
 )
 
 // IsReplaceable reports whether a pod on another node could take the pod's place.
 func IsReplaceable(v fsm.View, pod *corev1.Pod) bool {
-	return !podrules.StorageOf(&pod.Spec).WritesHostPath && Movable(v, pod)
+	return !storageOf(&pod.Spec).writesHostPath && Movable(v, pod)
 }
 
 // MayOverlap reports whether a pod of the Deployment may start while its predecessor is still running.
 func MayOverlap(d *appsv1.Deployment, spec *corev1.PodSpec) bool {
-	s := podrules.StorageOf(spec)
-	if s.Shared || s.WritesHostPath || d.Spec.Strategy.Type != appsv1.RollingUpdateDeploymentStrategyType || d.Spec.Strategy.RollingUpdate == nil {
+	s := storageOf(spec)
+	if s.shared || s.writesHostPath || d.Spec.Strategy.Type != appsv1.RollingUpdateDeploymentStrategyType || d.Spec.Strategy.RollingUpdate == nil {
 		return false
 	}
 	surge, err := intstr.GetScaledValueFromIntOrPercent(d.Spec.Strategy.RollingUpdate.MaxSurge, int(*d.Spec.Replicas), true)
@@ -46,7 +45,7 @@ const preferNoEviction = "descheduler.alpha.kubernetes.io/prefer-no-eviction"
 
 // MovesUnnoticed reports whether a stand-in would have all that the pod has on its node, and nobody has asked for the pod to stay.
 func MovesUnnoticed(v fsm.View, pod *corev1.Pod) bool {
-	return podrules.StorageOf(&pod.Spec) == podrules.Storage{} && !usesItsNode(&pod.Spec) && !isMarkedToStay(pod) && MayHaveStandIn(v, pod)
+	return storageOf(&pod.Spec) == storage{} && !usesItsNode(&pod.Spec) && !isMarkedToStay(pod) && MayHaveStandIn(v, pod)
 }
 
 func usesItsNode(spec *corev1.PodSpec) bool {

@@ -6,13 +6,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/holt-project/holt/internal/podrules"
 )
 
 const (
 	// MoveAnnotation on an original has its Move, as JSON.
-	MoveAnnotation = podrules.MoveAnnotation
+	MoveAnnotation = "holt.dev/move"
 	// ReplacesAnnotation on a stand-in has the UID of the first pod in its slot.
 	ReplacesAnnotation = "holt.dev/replaces"
 
