@@ -299,7 +299,7 @@ func (box *sandbox) cleanUpDeadShim(ctx context.Context) error {
 	box.state.rec.Facts.SetPodIPs(nil)
 	pod, gone := box.state.desired()
 	if box.state.rec.Stage == syncing && !gone && box.state.terminationReason(pod, gone) == "" {
-		if box.state.rec.Facts.Suspension == "" {
+		if box.state.currentSuspension() == nil {
 			box.state.event("", corev1.EventTypeNormal, "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
 		}
 		box.resetInitContainers(pod)

@@ -168,7 +168,7 @@ func (p *podState) recordExit(f *status.Container, ended *corev1.ContainerStateT
 	if ended.FinishedAt.Sub(ended.StartedAt.Time) >= p.cfg.Timing.RestartReset && !ended.StartedAt.IsZero() {
 		f.Delay = 0
 	}
-	if p.rec.Facts.Suspension != "" { // this is no crash
+	if f.Suspended { // this is no crash
 		ended.Reason = podrules.ReasonNodeShutdown
 		f.Delay = 0
 	}

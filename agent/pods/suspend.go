@@ -23,8 +23,9 @@ type suspension struct {
 	lifted <-chan struct{}
 	// finish releases the caller of Suspend.
 	finish func()
-	// isReleased says that the sandbox and the mounts are gone. It belongs to the worker.
-	isReleased bool
+	// isMarked says that the containers are marked to be stopped, and isReleased that the sandbox and the mounts are gone. Both belong to
+	// the worker.
+	isMarked, isReleased bool
 }
 
 // Suspend stops a pod as End does, but keeps its phase, its addresses and its files on the disk. The pod starts again once ctx is done,
@@ -78,11 +79,12 @@ func (w *worker) syncSuspendedPod(ctx context.Context, pod *corev1.Pod, s *suspe
 	stopUntil := s.began.Add(min(s.grace, w.terminator.ownGrace(pod, false)))
 	isOverdue := time.Since(stopUntil) >= w.m.cfg.Timing.KillWait
 	switch {
-	case facts.Suspension == "":
-		facts.Suspension = s.why
+	case !s.isMarked:
+		s.isMarked = true
 		w.m.pauses.interrupt(w.state.uid, s.why)
 		eachContainer(pod, func(c *corev1.Container, _ bool) {
 			if f := facts.Containers[c.Name]; f.Running() { // without the mark, a Job would take an exit code of 0 for success
+				f.Suspended = true
 				w.terminator.killer.markForRestart(pod, c, f, "Stopping container "+c.Name+": "+s.why, nil)
 			}
 		})
@@ -92,7 +94,7 @@ func (w *worker) syncSuspendedPod(ctx context.Context, pod *corev1.Pod, s *suspe
 	case w.box.shim != nil:
 		return 0, w.box.shutDown(ctx) // the next step finds the shim gone, and cleans up as after a reboot
 	case !s.isReleased:
-		showAsSuspended(pod, facts)
+		showAsSuspended(pod, facts, s.why)
 		return 0, w.releaseVolumes(ctx, s)
 	case w.writer.done():
 		s.finish()
@@ -101,10 +103,10 @@ func (w *worker) syncSuspendedPod(ctx context.Context, pod *corev1.Pod, s *suspe
 }
 
 // showAsSuspended makes kubectl show why the containers are not running.
-func showAsSuspended(pod *corev1.Pod, facts *status.Facts) {
+func showAsSuspended(pod *corev1.Pod, facts *status.Facts, why string) {
 	for i := range pod.Spec.Containers {
-		if f := facts.Containers[pod.Spec.Containers[i].Name]; f != nil && f.Unhealthy {
-			f.Waiting = waitFor(podrules.ReasonNodeShutdown, facts.Suspension)
+		if f := facts.Containers[pod.Spec.Containers[i].Name]; f != nil && f.Suspended {
+			f.Waiting = waitFor(podrules.ReasonNodeShutdown, why)
 		}
 	}
 }

@@ -121,3 +121,23 @@ func TestSuspensionsAreNoCrashes(t *testing.T) {
 		t.Errorf("the last run ended with %+v", last)
 	}
 }
+
+// The pod's stand-in is deleted as soon as the pod is ready, so it must not be ready just before it stops.
+func TestAnInterruptedSuspensionKeepsThePodUnreadyUntilItHasRestarted(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	pod := newPod("slow", container("main", "stubborn"))
+	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+	pod.Spec.TerminationGracePeriodSeconds = new(int64(3))
+	n.api.create(pod)
+	n.waitReady("slow")
+	n.waitHandler("slow")
+	n.Suspend(t.Context(), pod.UID, "the node is shutting down", time.Hour)
+	n.waitPod("slow", "not ready", func(p *corev1.Pod) bool { return !podutil.Ready(p) })
+	n.stop()
+	n.start()
+	got := n.waitReady("slow").Status.ContainerStatuses[0]
+	if got.RestartCount != 1 || !podrules.StoppedByNode(got.LastTerminationState.Terminated) {
+		t.Errorf("the pod was ready with %+v", got)
+	}
+}

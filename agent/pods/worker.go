@@ -246,7 +246,6 @@ func (w *worker) syncPod(ctx, syncCtx context.Context, pod *corev1.Pod, gone boo
 	if s := w.state.currentSuspension(); s != nil {
 		return w.syncSuspendedPod(ctx, pod, s)
 	}
-	w.state.rec.Facts.Suspension = ""
 	if !w.state.rec.wasAdmitted() {
 		if err := w.admit(syncCtx, pod); err != nil || w.state.rec.Stage != syncing {
 			return 0, err

@@ -28,8 +28,6 @@ type Facts struct {
 	RestartAll bool `json:"restartAll,omitempty"`
 	// Failure is why the node terminated the pod. It makes the pod Failed, regardless of the containers' exit codes.
 	Failure *Failure `json:"failure,omitempty"`
-	// Suspension says why the node keeps the pod's containers stopped for now. The next agent starts them again.
-	Suspension string `json:"-"`
 	// Reason and Message describe a fault of a whole pod that has not ended.
 	Reason  string `json:"-"`
 	Message string `json:"-"`
@@ -73,6 +71,8 @@ type Container struct {
 	// Unhealthy means that the node has marked the current attempt to be stopped, for example after a failed probe or
 	// postStart hook.
 	Unhealthy bool `json:"unhealthy,omitempty"`
+	// Suspended means that the node stops, or stopped, the current attempt because the machine is shutting down.
+	Suspended bool `json:"suspended,omitempty"`
 	// StopCause says why the node stops, or stopped, the current attempt. It is empty if the container exits by itself.
 	StopCause string `json:"stopCause,omitempty"`
 	// KillAt is the deadline of an attempt that is marked for a restart; zero otherwise.
@@ -109,6 +109,7 @@ func (c *Container) NextAttempt() {
 	c.Passed = false
 	c.Ready = false
 	c.Unhealthy = false
+	c.Suspended = false
 	c.Outdated = false
 	c.CleanedUp = false
 	c.StopCause = ""
@@ -136,7 +137,7 @@ func (c *Container) Up(spec *corev1.Container) bool {
 
 // Serves reports whether the container is ready.
 func (c *Container) Serves(spec *corev1.Container) bool {
-	return c.Up(spec) && (spec.ReadinessProbe == nil || c.Ready)
+	return c.Up(spec) && !c.Suspended && (spec.ReadinessProbe == nil || c.Ready)
 }
 
 // Succeeded reports whether the current attempt has ended with exit code 0.

@@ -186,9 +186,6 @@ func conditions(pod *corev1.Pod, f *Facts, status *corev1.PodStatus) []corev1.Po
 		// The node is stopping a pod that is not being deleted. Nothing else would take it out of its Services while it drains.
 		ready = cond(corev1.PodReady, false, corev1.PodReasonTerminationByKubelet, f.Failure.Message)
 	}
-	if f.Suspension != "" {
-		ready = cond(corev1.PodReady, false, podrules.ReasonNodeShutdown, f.Suspension)
-	}
 	var incomplete []corev1.ContainerStatus
 	for i := range pod.Spec.InitContainers {
 		if !f.InitDone(&pod.Spec.InitContainers[i]) {
