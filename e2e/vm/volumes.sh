@@ -92,6 +92,7 @@ step_reset() {
 	kubectl delete deployment reset --cascade=foreground
 	n=$(standby)
 	switch_off $((3 - n))
+	kubectl wait "node/machine-$((3 - n))" --for=condition=Ready=Unknown --timeout=60s
 	prints "default/reset|$volume" on "$n" 'holt reset --dry-run 2>&1 || true'
 	prints "$volume.*: the last copy" on "$n" 'holt reset --dry-run 2>&1 || true'
 	switch_on $((3 - n))
