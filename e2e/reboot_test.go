@@ -32,9 +32,9 @@ func TestACleanRebootKeepsPodsAndFiles(t *testing.T) {
 	}
 	inNamespace("cordon", "agent-2")
 	inNamespace("apply", "-f", "testdata/reboot.yaml")
-	awaitOutput("true true true true true true", "get", "pods", "-o", "jsonpath={.items[*].status.containerStatuses[0].ready}")
+	awaitOutput("true true true true true true true", "get", "pods", "-o", "jsonpath={.items[*].status.containerStatuses[0].ready}")
 	inNamespace("uncordon", "agent-2")
-	withFiles := []string{"deployment/host-path", "deployment/pinned", "statefulset/scratch"}
+	withFiles := []string{"deployment/host-path", "deployment/pinned", "job/work", "statefulset/scratch"}
 	for _, workload := range withFiles {
 		inNamespace("exec", workload, "--", "toolbox", "write", "/data/file", "precious")
 	}

@@ -82,12 +82,7 @@ func (w *worker) syncSuspendedPod(ctx context.Context, pod *corev1.Pod, s *suspe
 	case !s.isMarked:
 		s.isMarked = true
 		w.m.pauses.interrupt(w.state.uid, s.why)
-		eachContainer(pod, func(c *corev1.Container, _ bool) {
-			if f := facts.Containers[c.Name]; f.Running() { // without the mark, a Job would take an exit code of 0 for success
-				f.Suspended = true
-				w.terminator.killer.markForRestart(pod, c, f, "Stopping container "+c.Name+": "+s.why, nil)
-			}
-		})
+		w.markAsSuspended(pod, s.why)
 		return 0, w.state.save() // the pod's status takes it out of its Services before the next step
 	case w.box.shim != nil && facts.AnyRunning() && !isOverdue:
 		return w.terminator.stopContainers(ctx, pod, stopUntil)
@@ -100,6 +95,21 @@ func (w *worker) syncSuspendedPod(ctx context.Context, pod *corev1.Pod, s *suspe
 		s.finish()
 	}
 	return forever, nil
+}
+
+// markAsSuspended marks the containers that would not have had to start again without the suspension.
+func (w *worker) markAsSuspended(pod *corev1.Pod, why string) {
+	facts := &w.state.rec.Facts
+	eachContainer(pod, func(c *corev1.Container, isInit bool) {
+		switch f := facts.Containers[c.Name]; {
+		case f.Running():
+			f.Suspended = true
+			// Without this mark, a Job would take an exit code of 0 for success.
+			w.terminator.killer.markForRestart(pod, c, f, "Stopping container "+c.Name+": "+why, nil)
+		case isInit && f != nil && f.Ended != nil && f.Ended.ExitCode == 0:
+			f.Suspended = true
+		}
+	})
 }
 
 // showAsSuspended makes kubectl show why the containers are not running.

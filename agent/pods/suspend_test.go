@@ -74,8 +74,12 @@ func TestASuspendedPodRunsAgainWithItsFiles(t *testing.T) {
 			lift(n, callOff)
 			n.await("the second start", hasFile("data", "journal", "init\nmain begins\nmain ends\ninit\nmain begins\n"))
 			n.await("the downward API's file", hasFile("info", "name", "kept"))
-			if got := n.waitReady("kept").Status.PodIP; got != address {
-				t.Errorf("the pod's address has changed from %s to %s", address, got)
+			resumed := n.waitReady("kept").Status
+			if resumed.PodIP != address {
+				t.Errorf("the pod's address has changed from %s to %s", address, resumed.PodIP)
+			}
+			if restarts := resumed.InitContainerStatuses[0].RestartCount + resumed.ContainerStatuses[0].RestartCount; restarts > 0 {
+				t.Errorf("%d restarts would count against a Job's backoff limit", restarts)
 			}
 		})
 	}
@@ -137,7 +141,7 @@ func TestAnInterruptedSuspensionKeepsThePodUnreadyUntilItHasRestarted(t *testing
 	n.stop()
 	n.start()
 	got := n.waitReady("slow").Status.ContainerStatuses[0]
-	if got.RestartCount != 1 || !podrules.StoppedByNode(got.LastTerminationState.Terminated) {
+	if last := got.LastTerminationState.Terminated; last == nil || !podrules.StoppedByNode(last) {
 		t.Errorf("the pod was ready with %+v", got)
 	}
 }

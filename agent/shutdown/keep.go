@@ -20,16 +20,11 @@ const (
 	decisionPoll    = 20 * time.Millisecond
 )
 
-// staysOnNode reports whether a pod waits for the machine to come back, as it would after a power cut.
+// staysOnNode reports whether a pod waits for the machine to come back, as it would after a power cut. It does unless it cannot run
+// again, or the leader has found that a replacement would lack nothing.
 func staysOnNode(pod *corev1.Pod) bool {
-	if pod.Spec.RestartPolicy == corev1.RestartPolicyNever || pod.DeletionTimestamp != nil {
-		return false
-	}
-	if decision := pod.Annotations[podrules.ShutdownAnnotation]; decision != "" {
-		return decision == podrules.StayAtShutdown
-	}
-	owner := metav1.GetControllerOfNoCopy(pod)
-	return owner == nil || owner.Kind != "Job" // the restart might exhaust its Job's backoff limit
+	mayRunAgain := pod.Spec.RestartPolicy != corev1.RestartPolicyNever && pod.DeletionTimestamp == nil
+	return mayRunAgain && pod.Annotations[podrules.ShutdownAnnotation] != podrules.TerminateAtShutdown
 }
 
 // awaitDecisions waits until the leader has decided about all pods that have a controller. The pods keep serving meanwhile.

@@ -56,17 +56,15 @@ func TestTheLeaderDecidesWhichPodsTerminate(t *testing.T) {
 	})
 }
 
-func TestWithoutALeaderOnlyThePodsOfJobsTerminate(t *testing.T) {
+func TestWithoutALeaderPodsStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode()
-		ofJob := replica("job", "")
-		ofJob.OwnerReferences[0].Kind = "Job"
-		n.pods = []*corev1.Pod{replica("web", ""), ofJob}
+		n.pods = []*corev1.Pod{replica("web", "")}
 		m := n.manager(defaultPeriods)
 		start(t, m.Run)
 		<-m.Begin()
-		if n.suspended["web"] == nil || !slices.Equal(n.all(), []string{"3 job 15s"}) {
-			t.Errorf("suspended %v, ended %q", n.suspended, n.all())
+		if waited := time.Since(n.begun); n.suspended["web"] == nil || len(n.all()) > 0 || waited != 3*time.Second {
+			t.Errorf("after %s: suspended %v, ended %q", waited, n.suspended, n.all())
 		}
 	})
 }

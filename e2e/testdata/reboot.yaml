@@ -64,3 +64,15 @@ spec:
       containers:
       - {name: main, image: "holt.local/toolbox:1", volumeMounts: [{name: data, mountPath: /data}, {name: claim, mountPath: /claim}]}
       volumes: [{name: data, emptyDir: {}}, {name: claim, persistentVolumeClaim: {claimName: pinned}}]
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {name: work}
+spec:
+  backoffLimit: 0
+  template:
+    metadata: {labels: {app: work}}
+    spec:
+      restartPolicy: OnFailure
+      containers: [{name: main, image: "holt.local/toolbox:1", volumeMounts: [{name: data, mountPath: /data}]}]
+      volumes: [{name: data, emptyDir: {}}]

@@ -48,6 +48,9 @@ type Failure struct {
 type Container struct {
 	// Attempt counts restarts; the first attempt is 0.
 	Attempt int `json:"attempt"`
+	// Resumptions counts the restarts that followed a suspension. The pod's status leaves them out, because a Job, a guarded rollout and
+	// the diagnosis take a restart for a failure.
+	Resumptions int `json:"resumptions,omitempty"`
 	// ID is the current attempt's ID in the shim. It is empty before the first attempt.
 	ID string `json:"id,omitempty"`
 	// HashedID means that the API knows the current attempt by HashID. An attempt that v0.1.0 or v0.2.0 started keeps its
@@ -71,7 +74,7 @@ type Container struct {
 	// Unhealthy means that the node has marked the current attempt to be stopped, for example after a failed probe or
 	// postStart hook.
 	Unhealthy bool `json:"unhealthy,omitempty"`
-	// Suspended means that the node stops, or stopped, the current attempt because the machine is shutting down.
+	// Suspended means that a shutdown of the machine stops the current attempt, or makes this init container run again.
 	Suspended bool `json:"suspended,omitempty"`
 	// StopCause says why the node stops, or stopped, the current attempt. It is empty if the container exits by itself.
 	StopCause string `json:"stopCause,omitempty"`
@@ -101,6 +104,9 @@ type Container struct {
 
 // NextAttempt resets the facts of an exited container for its next attempt.
 func (c *Container) NextAttempt() {
+	if c.Suspended {
+		c.Resumptions++
+	}
 	c.Last = c.Ended
 	c.Ended = nil
 	c.Started = time.Time{}
@@ -137,7 +143,7 @@ func (c *Container) Up(spec *corev1.Container) bool {
 
 // Serves reports whether the container is ready.
 func (c *Container) Serves(spec *corev1.Container) bool {
-	return c.Up(spec) && !c.Suspended && (spec.ReadinessProbe == nil || c.Ready)
+	return c.Up(spec) && (spec.ReadinessProbe == nil || c.Ready)
 }
 
 // Succeeded reports whether the current attempt has ended with exit code 0.
@@ -197,6 +203,16 @@ func (f *Facts) Complete(pod *corev1.Pod) bool {
 		}
 	}
 	return true
+}
+
+// isSuspending reports whether a container is being stopped for a shutdown.
+func (f *Facts) isSuspending() bool {
+	for _, c := range f.Containers {
+		if c.Running() && c.Suspended {
+			return true
+		}
+	}
+	return false
 }
 
 // AnyRunning reports whether a container of the pod runs.

@@ -94,7 +94,7 @@ func container(pod *corev1.Pod, c *corev1.Container, f *Facts, init bool) corev1
 		fact = &Container{}
 	}
 	out := corev1.ContainerStatus{
-		Name: c.Name, Image: c.Image, ImageID: fact.ImageID, RestartCount: int32(fact.Attempt),
+		Name: c.Name, Image: c.Image, ImageID: fact.ImageID, RestartCount: int32(fact.Attempt - fact.Resumptions),
 		Started: new(bool), User: fact.User.DeepCopy(),
 	}
 	if fact.Resources != nil {
@@ -185,6 +185,9 @@ func conditions(pod *corev1.Pod, f *Facts, status *corev1.PodStatus) []corev1.Po
 	if f.Failure != nil && ready.Status == corev1.ConditionTrue {
 		// The node is stopping a pod that is not being deleted. Nothing else would take it out of its Services while it drains.
 		ready = cond(corev1.PodReady, false, corev1.PodReasonTerminationByKubelet, f.Failure.Message)
+	}
+	if f.isSuspending() {
+		ready = cond(corev1.PodReady, false, podrules.ReasonNodeShutdown, "the "+podrules.ShuttingDownMessage)
 	}
 	var incomplete []corev1.ContainerStatus
 	for i := range pod.Spec.InitContainers {

@@ -5,8 +5,6 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-
-	"github.com/holt-project/holt/server/objects/jobutil"
 )
 
 // checkFinished returns the interim condition with which the Job must finish now, or nil if it may keep running.
@@ -47,7 +45,17 @@ func (o *observed) restartedTooOften() bool {
 	if o.job.Spec.Template.Spec.RestartPolicy != corev1.RestartPolicyOnFailure {
 		return false
 	}
-	restarts := jobutil.Restarts(o.pods)
+	var restarts int32
+	for _, pod := range o.pods {
+		if pod.Status.Phase != corev1.PodRunning && pod.Status.Phase != corev1.PodPending {
+			continue
+		}
+		for _, list := range [][]corev1.ContainerStatus{pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses} {
+			for i := range list {
+				restarts += list[i].RestartCount
+			}
+		}
+	}
 	return restarts > 0 && restarts >= *o.job.Spec.BackoffLimit
 }
 

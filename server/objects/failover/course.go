@@ -49,6 +49,13 @@ func CourseOf(v fsm.View, pod *corev1.Pod, node *corev1.Node) Course {
 	return Evict
 }
 
+// LeavesAtShutdown reports whether a pod should terminate when its node shuts down, instead of waiting for it to return. The pod is
+// then known to have stopped, so it only matters that a replacement can start at once, and would lack none of its files.
+func LeavesAtShutdown(v fsm.View, pod *corev1.Pod) bool {
+	hasStandIn := podmove.IsMoving(pod)
+	return !hasStandIn && IsReplaceable(v, pod) && !storageOf(&pod.Spec).isOnlyScratch() && volumeutil.CanLeave(v, pod) == nil
+}
+
 // fitsFailedNodes reports whether the scheduler could put the pod's stand-in on a failed node, where it would need a stand-in again.
 func fitsFailedNodes(pod *corev1.Pod) bool {
 	return nodeselector.Tolerated(pod, &corev1.Taint{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoSchedule}) ||

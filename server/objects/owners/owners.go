@@ -2,7 +2,6 @@ package owners
 
 import (
 	appsv1 "k8s.io/api/apps/v1"
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -27,11 +26,6 @@ func DeploymentOf(v fsm.View, pod *corev1.Pod) *appsv1.Deployment {
 		return nil
 	}
 	return DeploymentOfSet(v, rs)
-}
-
-// JobOf returns the Job that controls the pod, or nil.
-func JobOf(v fsm.View, pod *corev1.Pod) *batchv1.Job {
-	return controllerOf[*batchv1.Job](v, pod, "jobs.batch")
 }
 
 func controllerOf[T fsm.Value](v fsm.View, obj fsm.Value, resource string) (owner T) {
