@@ -98,7 +98,7 @@ func (box *sandbox) recordShimExit(recorded []protocol.ContainerStatus) {
 			f.Ended.Reason = reason
 		}
 	}
-	if affected {
+	if affected && p.currentSuspension() == nil {
 		p.event("", corev1.EventTypeWarning, reason, message)
 	}
 }

@@ -124,6 +124,9 @@ func TestSuspensionsAreNoCrashes(t *testing.T) {
 	if last == nil || !podrules.StoppedByNode(last) {
 		t.Errorf("the last run ended with %+v", last)
 	}
+	if n.api.hasEvent(podrules.ReasonShimDied) {
+		t.Errorf("the Events blame the shim: %q", n.api.eventList())
+	}
 }
 
 // The pod's stand-in is deleted as soon as the pod is ready, so it must not be ready just before it stops.

@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodes/fence"
 	"github.com/holt-project/holt/internal/holtapi"
+	"github.com/holt-project/holt/internal/podrules"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/replicaset"
@@ -153,6 +154,24 @@ func TestAnUpdateDuringAnOutageAdvisesNoDeletion(t *testing.T) {
 	ct.Edit(c, "mine", func(s *appsv1.StatefulSet) { s.Spec.Template.Spec.Containers[0].Image = "next" })
 	c.Settle(nil, loop)
 	if findings, _ := examineApp(t, c, "statefulsets.apps"); len(findings) != 1 || !slices.Contains(findings[0].Chain, "node/n1") {
+		t.Errorf("the findings are %+v", findings)
+	}
+}
+
+func TestAShutdownIsNotBlamedOnTheContainer(t *testing.T) {
+	c := withOneNode(t)
+	labels := map[string]string{"app": "mine"}
+	c.Create(&appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Name: "mine"},
+		Spec: appsv1.StatefulSetSpec{Selector: &metav1.LabelSelector{MatchLabels: labels}, Template: ct.Template(labels, "app")}})
+	c.Settle(c.Kubelet("n1"), c.Loop(statefulset.New()))
+	ct.EditStatus(c, "mine-0", func(p *corev1.Pod) {
+		ct.SetReady(p, false, time.Now())
+		suspended := corev1.ContainerStatus{Name: p.Spec.Containers[0].Name}
+		suspended.State.Waiting = &corev1.ContainerStateWaiting{Reason: podrules.ReasonNodeShutdown}
+		suspended.LastTerminationState.Terminated = &corev1.ContainerStateTerminated{Reason: podrules.ReasonNodeShutdown}
+		p.Status.ContainerStatuses = []corev1.ContainerStatus{suspended}
+	})
+	if findings, _ := examineApp(t, c, "statefulsets.apps"); len(findings) != 1 || !strings.Contains(findings[0].Next, "check the pod's node") {
 		t.Errorf("the findings are %+v", findings)
 	}
 }

@@ -157,7 +157,7 @@ func hasStopped(pod *corev1.Pod, unreadySince time.Time) bool {
 // CannotStart reports whether the container waits because of a fault.
 func CannotStart(s *corev1.ContainerStatus) bool {
 	w := s.State.Waiting
-	return w != nil && w.Reason != "PodInitializing" && w.Reason != "ContainerCreating"
+	return w != nil && w.Reason != "PodInitializing" && w.Reason != "ContainerCreating" && w.Reason != podrules.ReasonNodeShutdown
 }
 
 // RecoversAt returns when a running container has clearly outlived its last short run. Until then it counts as crashing.
