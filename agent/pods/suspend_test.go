@@ -148,3 +148,41 @@ func TestAnInterruptedSuspensionKeepsThePodUnreadyUntilItHasRestarted(t *testing
 		t.Errorf("the pod was ready with %+v", got)
 	}
 }
+
+func TestAFinishedContainerRunsAgainIfItsOutputWasInMemory(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	pod := newPod("job", container("main", "sleep"), container("memory", "append", "/v/file", "memory"), container("disk", "append", "/v/file", "disk"))
+	pod.Spec.RestartPolicy = corev1.RestartPolicyOnFailure
+	for i, medium := range []corev1.StorageMedium{corev1.StorageMediumMemory, corev1.StorageMediumDefault} {
+		c := &pod.Spec.Containers[1+i]
+		c.VolumeMounts = []corev1.VolumeMount{{Name: c.Name, MountPath: "/v"}}
+		source := corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{Medium: medium}}
+		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: c.Name, VolumeSource: source})
+	}
+	n.api.create(pod)
+	isWaitingForMain := func(p *corev1.Pod) bool {
+		for _, s := range p.Status.ContainerStatuses {
+			isAsExpected := s.State.Terminated != nil
+			if s.Name == "main" {
+				isAsExpected = s.State.Running != nil
+			}
+			if !isAsExpected {
+				return false
+			}
+		}
+		return len(p.Status.ContainerStatuses) > 0
+	}
+	n.waitPod("job", "half done", isWaitingForMain)
+	n.waitHandler("job")
+
+	ctx, callOff := context.WithCancel(t.Context())
+	<-n.Suspend(ctx, pod.UID, "the node is shutting down", time.Minute)
+	callOff()
+	n.waitPod("job", "half done again", isWaitingForMain)
+	for _, name := range []string{"memory", "disk"} {
+		if text, err := os.ReadFile(filepath.Join(n.VolumeDir(pod.UID, name), "file")); string(text) != name+"\n" {
+			t.Errorf("the volume %s has %q (%v)", name, text, err)
+		}
+	}
+}

@@ -23,20 +23,8 @@ const (
 // staysOnNode reports whether a pod waits for the machine to come back, as it would after a power cut. It does unless it cannot run
 // again, or the leader has found that a replacement would lack nothing.
 func staysOnNode(pod *corev1.Pod) bool {
-	mayRunAgain := pod.Spec.RestartPolicy != corev1.RestartPolicyNever && pod.DeletionTimestamp == nil && !losesFinishedWork(pod)
+	mayRunAgain := pod.Spec.RestartPolicy != corev1.RestartPolicyNever && pod.DeletionTimestamp == nil
 	return mayRunAgain && pod.Annotations[podrules.ShutdownAnnotation] != podrules.TerminateAtShutdown
-}
-
-// losesFinishedWork reports whether a reboot would empty a volume that a container may have filled, without running that container again.
-func losesFinishedWork(pod *corev1.Pod) bool {
-	hasSucceeded := func(s corev1.ContainerStatus) bool {
-		return s.State.Terminated != nil && s.State.Terminated.ExitCode == 0
-	}
-	isInMemory := func(v corev1.Volume) bool {
-		return v.EmptyDir != nil && v.EmptyDir.Medium != corev1.StorageMediumDefault
-	}
-	return pod.Spec.RestartPolicy == corev1.RestartPolicyOnFailure && slices.ContainsFunc(pod.Status.ContainerStatuses, hasSucceeded) &&
-		slices.ContainsFunc(pod.Spec.Volumes, isInMemory)
 }
 
 // awaitDecisions waits until the leader has decided about all pods that have a controller. The pods keep serving meanwhile.

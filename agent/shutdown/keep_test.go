@@ -68,22 +68,3 @@ func TestWithoutALeaderPodsStay(t *testing.T) {
 		}
 	})
 }
-
-func TestAPodTerminatesIfItsFinishedWorkIsInMemory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNode()
-		for name, medium := range map[string]corev1.StorageMedium{"memory": corev1.StorageMediumMemory, "disk": corev1.StorageMediumDefault} {
-			pod := replica(name, podrules.StayAtShutdown)
-			pod.Spec.RestartPolicy = corev1.RestartPolicyOnFailure
-			pod.Spec.Volumes = []corev1.Volume{{VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{Medium: medium}}}}
-			pod.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}}}}
-			n.pods = append(n.pods, pod)
-		}
-		m := n.manager(defaultPeriods)
-		start(t, m.Run)
-		<-m.Begin()
-		if n.suspended["disk"] == nil || !slices.Equal(n.all(), []string{"0 memory 18s"}) {
-			t.Errorf("suspended %v, ended %q", n.suspended, n.all())
-		}
-	})
-}
