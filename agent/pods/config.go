@@ -101,8 +101,7 @@ type Parts struct {
 	// must be cleaned up even if their directories are lost.
 	Devices Devices
 	Holders []types.UID
-	// AwaitWithdrawal delays the termination of a deleted pod until its Services know of it. It must return soon. Nil waits for
-	// nothing.
+	// AwaitWithdrawal delays the stop of a pod until its Services know of it. It must return soon. Nil waits for nothing.
 	AwaitWithdrawal func(context.Context, *corev1.Pod)
 	// RetireLogs removes a deleted pod's logs from Paths, and may keep a copy. With nil the manager removes them.
 	RetireLogs func(podlogs.Pod) error

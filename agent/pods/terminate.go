@@ -33,6 +33,8 @@ type terminator struct {
 	killer  *containerKiller
 	volumes *volume.Set
 	writer  *statusWriter
+	// withdrawn says that the pod's Services have had time to stop sending it clients.
+	withdrawn bool
 	// unpublished says that the CSI volumes are gone, and finished that the object's deletion was sent to the API.
 	unpublished, finished bool
 }
@@ -185,6 +187,11 @@ func (t *terminator) syncTerminatingPod(ctx context.Context, pod *corev1.Pod, go
 
 // stopContainers takes the next step for each container that is still running, and returns how long to wait.
 func (t *terminator) stopContainers(ctx context.Context, pod *corev1.Pod, until time.Time) (time.Duration, error) {
+	mayWait := pod != nil && time.Now().Before(until) && t.m.parts.AwaitWithdrawal != nil
+	if mayWait && !t.withdrawn {
+		t.m.parts.AwaitWithdrawal(ctx, pod)
+	}
+	t.withdrawn = true
 	wait := t.m.cfg.Timing.KillWait - time.Since(until)
 	for name, f := range t.state.rec.Facts.Containers {
 		if !f.Running() {

@@ -222,9 +222,6 @@ func (w *worker) step(ctx, syncCtx context.Context) (time.Duration, error) {
 	}
 	switch w.state.rec.Stage {
 	case syncing:
-		if !gone && pod.DeletionTimestamp != nil && w.m.parts.AwaitWithdrawal != nil {
-			w.m.parts.AwaitWithdrawal(ctx, pod)
-		}
 		return w.syncPod(ctx, syncCtx, pod, gone, shimErr)
 	case terminating:
 		return w.terminator.syncTerminatingPod(ctx, pod, gone, shimErr)
@@ -246,6 +243,7 @@ func (w *worker) syncPod(ctx, syncCtx context.Context, pod *corev1.Pod, gone boo
 	if s := w.state.currentSuspension(); s != nil {
 		return w.syncSuspendedPod(ctx, pod, s)
 	}
+	w.terminator.withdrawn = false // a suspension may have been lifted
 	if !w.state.rec.wasAdmitted() {
 		if err := w.admit(syncCtx, pod); err != nil || w.state.rec.Stage != syncing {
 			return 0, err

@@ -10,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -22,22 +21,23 @@ const (
 	spreadTime = 100 * time.Millisecond
 )
 
-// AwaitWithdrawal returns once the Services of a deleted pod list it as terminating. A pod that exits earlier would refuse the
-// clients of proxies that know neither another pod, nor that they must wait for one.
+// AwaitWithdrawal returns once the Services of a pod that is about to stop have withdrawn it, on the other nodes too. A program that
+// got its signal earlier would close the connections that it has just accepted, or refuse clients that know of no other pod yet.
 func (f *Feed) AwaitWithdrawal(ctx context.Context, pod *corev1.Pod) {
 	ctx, cancel := context.WithTimeout(ctx, withdrawalTimeout)
 	defer cancel()
-	isActive := func(e discoveryv1.Endpoint) bool { return isOf(e, pod) && !ptr.Deref(e.Conditions.Terminating, false) }
-	holdsClients := false
-	for _, name := range f.servicesOf(pod) {
+	isActive := func(e discoveryv1.Endpoint) bool {
+		return isOf(e, pod) && ptr.Deref(e.Conditions.Serving, true) && !ptr.Deref(e.Conditions.Terminating, false)
+	}
+	services := f.servicesOf(pod)
+	for _, name := range services {
 		for f.Get(name).has(isActive) {
 			if !sleep.For(ctx, withdrawalPoll) {
 				return
 			}
 		}
-		holdsClients = holdsClients || appsleep.MarkOf(f.Get(name).Slices).IsReplacing()
 	}
-	if holdsClients {
+	if len(services) > 0 {
 		sleep.For(ctx, spreadTime)
 	}
 }

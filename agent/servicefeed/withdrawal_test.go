@@ -10,20 +10,19 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/agent/servicefeed"
-	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 )
 
-func TestADeletedPodWaitsForItsServices(t *testing.T) {
+func TestAStoppingPodWaitsForItsServices(t *testing.T) {
 	const updateAfter = 9 * time.Millisecond
 	for name, c := range map[string]struct {
 		address       string
 		isTerminating bool
-		mark          appsleep.Mark
+		isUnready     bool
 		want          time.Duration
 	}{
 		"not an endpoint":    {address: "10.1.0.2"},
-		"withdrawn":          {address: "10.1.0.1", isTerminating: true, want: 10 * time.Millisecond},
-		"the app's last":     {address: "10.1.0.1", isTerminating: true, mark: appsleep.MarkReplacing(time.Now()), want: 110 * time.Millisecond},
+		"terminating":        {address: "10.1.0.1", isTerminating: true, want: 110 * time.Millisecond},
+		"unready":            {address: "10.1.0.1", isUnready: true, want: 110 * time.Millisecond},
 		"the leader is late": {address: "10.1.0.1", want: 500 * time.Millisecond},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -32,7 +31,7 @@ func TestADeletedPodWaitsForItsServices(t *testing.T) {
 				ObjectMeta: metav1.ObjectMeta{Name: "web-1", Labels: map[string]string{discoveryv1.LabelServiceName: "web"}}}
 			feed.SetSlice(nil, before)
 			after := before.DeepCopy()
-			after.Labels[appsleep.Label] = string(c.mark)
+			after.Endpoints[0].Conditions.Serving = new(!c.isUnready)
 			after.Endpoints[0].Conditions.Terminating = &c.isTerminating
 			time.AfterFunc(updateAfter, func() { feed.SetSlice(before, after) })
 
