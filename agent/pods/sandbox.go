@@ -303,7 +303,6 @@ func (box *sandbox) cleanUpDeadShim(ctx context.Context) error {
 			box.state.event("", corev1.EventTypeNormal, "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
 		}
 		box.resetInitContainers(pod)
-		box.repeatWorkInMemory(pod)
 	}
 	return box.state.save()
 }
@@ -322,27 +321,6 @@ func (box *sandbox) resetInitContainers(pod *corev1.Pod) {
 		}
 		f.NextAttempt()
 		f.ID = ""
-	}
-}
-
-// repeatWorkInMemory makes the finished containers run again whose output a reboot may have erased. The pod's other containers would
-// otherwise wait for that output forever, or succeed without it.
-func (box *sandbox) repeatWorkInMemory(pod *corev1.Pod) {
-	if pod.Spec.RestartPolicy != corev1.RestartPolicyOnFailure {
-		return
-	}
-	writesToMemory := func(m corev1.VolumeMount) bool {
-		v := findVolume(pod, m.Name)
-		return !m.ReadOnly && v != nil && v.EmptyDir != nil && v.EmptyDir.Medium != corev1.StorageMediumDefault
-	}
-	for i := range pod.Spec.Containers {
-		c := &pod.Spec.Containers[i]
-		f := box.state.rec.Facts.Containers[c.Name]
-		hasSucceeded := f != nil && f.Ended != nil && f.Ended.ExitCode == 0
-		if hasSucceeded && slices.ContainsFunc(c.VolumeMounts, writesToMemory) {
-			f.Unhealthy = true // which restarts it despite its exit code
-			f.Suspended = true // so that the restart is not counted
-		}
 	}
 }
 

@@ -68,3 +68,22 @@ func TestWithoutALeaderPodsStay(t *testing.T) {
 		}
 	})
 }
+
+func TestAPodTerminatesIfOneOfItsContainersHasSucceeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode()
+		for name, exitCode := range map[string]int32{"succeeded": 0, "crashed": 1} {
+			pod := replica(name, podrules.StayAtShutdown)
+			pod.Spec.RestartPolicy = corev1.RestartPolicyOnFailure
+			state := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: exitCode}}
+			pod.Status.ContainerStatuses = []corev1.ContainerStatus{{State: state}}
+			n.pods = append(n.pods, pod)
+		}
+		m := n.manager(defaultPeriods)
+		start(t, m.Run)
+		<-m.Begin()
+		if n.suspended["crashed"] == nil || !slices.Equal(n.all(), []string{"0 succeeded 18s"}) {
+			t.Errorf("suspended %v, ended %q", n.suspended, n.all())
+		}
+	})
+}

@@ -74,7 +74,7 @@ type Container struct {
 	// Unhealthy means that the node has marked the current attempt to be stopped, for example after a failed probe or
 	// postStart hook.
 	Unhealthy bool `json:"unhealthy,omitempty"`
-	// Suspended means that a shutdown stops the current attempt, or that the container had finished and must run again after a reboot.
+	// Suspended means that a shutdown of the machine stops the current attempt, or makes this init container run again.
 	Suspended bool `json:"suspended,omitempty"`
 	// StopCause says why the node stops, or stopped, the current attempt. It is empty if the container exits by itself.
 	StopCause string `json:"stopCause,omitempty"`
