@@ -30,7 +30,9 @@ func staysOnNode(pod *corev1.Pod) bool {
 // isPartlyFinished reports whether a container has succeeded for good. The API never lets it run again, and the reboot erases whatever
 // it has left in memory for the other containers, so only a new pod is sure to get the right result.
 func isPartlyFinished(pod *corev1.Pod) bool {
-	hasSucceeded := func(s corev1.ContainerStatus) bool { return s.State.Terminated != nil && s.State.Terminated.ExitCode == 0 }
+	hasSucceeded := func(s corev1.ContainerStatus) bool {
+		return s.State.Terminated != nil && s.State.Terminated.ExitCode == 0
+	}
 	return pod.Spec.RestartPolicy == corev1.RestartPolicyOnFailure && slices.ContainsFunc(pod.Status.ContainerStatuses, hasSucceeded)
 }
 
