@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptrace"
+	"os"
 	"os/exec"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -98,7 +100,7 @@ func startWritingLikeKubectl(t *testing.T, c *harness.Cluster, namespace string,
 				ctx, done := countWhenConnected(&connected)
 				defer done()
 				if err := createOverNewConnection(ctx, config, tlsConfig, namespace, name); err != nil {
-					t.Errorf("%s: a write at the virtual IP failed: %v", time.Now().Format(time.StampMilli), err)
+					t.Errorf("%s: a write at the virtual IP failed: %v; its last moves: %q", time.Now().Format(time.StampMilli), err, lastMoves(c))
 					return
 				}
 				mu.Lock()
@@ -112,6 +114,19 @@ func startWritingLikeKubectl(t *testing.T, c *harness.Cluster, namespace string,
 		wg.Wait()
 		return acked
 	}
+}
+
+// lastMoves returns the last line about the virtual IP in each server's log. The lines tell a planned move from a false alarm.
+func lastMoves(c *harness.Cluster) (moves []string) {
+	move := regexp.MustCompile(`time=(\S+) .*msg="(.*holds the virtual IP)"`)
+	for _, server := range c.Servers() {
+		log, _ := os.ReadFile(c.Local.LogFile(server.Name)) // the test has already failed
+		if matches := move.FindAllSubmatch(log, -1); matches != nil {
+			last := matches[len(matches)-1]
+			moves = append(moves, fmt.Sprintf("%s at %s: %s", server.Name, last[1], last[2]))
+		}
+	}
+	return moves
 }
 
 // countWhenConnected returns the context for one request, which counts in connected from its TLS handshake until done is called.
