@@ -13,6 +13,9 @@ const (
 	heartbeatInterval = 200 * time.Millisecond
 	// silence is the time without a heartbeat after which the holder counts as lost in a calm cluster.
 	silence = 3 * heartbeatInterval
+	// stallSilence replaces silence for a holder whose process is known to be alive. Moving the address resets its connections,
+	// so that clients cannot tell whether their writes were applied. The address must outlast this wait; see lifetime.
+	stallSilence = 2 * time.Second
 	// turnInterval is the time between the turns of two servers to take over; see delayOf.
 	turnInterval = 150 * time.Millisecond
 	// leaderless is how long a server may know no leader and still claim the address. An election fits into it.
@@ -33,8 +36,8 @@ const (
 type election struct {
 	self  neighbor.MAC
 	delay time.Duration // from delayOf
-	// ended reports whether the process of the server at an address is known to have exited.
-	ended func(now time.Time, server netip.Addr) bool
+	// process returns what is known about the process of the server at an address.
+	process func(now time.Time, server netip.Addr) grace.State
 
 	// holds says that the address is on this server's interface, and claims that the server announces it too. A server
 	// without a leader holds without a claim: it can tell clients what is wrong until a better server takes over.
@@ -46,6 +49,7 @@ type election struct {
 	grace   grace.Period
 
 	heard                  time.Time // when the wait for the holder's next heartbeat began
+	holderSpoke            time.Time // when the holder's last heartbeat arrived, with or without a claim
 	awake                  time.Time // when this process last handled a tick or a message, or the last tick that it means to skip
 	sawLeader, sawNoLeader time.Time // the last ticks with and without a Raft leader
 	took                   time.Time // when this server last took the address over
@@ -111,20 +115,31 @@ func (e *election) tick(now time.Time, knowsLeader bool) {
 	case silent <= silence/2: // too early to act
 	case e.holds:
 		e.claims = true
-	default:
-		holderExited := e.awaited.IsValid() && extra > 0 && e.ended(now, e.awaited)
-		if !e.awaited.IsValid() || holderExited {
-			extra = 0
-		}
-		if silent > silence+e.delay+extra {
-			e.holds = true
-			e.claims = true
-			e.took = now
-		}
+	case silent > e.toleratedSilence(now)+e.delay:
+		e.holds = true
+		e.claims = true
+		e.took = now
 	}
 	if e.claims {
 		e.claimed = now
 	}
+}
+
+// toleratedSilence returns how long the holder may go without claiming the address.
+func (e *election) toleratedSilence(now time.Time) time.Duration {
+	if !e.awaited.IsValid() {
+		return silence
+	}
+	process := e.process(now, e.awaited)
+	if process == grace.Exited {
+		return silence
+	}
+	tolerated := silence + e.grace.Extra(now)
+	isStalled := process == grace.Alive && now.Sub(e.holderSpoke) > silence/2
+	if isStalled {
+		return max(tolerated, stallSilence)
+	}
+	return tolerated
 }
 
 // standAside gives up the address, and keeps the next tick from taking it.
@@ -152,6 +167,9 @@ func (e *election) receive(now time.Time, m neighbor.Message) {
 		e.heard = now
 	case m.Kind == withoutClaim && !e.holds && now.Sub(e.sawNoLeader) < leaderless+e.grace.Extra(now):
 		e.heard = now // the leader is new, so the holder may still learn of it
+	}
+	if m.Frame && m.Peer == e.holder {
+		e.holderSpoke = now
 	}
 	e.grace.Adopt(now, m.Grace)
 }

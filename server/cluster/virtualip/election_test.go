@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/linux/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor/grace"
 	"github.com/holt-project/holt/internal/linux/neighbor/neighbortest"
 )
 
@@ -17,9 +18,20 @@ import (
 type peer struct {
 	contender
 	*neighbortest.Port
-	frozen, killed, leaderless bool
-	nextTick                   time.Time
-	ticks                      int
+	// A frozen server's whole machine is silent, but the kernel of a stalled one still accepts connections.
+	frozen, stalled, killed, leaderless bool
+	nextTick                            time.Time
+	ticks                               int
+}
+
+func (p *peer) processState() grace.State {
+	switch {
+	case p.frozen || p.Cut:
+		return grace.Unknown
+	case p.killed:
+		return grace.Exited
+	}
+	return grace.Alive
 }
 
 // network needs synctest's clock.
@@ -44,7 +56,7 @@ func inNetwork(t *testing.T, faults neighbortest.Faults, test func(*testing.T, *
 			p.outsiders = &outsiders{members: members, created: time.Now(), log: slog.New(slog.DiscardHandler)}
 			p.delay = turnInterval
 			all = append(all, p.MAC)
-			p.ended = func(_ time.Time, server netip.Addr) bool { return n.peers[server.As4()[3]].killed }
+			p.process = func(_ time.Time, server netip.Addr) grace.State { return n.peers[server.As4()[3]].processState() }
 			p.send = func(m neighbor.Message) error {
 				n.Send(p.Port, m, all...)
 				return nil
@@ -98,7 +110,7 @@ func (n *network) run(d time.Duration) (holders []int) {
 
 func (n *network) running() (peers []*peer) {
 	for i := range n.peers {
-		if p := &n.peers[i]; !p.frozen && !p.killed {
+		if p := &n.peers[i]; !p.frozen && !p.stalled && !p.killed {
 			peers = append(peers, p)
 		}
 	}
@@ -213,6 +225,18 @@ func TestSkippedTicksAreNotAStall(t *testing.T) {
 				t.Fatalf("a pause that could not cause a takeover has delayed the next one by %s", extra)
 			}
 		}
+	})
+}
+
+func TestAStalledHolderKeepsTheAddressForTwoSeconds(t *testing.T) {
+	inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
+		holder := &n.peers[0]
+		holder.stalled = true
+		n.expect(t, 1700*time.Millisecond, "the holder stalls in a calm cluster")
+		holder.stalled = false
+		n.expect(t, 10*time.Minute, "it continues", 0)
+		holder.stalled = true
+		n.expect(t, 2400*time.Millisecond, "it hangs", 1)
 	})
 }
 

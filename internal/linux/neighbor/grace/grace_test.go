@@ -56,6 +56,11 @@ func TestOnlyAClosedPortHasEnded(t *testing.T) {
 			t.Fatal("a stalled process has ended")
 		}
 	}
+	for deadline := time.Now().Add(time.Minute); p.State(<-ticks, port.Addr()) != Alive; {
+		if time.Now().After(deadline) {
+			t.Fatal("a stalled process does not count as alive")
+		}
+	}
 	if err := stalled.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -23,38 +23,65 @@ type Processes struct {
 	attempts map[netip.Addr]*attempt
 }
 
+// State is what a connection to a machine's port has shown.
+type State int32
+
+const (
+	// Unknown means that the machine has not answered, or not yet.
+	Unknown State = iota
+	// Alive means that the machine has accepted the connection. Its process may be stalled.
+	Alive
+	// Exited means that the machine has refused the connection, or has no port.
+	Exited
+)
+
 type attempt struct {
 	started time.Time
-	refused atomic.Bool
+	state   atomic.Int32
 }
 
-// Ended reports whether the machine has just refused a connection, or has no port. It connects in the background, so the
-// caller must ask repeatedly.
+// Ended reports whether State returns Exited.
 func (p *Processes) Ended(now time.Time, machine netip.Addr) bool {
+	return p.State(now, machine) == Exited
+}
+
+// State returns the result of the last connection to the machine. It connects in the background, so the caller must ask
+// repeatedly.
+func (p *Processes) State(now time.Time, machine netip.Addr) State {
 	if p.attempts == nil {
 		p.attempts = map[netip.Addr]*attempt{}
 	}
 	maps.DeleteFunc(p.attempts, func(_ netip.Addr, a *attempt) bool { return now.Sub(a.started) > 2*probeInterval })
-	last := p.attempts[machine]
-	ended := last != nil && last.refused.Load()
-	if last != nil && now.Sub(last.started) < probeInterval {
-		return ended
+	state := Unknown
+	if last := p.attempts[machine]; last != nil {
+		state = State(last.state.Load())
+		if now.Sub(last.started) < probeInterval {
+			return state
+		}
+	}
+	ports := p.Ports()
+	i := slices.IndexFunc(ports, func(port netip.AddrPort) bool { return port.Addr() == machine })
+	if i < 0 {
+		state = Exited
 	}
 	next := &attempt{started: now}
-	ports := p.Ports()
+	next.state.Store(int32(state))
 	p.attempts[machine] = next
-	i := slices.IndexFunc(ports, func(port netip.AddrPort) bool { return port.Addr() == machine })
-	next.refused.Store(ended || i < 0)
 	if i >= 0 {
 		go next.connect(ports[i])
 	}
-	return ended || i < 0
+	return state
 }
 
 func (a *attempt) connect(port netip.AddrPort) {
 	conn, err := net.DialTimeout("tcp", port.String(), probeInterval)
-	a.refused.Store(errors.Is(err, syscall.ECONNREFUSED))
-	if err == nil {
+	switch {
+	case err == nil:
+		a.state.Store(int32(Alive))
 		_ = conn.Close() // nothing was written
+	case errors.Is(err, syscall.ECONNREFUSED):
+		a.state.Store(int32(Exited))
+	default:
+		a.state.Store(int32(Unknown))
 	}
 }
