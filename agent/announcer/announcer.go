@@ -55,8 +55,8 @@ type Announcer struct {
 	speakers  speakers
 	pacers    map[bool]*pacer // by Link.IPv6; links may be VLANs on one port of a switch
 	grace     grace.Period
-	// hasExited reports whether the agent of the node at an address is known to have exited.
-	hasExited  func(now time.Time, node netip.Addr) bool
+	// agentState returns what is known about the agent's process on the node at an address.
+	agentState func(now time.Time, node netip.Addr) grace.State
 	nodeIP     netip.Addr
 	lastActive time.Time        // when Run last handled a tick or a message
 	placed     chan []placement // nil unless place is running
@@ -82,16 +82,16 @@ func New(cfg Config, log *slog.Logger) *Announcer {
 	agents := &grace.Processes{Ports: func() []netip.AddrPort { return gossipPorts(cfg.Nodes()) }}
 	opens := time.Now().Add(time.Second)
 	return &Announcer{
-		cfg:       cfg,
-		log:       log,
-		updates:   make(chan []servicefeed.Entry),
-		byService: map[types.NamespacedName][]netip.Addr{},
-		addresses: map[netip.Addr]*address{},
-		sockets:   sockets{open: map[neighbor.Link]*socket{}, inbox: make(chan received, 64)},
-		contact:   contact{check: cfg.Check},
-		speakers:  speakers{},
-		pacers:    map[bool]*pacer{false: {opens: opens}, true: {opens: opens}},
-		hasExited: agents.Ended,
+		cfg:        cfg,
+		log:        log,
+		updates:    make(chan []servicefeed.Entry),
+		byService:  map[types.NamespacedName][]netip.Addr{},
+		addresses:  map[netip.Addr]*address{},
+		sockets:    sockets{open: map[neighbor.Link]*socket{}, inbox: make(chan received, 64)},
+		contact:    contact{check: cfg.Check},
+		speakers:   speakers{},
+		pacers:     map[bool]*pacer{false: {opens: opens}, true: {opens: opens}},
+		agentState: agents.State,
 	}
 }
 
@@ -246,7 +246,7 @@ func (a *Announcer) tick(ctx context.Context, now time.Time) {
 		e.speaks = speaks && !e.holds
 		e.extra = 0
 		holderIsSilent := e.speaks && !e.resigned && e.unanswered >= takeAfter/2
-		if extra > 0 && holderIsSilent && !a.hasExited(now, holder.node) {
+		if extra > 0 && holderIsSilent && a.agentState(now, holder.node) != grace.Exited {
 			e.extra = int(extra / tickInterval)
 		}
 		if e.holds || (e.eligible && e.rank < frontRanks) {

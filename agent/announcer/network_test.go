@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/linux/neighbor"
+	"github.com/holt-project/holt/internal/linux/neighbor/grace"
 	"github.com/holt-project/holt/internal/linux/neighbor/neighbortest"
 )
 
@@ -62,7 +63,12 @@ func (n *network) start(i int) {
 			}
 			return nil
 		}}, slog.New(slog.DiscardHandler))
-	a.hasExited = func(_ time.Time, node netip.Addr) bool { return n.machines[node.As4()[3]].killed }
+	a.agentState = func(_ time.Time, node netip.Addr) grace.State {
+		if n.machines[node.As4()[3]].killed {
+			return grace.Exited
+		}
+		return grace.Unknown
+	}
 	send := func(sent neighbor.Message, also ...neighbor.MAC) error {
 		n.Send(m.Port, sent, also...)
 		return nil

@@ -74,7 +74,7 @@ func (a *Address) compete(ctx context.Context, cluster Cluster, outside *outside
 	others := servers{}
 	processes := grace.Processes{Ports: cluster.Members}
 	c := contender{
-		election:  election{self: a.link.ethernet.MAC, process: processes.State},
+		election:  election{self: a.link.ethernet.MAC, processState: processes.State},
 		ip:        a.ip,
 		own:       a.own,
 		send:      func(m neighbor.Message) error { return a.link.conn.Send(m, others.receivers()...) },

@@ -3,8 +3,8 @@
 // The holder puts the address on its interface and announces it by ARP or NDP three times a second. Each server tells
 // the others its state five times a second, by unicast frames of package neighbor. A server that hears nothing from the
 // holder for 0.6 s, and knows a Raft leader, takes the address over. It waits another 0.15 s for each server with a lower
-// address, so that they take turns. It waits 2 s for a holder whose machine still accepts connections for the process, which is
-// then only stalled. After a false alarm it waits longer; see package grace.
+// address, so that they take turns. If the holder's machine still accepts connections, its process has only stalled, and
+// the others wait 2 s. After a false alarm they wait longer; see package grace.
 // The address has a short lifetime, so the kernel removes it from a holder that was killed or frozen.
 //
 // The holder need not be the leader, so an election breaks no connection. Two holders for a moment are harmless to the

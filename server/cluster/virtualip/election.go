@@ -14,7 +14,8 @@ const (
 	// silence is the time without a heartbeat after which the holder counts as lost in a calm cluster.
 	silence = 3 * heartbeatInterval
 	// stallSilence replaces silence for a holder whose process is known to be alive. Moving the address resets its connections,
-	// so that clients cannot tell whether their writes were applied. The address must outlast this wait; see lifetime.
+	// and clients then cannot tell whether their writes were applied. It must not exceed lifetime minus renewInterval, or the
+	// holder's kernel could remove the address first.
 	stallSilence = 2 * time.Second
 	// turnInterval is the time between the turns of two servers to take over; see delayOf.
 	turnInterval = 150 * time.Millisecond
@@ -36,8 +37,8 @@ const (
 type election struct {
 	self  neighbor.MAC
 	delay time.Duration // from delayOf
-	// process returns what is known about the process of the server at an address.
-	process func(now time.Time, server netip.Addr) grace.State
+	// processState returns what is known about the process of the server at an address.
+	processState func(now time.Time, server netip.Addr) grace.State
 
 	// holds says that the address is on this server's interface, and claims that the server announces it too. A server
 	// without a leader holds without a claim: it can tell clients what is wrong until a better server takes over.
@@ -130,12 +131,12 @@ func (e *election) toleratedSilence(now time.Time) time.Duration {
 	if !e.awaited.IsValid() {
 		return silence
 	}
-	process := e.process(now, e.awaited)
-	if process == grace.Exited {
+	state := e.processState(now, e.awaited)
+	if state == grace.Exited {
 		return silence
 	}
 	tolerated := silence + e.grace.Extra(now)
-	isStalled := process == grace.Alive && now.Sub(e.holderSpoke) > silence/2
+	isStalled := state == grace.Alive && now.Sub(e.holderSpoke) > silence/2
 	if isStalled {
 		return max(tolerated, stallSilence)
 	}

@@ -24,7 +24,8 @@ type peer struct {
 	ticks                               int
 }
 
-func (p *peer) processState() grace.State {
+// probed returns what another server learns by connecting to this one.
+func (p *peer) probed() grace.State {
 	switch {
 	case p.frozen || p.Cut:
 		return grace.Unknown
@@ -56,7 +57,7 @@ func inNetwork(t *testing.T, faults neighbortest.Faults, test func(*testing.T, *
 			p.outsiders = &outsiders{members: members, created: time.Now(), log: slog.New(slog.DiscardHandler)}
 			p.delay = turnInterval
 			all = append(all, p.MAC)
-			p.process = func(_ time.Time, server netip.Addr) grace.State { return n.peers[server.As4()[3]].processState() }
+			p.processState = func(_ time.Time, server netip.Addr) grace.State { return n.peers[server.As4()[3]].probed() }
 			p.send = func(m neighbor.Message) error {
 				n.Send(p.Port, m, all...)
 				return nil
@@ -232,7 +233,7 @@ func TestAStalledHolderKeepsTheAddressForTwoSeconds(t *testing.T) {
 	inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
 		holder := &n.peers[0]
 		holder.stalled = true
-		n.expect(t, 1700*time.Millisecond, "the holder stalls in a calm cluster")
+		n.expect(t, 1700*time.Millisecond, "no other server may take over from a stalled holder")
 		holder.stalled = false
 		n.expect(t, 10*time.Minute, "it continues", 0)
 		holder.stalled = true

@@ -36,7 +36,7 @@ func (n *network) boot(i byte, age time.Duration, members ...byte) *strings.Buil
 	p.killed = false
 	p.Inbox = nil
 	p.contender = contender{
-		election: election{self: p.MAC, delay: turnInterval, process: func(time.Time, netip.Addr) grace.State { return grace.Unknown }},
+		election: election{self: p.MAC, delay: turnInterval, processState: func(time.Time, netip.Addr) grace.State { return grace.Unknown }},
 		ip:       netip.MustParseAddr("192.0.2.10"),
 		own:      membersAt(i)[0].Addr(),
 		outsiders: &outsiders{

@@ -40,20 +40,20 @@ func TestGrowsAndShrinks(t *testing.T) {
 	}
 }
 
-func TestOnlyAClosedPortHasEnded(t *testing.T) {
+func TestAnOpenPortIsAliveAndAClosedOneHasExited(t *testing.T) {
 	stalled, err := net.Listen("tcp", "127.0.0.1:0") // never accepts
 	if err != nil {
 		t.Fatal(err)
 	}
 	port := netip.MustParseAddrPort(stalled.Addr().String())
 	p := Processes{Ports: func() []netip.AddrPort { return []netip.AddrPort{port} }}
-	if !p.Ended(time.Now(), port.Addr().Next()) {
+	if p.State(time.Now(), port.Addr().Next()) != Exited {
 		t.Error("a machine outside the cluster is awaited")
 	}
 	ticks := time.Tick(10 * time.Millisecond)
 	for range 60 {
-		if p.Ended(<-ticks, port.Addr()) {
-			t.Fatal("a stalled process has ended")
+		if p.State(<-ticks, port.Addr()) == Exited {
+			t.Fatal("a stalled process counts as exited")
 		}
 	}
 	for deadline := time.Now().Add(time.Minute); p.State(<-ticks, port.Addr()) != Alive; {
@@ -64,7 +64,7 @@ func TestOnlyAClosedPortHasEnded(t *testing.T) {
 	if err := stalled.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); !p.Ended(<-ticks, port.Addr()); {
+	for deadline := time.Now().Add(time.Minute); p.State(<-ticks, port.Addr()) != Exited; {
 		if time.Now().After(deadline) {
 			t.Fatal("the end of the process is not noticed")
 		}

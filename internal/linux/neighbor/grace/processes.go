@@ -40,11 +40,6 @@ type attempt struct {
 	state   atomic.Int32
 }
 
-// Ended reports whether State returns Exited.
-func (p *Processes) Ended(now time.Time, machine netip.Addr) bool {
-	return p.State(now, machine) == Exited
-}
-
 // State returns the result of the last connection to the machine. It connects in the background, so the caller must ask
 // repeatedly.
 func (p *Processes) State(now time.Time, machine netip.Addr) State {
