@@ -47,11 +47,12 @@ type registration struct {
 // supportAnnotations tell the leader which rules this agent obeys.
 func supportAnnotations(version string) map[string]string {
 	return map[string]string{
-		fencing.Annotation:             fencing.Version,
-		podranges.SupportAnnotation:    version,
-		appsleep.SupportAnnotation:     version,
-		composepod.SupportAnnotation:   version,
-		safedefaults.SupportAnnotation: version,
+		fencing.Annotation:                fencing.Version,
+		podranges.SupportAnnotation:       version,
+		appsleep.SupportAnnotation:        version,
+		composepod.SupportAnnotation:      version,
+		composepod.RulesSupportAnnotation: version,
+		safedefaults.SupportAnnotation:    version,
 	}
 }
 

@@ -26,26 +26,6 @@ type claim struct {
 	settings       map[string]string // of x-holt
 }
 
-// Storage is what the cluster already has of a project's volumes.
-type Storage struct {
-	// Sources has each PVC's SourceAnnotation, or "", by the PVC's name.
-	Sources map[string]string
-	// Mounted has the PVCs of each Deployment.
-	Mounted map[string][]string
-}
-
-// readStorage finds out which PVCs exist. An error makes Load fail, because the project could otherwise be cut off from its data.
-func (t *translation) readStorage() {
-	if t.options.Storage == nil {
-		return
-	}
-	var err error
-	t.storage, err = t.options.Storage(t.out.Namespace)
-	if err != nil {
-		t.rejectAt(position{file: t.main}, "cannot list the project's PVCs: %v", err)
-	}
-}
-
 // isUnmarked reports whether a PVC exists without SourceAnnotation. That of a volume stays so and is never filled, so that an
 // upgrade of Holt does not change the pods that mount it.
 func (t *translation) isUnmarked(name string) bool {

@@ -5,12 +5,28 @@ import (
 	"strings"
 	"testing"
 
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // withClaims returns options for a cluster that has PVCs with the given sources.
 func withClaims(dir string, sources map[string]string) Options {
-	return Options{Dir: dir, Storage: func(string) (Storage, error) { return Storage{Sources: sources}, nil }}
+	return inCluster(dir, Cluster{Claims: claimsFrom(sources)})
+}
+
+func inCluster(dir string, c Cluster) Options {
+	return Options{Dir: dir, Cluster: func(string) (Cluster, error) { return c, nil }}
+}
+
+func claimsFrom(sources map[string]string) (claims []*corev1.PersistentVolumeClaim) {
+	for name, source := range sources {
+		meta := metav1.ObjectMeta{Name: name, Annotations: map[string]string{SourceAnnotation: source}}
+		claims = append(claims, &corev1.PersistentVolumeClaim{ObjectMeta: meta})
+	}
+	return claims
 }
 
 func TestADirectoryThatHasBecomeAClaimStaysOne(t *testing.T) {
@@ -19,8 +35,8 @@ func TestADirectoryThatHasBecomeAClaimStaysOne(t *testing.T) {
 	for source, want := range map[string]string{directorySource: claim, "": claim, volumeSource: "Secret web-uploads\n! claimName"} {
 		expect(t, objects(t, load(t, withClaims(dir, map[string]string{"uploads": source}))), want)
 	}
-	abandoned := Storage{Sources: map[string]string{"uploads": ""}, Mounted: map[string][]string{"web": nil}}
-	expect(t, objects(t, load(t, Options{Dir: dir, Storage: func(string) (Storage, error) { return abandoned, nil }})), "! claimName")
+	abandoned := Cluster{Claims: claimsFrom(map[string]string{"uploads": ""}), Deployments: []*appsv1.Deployment{{ObjectMeta: metav1.ObjectMeta{Name: "web"}}}}
+	expect(t, objects(t, load(t, inCluster(dir, abandoned))), "! claimName")
 	save(t, dir, "uploads/large", strings.Repeat("x", 2<<20))
 	expect(t, objects(t, load(t, withClaims(dir, map[string]string{"uploads": ""}))), claim)
 }

@@ -13,7 +13,7 @@
 //   - Variables, mounted files and the words of commands that come from variables are only in Secrets. A variable reaches another
 //     object only where the API needs a name, a path or a number.
 //   - Secrets and Jobs are named by their content, so an old ReplicaSet keeps its old files.
-//   - The package writes no file, and learns about the cluster only through Options.Storage and WithImages.
+//   - The package writes no file, and learns about the cluster only through Options.Cluster and WithImages.
 //   - A directory or a VOLUME that has become a PVC stays one.
 //
 // Attempts to load are serialized, because compose-go warns through a global logger. Stages does not change its Project.

@@ -45,8 +45,10 @@ type Options struct {
 	Preview bool
 	// HostPaths are the directories of nodes that services may mount, each as PATH or NODE:PATH.
 	HostPaths []string
-	// Storage describes the PVCs that exist in a namespace. Nil means that there are none.
-	Storage func(namespace string) (Storage, error)
+	// Cluster describes what is deployed in a namespace. Nil means that nothing is.
+	Cluster func(namespace string) (Cluster, error)
+	// IsData asks the user whether a mounted directory holds data, as opposed to configuration. Nil means that nobody can be asked.
+	IsData func(question string) (bool, error)
 
 	// images has the settings of the services' images, as far as they are known.
 	images map[string]holtapi.ImageSettings

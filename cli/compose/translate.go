@@ -15,7 +15,8 @@ type translation struct {
 	*report
 	in        *types.Project
 	options   Options
-	storage   Storage
+	cluster   Cluster
+	storage   storage
 	hostPaths map[string]*hostPath
 	out       *Project
 	rules     map[tree.Path]rule
@@ -64,7 +65,7 @@ func translate(r *report, in *types.Project, model map[string]any, o Options) *P
 		sites:     map[string]map[string]*service{},
 	}
 	t.checkProject(model)
-	t.readStorage()
+	t.readCluster()
 	t.readHostPaths()
 	for _, name := range sorted(in.Services) {
 		t.addService(in.Services[name])

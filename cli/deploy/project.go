@@ -145,7 +145,7 @@ func loadCompose(ctx context.Context, s Source, o compose.Options) (*Project, er
 	o.Name = cmp.Or(s.Namespace, s.Name)
 	o.Allow = s.Allow
 	if s.API != nil {
-		o.Storage = func(namespace string) (compose.Storage, error) { return readStorage(ctx, s.API, namespace) }
+		o.Cluster = func(namespace string) (compose.Cluster, error) { return readCluster(ctx, s.API, namespace) }
 	}
 	c, err := compose.Load(ctx, o)
 	if err != nil {

@@ -9,8 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
@@ -18,32 +21,34 @@ import (
 	"github.com/holt-project/holt/internal/shellword"
 )
 
-// readStorage finds a namespace's PVCs, and which of them its Deployments mount. A user who may not list these cannot have
-// deployed any.
-func readStorage(ctx context.Context, api *client.Client, namespace string) (compose.Storage, error) {
-	storage := compose.Storage{Sources: map[string]string{}, Mounted: map[string][]string{}}
+// readCluster lists what a translation needs to know. A user who may not list these kinds cannot have deployed there.
+func readCluster(ctx context.Context, api *client.Client, namespace string) (c compose.Cluster, err error) {
 	cluster := apply.New(api, manager)
-	claims, err := cluster.List(ctx, claimKind, "", namespace)
-	if err != nil && !apierrors.IsForbidden(err) {
-		return storage, err
+	var live []object
+	for _, kind := range []schema.GroupKind{claimKind, serviceKind, deploymentKind, daemonSetKind, jobKind, cronJobKind} {
+		list, err := cluster.List(ctx, kind, "", namespace)
+		if err != nil && !apierrors.IsForbidden(err) {
+			return c, err
+		}
+		live = append(live, list...)
 	}
-	for _, claim := range claims {
-		if claim.GetDeletionTimestamp() == nil {
-			storage.Sources[claim.GetName()] = claim.GetAnnotations()[compose.SourceAnnotation]
+	c.Claims = allOf[corev1.PersistentVolumeClaim](live, claimKind)
+	c.Services = allOf[corev1.Service](live, serviceKind)
+	c.Deployments = allOf[appsv1.Deployment](live, deploymentKind)
+	c.DaemonSets = allOf[appsv1.DaemonSet](live, daemonSetKind)
+	c.Jobs = allOf[batchv1.Job](live, jobKind)
+	c.CronJobs = allOf[batchv1.CronJob](live, cronJobKind)
+	return c, nil
+}
+
+// allOf returns the objects of a kind that are not being deleted.
+func allOf[T any](objects []object, kind schema.GroupKind) (all []*T) {
+	for _, u := range objects {
+		if is(u, kind) && u.GetDeletionTimestamp() == nil {
+			all = append(all, typed[T](u.Object))
 		}
 	}
-	deployments, err := cluster.List(ctx, deploymentKind, "", namespace)
-	if err != nil && !apierrors.IsForbidden(err) {
-		return storage, err
-	}
-	for _, u := range deployments {
-		var names []string
-		for _, claim := range mountedClaims(u) {
-			names = append(names, claim.name)
-		}
-		storage.Mounted[u.GetName()] = names
-	}
-	return storage, nil
+	return all
 }
 
 // checkVolumes points out the data that a workload would no longer see, and asks before any is deleted.

@@ -80,6 +80,8 @@ type PlanReport struct {
 	Incomplete string `json:"incomplete,omitempty"`
 	// SecretArguments says that all nodes obey composepod.SecretArgumentsAnnotation. A server of v0.4.0 never sets it.
 	SecretArguments bool `json:"secretArguments,omitempty"`
+	// ComposeRules says that all servers and nodes have what composepod.RulesSupportAnnotation stands for.
+	ComposeRules bool `json:"composeRules,omitempty"`
 }
 
 // PlannedObject is the result for one object.

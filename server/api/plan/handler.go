@@ -122,6 +122,7 @@ func (h *Handler) plan(ctx context.Context, req holtapi.PlanRequest, user auth.U
 
 	report := &holtapi.PlanReport{Revision: before.Revision(), Objects: []holtapi.PlannedObject{}, Pods: []holtapi.PlannedPod{}}
 	report.SecretArguments = allNodesSupport(before, composepod.SupportAnnotation)
+	report.ComposeRules = allNodesSupport(before, composepod.RulesSupportAnnotation)
 	// From here on, failures go into the report: each object has its own reason, and a canceled plan is marked incomplete.
 	for o := range client.results(ctx) {
 		if ctx.Err() != nil {
