@@ -45,6 +45,8 @@ type Project struct {
 	// Name is the project's name as Docker Compose spells it, and Namespace is that name as a DNS label.
 	Name, Namespace string
 	Builds          []Build
+	// Inactive has the workload names of the services that are in the file, but that no profile selects.
+	Inactive []string
 	// InactiveImages has the Build.Images of each service that would be built if a profile selected it.
 	InactiveImages map[string]ImageNames
 	// Notes describe the differences from Docker, each as "file:line: key: reason". Those that matter most come first.

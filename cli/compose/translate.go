@@ -106,7 +106,9 @@ func (t *translation) checkProject(model map[string]any) {
 		}
 	}
 	t.out.InactiveImages = map[string]ImageNames{}
-	for name, inactive := range t.in.DisabledServices {
+	for _, name := range sorted(t.in.DisabledServices) {
+		inactive := t.in.DisabledServices[name]
+		t.out.Inactive = append(t.out.Inactive, label(name))
 		t.top("services", name, "profiles").noteAbout(harmless, name, "services that no --profile selects are left out: %s")
 		if inactive.Build != nil {
 			t.out.InactiveImages[name] = t.builtImages(inactive)
