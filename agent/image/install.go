@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/imagefile"
 )
 
@@ -51,7 +52,8 @@ type plan struct {
 	access []access      // the repository and credentials that it was pulled with
 	layers []layerSource // the caller of newPlan fills in open
 	// topDigest is the digest that a registry has for the name. It differs from digest if that is an index.
-	topDigest string
+	topDigest   string
+	healthCheck *holtapi.HealthCheck
 }
 
 // newPlan parses an image configuration. The caller must have verified its digest.
@@ -66,7 +68,7 @@ func newPlan(config []byte) (*plan, error) {
 	if len(c.RootFS.DiffIDs) > maxLayers {
 		return nil, fmt.Errorf("%w: it has %d layers, but overlayfs supports at most %d", ErrTooLarge, len(c.RootFS.DiffIDs), maxLayers)
 	}
-	p := &plan{id: digest.FromBytes(config).String(), config: c.Config}
+	p := &plan{id: digest.FromBytes(config).String(), config: c.Config, healthCheck: holtapi.HealthCheckOf(config)}
 	for _, d := range c.RootFS.DiffIDs {
 		if err := imagefile.CheckDigest(d); err != nil {
 			return nil, err
@@ -134,14 +136,15 @@ func (s *Store) install(ctx context.Context, p *plan) (Image, error) {
 		size += n
 	}
 	return s.catalog.keep(record{
-		ID:     p.id,
-		Digest: p.digest,
-		Names:  p.names,
-		Size:   size,
-		Config: p.config,
-		Layers: p.chain,
-		Pinned: p.pinned,
-		Access: p.access,
+		ID:          p.id,
+		Digest:      p.digest,
+		Names:       p.names,
+		Size:        size,
+		Config:      p.config,
+		HealthCheck: p.healthCheck,
+		Layers:      p.chain,
+		Pinned:      p.pinned,
+		Access:      p.access,
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/contract/workloads/images"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/imagefile"
 	"github.com/holt-project/holt/internal/plaintext"
 )
@@ -66,8 +68,30 @@ func (s *Store) Inspect(ctx context.Context, ref string, auth Auth) (Image, erro
 		return Image{}, ErrNotFound
 	}
 	return s.pull(ctx, full, auth, &progress{}, func(_ context.Context, p *plan) (Image, error) {
-		return Image{ID: p.id, Digest: p.topDigest, Config: p.config}, nil
+		return Image{ID: p.id, Digest: p.topDigest, Config: p.config, HealthCheck: p.healthCheck}, nil
 	})
+}
+
+// completionTimeout keeps an unreachable registry from delaying the answer about an image that the node has.
+const completionTimeout = 3 * time.Second
+
+// CompleteHealthCheck returns the HEALTHCHECK of the stored image that ref names. If its record is too old to have one, it asks the
+// registry once. The result is nil if the registry does not have that image any more, or cannot be reached.
+func (s *Store) CompleteHealthCheck(ctx context.Context, img Image, ref string, auth Auth) *holtapi.HealthCheck {
+	if img.HealthCheck != nil || img.Digest == "" || img.Pinned {
+		return img.HealthCheck
+	}
+	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
+	defer cancel()
+	name, _, _ := strings.Cut(ref, "@")
+	inspected, err := s.Inspect(ctx, name+"@"+img.Digest, auth) // the tag may have moved since the pull
+	if err != nil || inspected.ID != img.ID {
+		return nil
+	}
+	if err := s.catalog.setHealthCheck(img.ID, inspected.HealthCheck); err != nil {
+		s.catalog.log.Warn("failed to save the HEALTHCHECK of an image", "image", img.ID, "error", err)
+	}
+	return inspected.HealthCheck
 }
 
 // pull tries the endpoints in order. The last resort is the registry itself, or the cluster's servers for a pushed image,

@@ -16,6 +16,7 @@ import (
 
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -27,6 +28,8 @@ type record struct {
 	Size   int64             `json:"size"`
 	Config ociv1.ImageConfig `json:"config"`
 	Layers []string          `json:"layers"`
+	// HealthCheck is missing from the records of v0.4.0 and earlier.
+	HealthCheck *holtapi.HealthCheck `json:"healthCheck,omitempty"`
 	// Generation orders the records. If a crash interrupts the move of a name, two records contain it, and the one with the
 	// higher generation wins.
 	Generation uint64 `json:"generation"`
@@ -42,13 +45,14 @@ type record struct {
 
 func (r *record) image() Image {
 	return Image{
-		ID:     r.ID,
-		Digest: r.Digest,
-		Names:  slices.Clone(r.Names),
-		Size:   r.Size,
-		Config: r.Config,
-		Layers: slices.Clone(r.Layers),
-		Pinned: r.Pinned,
+		ID:          r.ID,
+		Digest:      r.Digest,
+		Names:       slices.Clone(r.Names),
+		Size:        r.Size,
+		Config:      r.Config,
+		HealthCheck: r.HealthCheck,
+		Layers:      slices.Clone(r.Layers),
+		Pinned:      r.Pinned,
 	}
 }
 
@@ -97,7 +101,7 @@ func (c *catalog) keep(r record) (Image, error) {
 	}
 	slices.Sort(r.Names)
 	r.Names = slices.Compact(r.Names)
-	unchanged := old != nil && r.Digest == old.Digest && r.Pinned == old.Pinned &&
+	unchanged := old != nil && r.Digest == old.Digest && r.Pinned == old.Pinned && old.HealthCheck != nil &&
 		slices.Equal(r.Names, old.Names) && slices.Equal(r.Access, old.Access)
 	if unchanged {
 		old.lastRequested = r.lastRequested
@@ -123,6 +127,18 @@ func (c *catalog) keep(r record) (Image, error) {
 		}
 	}
 	return r.image(), nil
+}
+
+// setHealthCheck completes the record of an image, unless the image has been removed.
+func (c *catalog) setHealthCheck(id string, check *holtapi.HealthCheck) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.records[id]
+	if r == nil {
+		return nil
+	}
+	r.HealthCheck = check
+	return c.dir.writeJSON(c.dir.record(id), r)
 }
 
 // rename replaces a record's names, first on disk and then in memory. The caller must hold mu.

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/backoff"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // Image is one image of the store. It is a value; callers must not change what its slices and maps hold.
@@ -29,6 +30,8 @@ type Image struct {
 	Size int64
 	// Config describes how to run the image. It comes from the image's author, so do not trust it.
 	Config ociv1.ImageConfig
+	// HealthCheck is nil for an image that v0.4.0 or earlier has stored. See CompleteHealthCheck.
+	HealthCheck *holtapi.HealthCheck
 	// Layers are chain IDs, the lowest layer first. Those of a pushed image have a suffix for the namespace.
 	Layers []string
 	// Pinned images came from an archive. Prune and Collect leave them.

@@ -22,7 +22,7 @@ func ImageSettings(ctx context.Context, store *image.Store, request holtapi.Imag
 	logins := pullSecrets(givenSecrets{all: request.PullSecrets}, log)(ctx, pod, request.Image).all
 	for _, auth := range logins {
 		if img, isPresent := store.LookupFor(request.Image, auth); isPresent && !request.Latest {
-			return holtapi.ImageSettingsOf(img.Config), nil
+			return holtapi.ImageSettingsOf(img.Config, store.CompleteHealthCheck(ctx, img, request.Image, auth)), nil
 		}
 	}
 	var img image.Image
@@ -33,7 +33,7 @@ func ImageSettings(ctx context.Context, store *image.Store, request holtapi.Imag
 			break
 		}
 	}
-	settings := holtapi.ImageSettingsOf(img.Config)
+	settings := holtapi.ImageSettingsOf(img.Config, img.HealthCheck)
 	settings.Digest = img.Digest
 	return settings, err
 }

@@ -79,7 +79,7 @@ func TestImageVolumes(t *testing.T) {
   covered: {image: x, tmpfs: [/data]}
   many: {image: x, scale: 2}
   out: {image: x, x-holt: {image_volumes: false}}
-  task: {image: x, restart: "no"}`)
+  task: {image: x, deploy: {mode: replicated-job}}`)
 	p := load(t, Options{Dir: dir})
 	images := map[string]holtapi.ImageSettings{}
 	for _, s := range p.Services() {

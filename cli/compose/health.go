@@ -35,8 +35,10 @@ func (s *service) health() {
 			at.noteIgnored("the service runs once, so only its exit status counts")
 		}
 	case len(check.Test) == 0:
-		if s.HealthCheck != nil {
-			at.noteIgnored("the healthcheck has no test, and Holt does not run the image's HEALTHCHECK")
+		if s.HealthCheck != nil && !s.healthIsUnknown {
+			at.noteIgnored("the healthcheck has no test, and the image has no HEALTHCHECK")
+		} else if s.HealthCheck != nil && s.t.options.images != nil {
+			at.noteIgnored("the healthcheck has no test, and the image's HEALTHCHECK could not be read")
 		}
 		s.probePort()
 	case commandOfTest(check.Test) != nil:
@@ -61,7 +63,9 @@ func (s *service) probeCommand(check types.HealthCheckConfig) {
 	at := s.at("healthcheck", "test")
 	command := commandOfTest(check.Test)
 	s.remember(at, command...)
-	s.typed[inHealth] = commandOfTest(at.typedWords(func(script string) []string { return []string{"CMD-SHELL", script} }))
+	if _, isInherited := s.typed[inHealth]; !isInherited {
+		s.typed[inHealth] = commandOfTest(at.typedWords(func(script string) []string { return []string{"CMD-SHELL", script} }))
+	}
 	probe := corev1.Probe{
 		ProbeHandler:     corev1.ProbeHandler{Exec: &corev1.ExecAction{Command: Literals(command)}},
 		PeriodSeconds:    seconds(check.Interval, checkSeconds),
@@ -107,10 +111,13 @@ func (s *service) lifecycle() {
 		s.at("pre_stop").note("this hook replaces the pause that Holt adds before a pod stops: start the hook with a %d s sleep, so that clients have time to switch to the new pod", drainSeconds)
 	}
 	if s.container.ReadinessProbe == nil && s.container.StartupProbe == nil && s.w.kind != job {
-		s.w.minReady = max(s.w.minReady, startSeconds)
-		if rolls {
-			l.PostStart = cmp.Or(l.PostStart, pause(min(startSeconds, grace))) // the API allows no longer pause
+		// The trial is one period. A pod that takes over from another spends it unready, so that it gets no requests yet.
+		trial := int64(startSeconds)
+		if rolls && l.PostStart == nil {
+			l.PostStart = pause(min(trial, grace)) // the API allows no longer pause
+			trial -= l.PostStart.Sleep.Seconds
 		}
+		s.w.minReady = max(s.w.minReady, int32(trial))
 	}
 	s.pod.TerminationGracePeriodSeconds = &grace
 	s.container.Lifecycle = unlessZero(l)

@@ -36,7 +36,7 @@ const (
 var rules = []rule{
 	{translated, "", "version name include services networks volumes secrets configs", ""},
 	{translated, "include.[]", "path env_file project_directory", ""},
-	{rejected, "", "jobs", "Holt does not translate jobs: use a service with deploy.mode: replicated-job, or a CronJob"},
+	{rejected, "", "jobs", "Holt does not translate jobs: use a service with deploy.mode: replicated-job, or with x-holt.schedule"},
 	{rejected, "", "models", "models need Docker's model runner: run the model as a service"},
 
 	{translated, inService, `annotations build cap_add cap_drop command configs container_name cpu_period cpu_quota cpus depends_on deploy

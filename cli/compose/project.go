@@ -66,7 +66,8 @@ type Project struct {
 type Service struct {
 	// Name is as in the file, and Workload is that name as a DNS label.
 	Name, Workload string
-	IsJob          bool
+	// IsJob means that the service runs once, as a Job. IsScheduled means that it is a CronJob. At most one of them is set.
+	IsJob, IsScheduled bool
 	// Image is empty if the service BuiltBy builds it. Builders lists all services whose builds this one runs or mounts.
 	Image, BuiltBy string
 	Builders       []string
@@ -79,8 +80,9 @@ type Service struct {
 // Services returns the services, each after its dependencies.
 func (p *Project) Services() (all []Service) {
 	for _, w := range p.workloads {
-		s := Service{Name: w.service, Workload: w.name, IsJob: w.kind == job, Image: w.template.Spec.Containers[0].Image, BuiltBy: w.builtBy,
+		s := Service{Name: w.service, Workload: w.name, IsJob: w.runsOnce(), Image: w.template.Spec.Containers[0].Image, BuiltBy: w.builtBy,
 			Builders: slices.Sorted(maps.Values(w.mountedBuilds)), DependsOn: w.dependsOn}
+		s.IsScheduled = w.schedule != ""
 		s.Node = w.node
 		s.AlwaysPulls = w.template.Spec.Containers[0].ImagePullPolicy == corev1.PullAlways
 		if w.builtBy != "" {

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
@@ -25,13 +27,11 @@ const (
 // An unsupported mode leaves the kind unset, and is recorded as an error that makes Load fail.
 func (s *service) mode() {
 	at, policy, retries := s.restartPolicy()
-	serves := len(s.listens) > 0 || s.HealthCheck != nil || s.pod.HostNetwork ||
-		s.awaited(types.ServiceConditionStarted) || s.awaited(types.ServiceConditionHealthy)
 	mode := cmp.Or(s.Deploy.Mode, "replicated")
 	switch {
-	case mode == "replicated-job", mode == "replicated" && s.awaited(types.ServiceConditionCompletedSuccessfully):
+	case s.isScheduled(), mode == "replicated-job", mode == "replicated" && s.awaited(types.ServiceConditionCompletedSuccessfully):
 		s.w.kind = job
-	case mode == "replicated" && policy == "no" && !serves:
+	case mode == "replicated" && policy == "no" && s.staysJob():
 		s.w.kind = job
 		at.note("the service has no port and does not restart, so it runs once, as a Job: remove this key if the service should keep running")
 	case mode == "replicated":
@@ -41,22 +41,41 @@ func (s *service) mode() {
 	default:
 		s.at("deploy", "mode").reject("Holt cannot run this service in %q mode: use \"replicated\" or \"replicated-job\", or use \"global\" without volumes", mode)
 	}
-	if s.w.kind == job {
+	restartsAlways := !slices.Contains([]string{"", "no", "on-failure"}, policy)
+	switch {
+	case s.w.kind == job:
 		s.pod.RestartPolicy = corev1.RestartPolicyNever
 		s.w.retries = retries
-	} else if policy == "no" || policy == "on-failure" {
-		at.noteAbout(informative, s.Name, "these services restart whenever they exit after the deploy: %s; "+
-			"for a task that runs once, write deploy.mode: replicated-job")
-	}
-	mayBeTask := slices.Contains([]string{"", "no", "on-failure"}, policy) && len(s.listens) == 0 && len(valueOf(s.HealthCheck).Test) < 2
-	if s.w.kind == deployment && mayBeTask {
+	case restartsAlways:
+	case s.w.kind == deployment && len(s.listens) == 0:
 		s.w.template.Annotations[composepod.MayFinishAnnotation] = "true"
+		if policy == "no" || policy == "on-failure" && retries != defaultRetries {
+			at.noteAbout(informative, s.Name, "these services stay finished after an exit with 0, but are restarted after every crash: %s; "+
+				"for a task that must not be retried, write deploy.mode: replicated-job")
+		}
+	case policy != "":
+		at.noteAbout(informative, s.Name, "these services have ports or run on every node, so they are restarted whenever they exit: %s")
 	}
 	if n := cmp.Or(s.Scale, s.Deploy.Replicas); n != nil && s.w.kind == daemonSet {
 		s.at("deploy", "mode").note("each node runs one pod, regardless of replicas")
 	} else if n != nil {
 		s.w.replicas = new(count(uint64(*n)))
 	}
+}
+
+// staysJob reports whether a service with restart: "no" must remain the Job that v0.4.0 made of it. As a Deployment, a task that has
+// completed would run again, and a cluster without the finish rule would repeat it forever.
+func (s *service) staysJob() bool {
+	serves := len(s.listens) > 0 || s.HealthCheck != nil || s.pod.HostNetwork ||
+		s.awaited(types.ServiceConditionStarted) || s.awaited(types.ServiceConditionHealthy)
+	isComplete := func(c batchv1.JobCondition) bool {
+		return c.Type == batchv1.JobComplete && c.Status == corev1.ConditionTrue
+	}
+	hasCompleted := slices.ContainsFunc(s.t.cluster.Jobs, func(j *batchv1.Job) bool {
+		isOwn := j.Labels[ServiceLabel] == s.w.name && metav1.GetControllerOf(j) == nil // and no run of a CronJob
+		return isOwn && slices.ContainsFunc(j.Status.Conditions, isComplete)
+	})
+	return !serves && (s.t.cluster.LacksRules || hasCompleted)
 }
 
 func (s *service) awaited(condition string) bool {
@@ -140,6 +159,8 @@ func (s *service) order() {
 		case other == nil && s.DependsOn[name].Required:
 			at.reject("no active service has this name: correct it, or select its profile")
 		case other == nil:
+		case other.isScheduled():
+			at.reject("%s runs on a schedule, so no service can wait for it: remove this dependency", name)
 		case other.visiting:
 			at.reject("the services wait for each other: remove one dependency")
 		default:
@@ -158,8 +179,8 @@ func (s *service) follow(at key, other *service) {
 	if dependency.Restart {
 		s.w.restartsWith = append(s.w.restartsWith, other.Name)
 	}
-	if dependency.Condition == types.ServiceConditionHealthy && len(valueOf(other.HealthCheck).Test) < 2 {
-		at.noteAbout(informative, other.Name, "Holt does not run an image's HEALTHCHECK, so it cannot wait for it: add a healthcheck to %s")
+	if dependency.Condition == types.ServiceConditionHealthy {
+		s.checkAwaitedHealth(at, other)
 	}
 }
 

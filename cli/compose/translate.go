@@ -47,9 +47,11 @@ type service struct {
 	copiedTargets, unmountedTargets []string
 	// writesHostPath and hasImageVolumes mean that two pods of the service would share data.
 	writesHostPath, hasImageVolumes bool
-	texts                           []text
-	names                           []string // that resolve to it
-	visiting                        bool
+	// healthIsUnknown means that the service needs the HEALTHCHECK of its image, which has not been read.
+	healthIsUnknown bool
+	texts           []text
+	names           []string // that resolve to it
+	visiting        bool
 }
 
 func translate(r *report, in *types.Project, model map[string]any, o Options) *Project {
@@ -75,7 +77,8 @@ func translate(r *report, in *types.Project, model map[string]any, o Options) *P
 	for _, step := range []func(*service){
 		(*service).image, (*service).process, (*service).environment, (*service).annotations, (*service).security, (*service).resources,
 		(*service).resolver, (*service).placement, (*service).mounts, (*service).site, (*service).ports, (*service).networkMode,
-		(*service).mode, (*service).imageVolumes, (*service).strategy, (*service).guard, (*service).sleep,
+		(*service).mode, (*service).schedule, (*service).inheritHealthCheck,
+		(*service).imageVolumes, (*service).strategy, (*service).guard, (*service).sleep,
 		(*service).health, (*service).lifecycle, (*service).secretValues, (*service).order,
 		(*service).ownName, (*service).aliases, (*service).backends, (*service).dockerAddresses, (*service).policy, (*service).nodeAccess,
 	} {
@@ -141,7 +144,7 @@ func (t *translation) addService(config types.ServiceConfig) {
 		s.at("build").note("Holt builds only from directories, so the service runs its image from the registry")
 		s.Build = nil
 	}
-	s.settings = settings(s.at(extension), s.Extensions, "host", "path", "port", "image_volumes", sleepKey)
+	s.settings = settings(s.at(extension), s.Extensions, "host", "path", "port", "image_volumes", sleepKey, scheduleKey, timeZoneKey)
 	t.services = append(t.services, s)
 	t.byName[s.Name] = s
 }

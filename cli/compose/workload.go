@@ -17,6 +17,7 @@ const (
 	deployment = "Deployment"
 	daemonSet  = "DaemonSet"
 	job        = "Job"
+	cronJob    = "CronJob"
 
 	// dependenciesAnnotation changes with the dependencies that have restart: true.
 	dependenciesAnnotation = "holt.dev/dependencies"
@@ -35,9 +36,12 @@ type workload struct {
 	replicas, deadline      *int32
 	surge                   int32 // the pods that start before old pods stop; 0 means no rolling updates
 	minReady, retries       int32
+	schedule, timeZone      string // only for a Job, which then becomes the template of a CronJob
 }
 
 func (w *workload) selector() map[string]string { return map[string]string{ServiceLabel: w.name} }
+
+func (w *workload) runsOnce() bool { return w.kind == job && w.schedule == "" }
 
 // complete returns the final template. versions has the hashes of the dependencies' templates.
 func (w *workload) complete(images, secrets, versions map[string]string) (corev1.PodTemplateSpec, error) {
@@ -76,7 +80,7 @@ func (w *workload) complete(images, secrets, versions map[string]string) (corev1
 
 func (w *workload) object(template corev1.PodTemplateSpec) object {
 	meta := metav1.ObjectMeta{Labels: w.selector(), Annotations: maps.Clone(w.annotations)}
-	if w.kind != job {
+	if !w.runsOnce() {
 		metav1.SetMetaDataAnnotation(&meta, StageAnnotation, strconv.Itoa(w.stage))
 		metav1.SetMetaDataAnnotation(&meta, ValuesInSecretsAnnotation, "true")
 	}
@@ -86,6 +90,11 @@ func (w *workload) object(template corev1.PodTemplateSpec) object {
 	switch w.kind {
 	case job:
 		spec := batchv1.JobSpec{Template: template, BackoffLimit: &w.retries, Completions: w.replicas, Parallelism: w.replicas}
+		if w.schedule != "" {
+			scheduled := batchv1.CronJobSpec{Schedule: w.schedule, TimeZone: unlessZero(w.timeZone), ConcurrencyPolicy: batchv1.ForbidConcurrent,
+				JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: w.selector()}, Spec: spec}}
+			return named(&batchv1.CronJob{ObjectMeta: meta, Spec: scheduled}, "batch/v1", cronJob, w.name)
+		}
 		return named(&batchv1.Job{ObjectMeta: meta, Spec: spec}, "batch/v1", job, join(w.name, hash(nil, spec)))
 	case daemonSet:
 		spec := appsv1.DaemonSetSpec{Template: template, Selector: selector, MinReadySeconds: w.minReady}

@@ -37,7 +37,11 @@ func (p *Pusher) Settings(ctx context.Context, image images.Reference) (holtapi.
 			return holtapi.ImageSettings{}, err
 		}
 	}
+	var raw json.RawMessage
+	if err := read("/blobs/"+manifest.Config.Digest.String(), &raw); err != nil {
+		return holtapi.ImageSettings{}, err
+	}
 	var config ociv1.Image
-	err := read("/blobs/"+manifest.Config.Digest.String(), &config)
-	return holtapi.ImageSettingsOf(config.Config), err
+	err := json.Unmarshal(raw, &config)
+	return holtapi.ImageSettingsOf(config.Config, holtapi.HealthCheckOf(raw)), err
 }

@@ -169,7 +169,7 @@ func (img *Image) addVariant(v *variant, config []byte, files []string) error {
 		return errSeveralImages
 	}
 	v.platform = c.Platform
-	v.settings = holtapi.ImageSettingsOf(c.Config)
+	v.settings = holtapi.ImageSettingsOf(c.Config, holtapi.HealthCheckOf(config))
 	v.config = document{ociv1.MediaTypeImageConfig, config}
 	added := map[digest.Digest]*layer{}
 	for i, id := range c.RootFS.DiffIDs {

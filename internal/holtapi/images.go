@@ -35,13 +35,16 @@ type ImageSettings struct {
 	Volumes []string `json:"volumes,omitempty"`
 	// Command is the entrypoint with its default arguments.
 	Command string `json:"command,omitempty"`
+	// HealthCheck is nil if it is not known whether the image has one. Servers and agents of v0.4.0 do not report it.
+	HealthCheck *HealthCheck `json:"healthCheck,omitempty"`
 }
 
-// ImageSettingsOf extracts the settings from an image's configuration.
-func ImageSettingsOf(config ociv1.ImageConfig) ImageSettings {
+// ImageSettingsOf extracts the settings from an image's configuration. See HealthCheckOf for check.
+func ImageSettingsOf(config ociv1.ImageConfig, check *HealthCheck) ImageSettings {
 	volumes := map[string]bool{}
 	for dir := range config.Volumes {
 		volumes[path.Join("/", dir)] = true
 	}
-	return ImageSettings{Volumes: slices.Sorted(maps.Keys(volumes)), Command: strings.Join(slices.Concat(config.Entrypoint, config.Cmd), " ")}
+	command := strings.Join(slices.Concat(config.Entrypoint, config.Cmd), " ")
+	return ImageSettings{Volumes: slices.Sorted(maps.Keys(volumes)), Command: command, HealthCheck: check}
 }

@@ -1,13 +1,11 @@
 package kinds
 
 import (
-	"errors"
 	"fmt"
 	"regexp"
 	"strings"
 	"time"
 
-	"github.com/robfig/cron/v3"
 	batchv1 "k8s.io/api/batch/v1"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -15,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/workloads/cronschedule"
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
@@ -103,21 +102,11 @@ func validateCronJobName(obj fsm.Value) field.ErrorList {
 	return field.ErrorList{field.Invalid(field.NewPath("metadata", "name"), obj.GetName(), fmt.Sprintf("must be no more than %d characters", limit))}
 }
 
-// ParseSchedule parses the schedule of a CronJob. The result's Next method works in the time zone of its argument, and
-// returns the zero time for a schedule that is never due, such as February 30.
-func ParseSchedule(schedule string) (cron.Schedule, error) {
-	// This check must come first, because the parser panics on "TZ=UTC" without any fields.
-	if strings.Contains(schedule, "TZ") {
-		return nil, errors.New("cannot use TZ or CRON_TZ in schedule, use timeZone field instead")
-	}
-	return cron.ParseStandard(schedule)
-}
-
 func validateSchedule(schedule string, path *field.Path) field.ErrorList {
 	if schedule == "" {
 		return field.ErrorList{field.Required(path, "")}
 	}
-	if _, err := ParseSchedule(schedule); err != nil {
+	if _, err := cronschedule.Parse(schedule); err != nil {
 		return field.ErrorList{field.Invalid(path, schedule, err.Error())}
 	}
 	return nil

@@ -7,7 +7,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/internal/contract/workloads/cronschedule"
 )
 
 // manyMissed is the number of missed runs above which the user is warned, because the clock may be wrong.
@@ -26,7 +26,7 @@ type calendar struct {
 }
 
 func calendarOf(c *batchv1.CronJob, now time.Time) (*calendar, error) {
-	s, err := kinds.ParseSchedule(c.Spec.Schedule)
+	s, err := cronschedule.Parse(c.Spec.Schedule)
 	if err != nil {
 		return nil, err
 	}

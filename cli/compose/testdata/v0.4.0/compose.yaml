@@ -2,6 +2,7 @@ name: shop
 services:
   cache:
     image: redis
+    restart: always
     command: serve --password ${PW} '$$(date)'
     working_dir: /home/${PW}
     environment: {TYPED: $$(date), FILLED: "${PW}"}
