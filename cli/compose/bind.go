@@ -39,7 +39,7 @@ func (s *service) bind(at key, v types.ServiceVolumeConfig) {
 	// hasNoFiles is false for a directory that cannot be read, so it is not replaced with an empty volume.
 	case isInHome && (s.wasDirectory(label(path.Clean(typed))) || hasNoFiles(v.Source)):
 		s.bindClaim(at, v, path.Clean(typed))
-	case err == nil && filepath.IsLocal(relative) && s.wasDirectory(label(relative)):
+	case err == nil && filepath.IsLocal(relative) && !s.t.wasSeeded(relative) && s.wasDirectory(label(relative)):
 		s.bindClaim(at, v, filepath.ToSlash(relative))
 	case outside != "" && strings.HasPrefix(typed, "."):
 		at.reject("%s leads to %s, which is outside the project: copy the files into the project, or use a named volume", typed, outside)
@@ -62,9 +62,14 @@ func hasNoFiles(dir string) bool {
 	return errors.Is(err, fs.ErrNotExist) || (err == nil && len(entries) == 0)
 }
 
-// bindProjectPath mounts a copy of a path in the project, or a PersistentVolumeClaim if the path is missing or has no
+// bindProjectPath mounts a copy of a path in the project, or a PersistentVolumeClaim if the path holds data or has no
 // files. It records errors with reject, and Load fails once the whole project has been checked.
 func (s *service) bindProjectPath(at key, v types.ServiceVolumeConfig, relative string) {
+	staysCopy := s.staysCopy(v)
+	if s.t.wasSeeded(relative) && !staysCopy {
+		s.bindData(at, v, relative)
+		return
+	}
 	if _, err := os.Lstat(v.Source); errors.Is(err, fs.ErrNotExist) {
 		mustExist := v.Bind != nil && !bool(v.Bind.CreateHostPath)
 		if looksLikeFile(v) || mustExist || !s.t.isWritten(v.Source) {
@@ -77,12 +82,18 @@ func (s *service) bindProjectPath(at key, v types.ServiceVolumeConfig, relative 
 	// If Lstat failed for another reason, read runs into the same problem and reports it.
 	f := &directory{root: v.Source, covered: s.mountsBelow(v.Target), files: map[string]file{}}
 	err := f.read(".")
+	isData, isAnswered := s.t.options.answers[v.Source]
+	isUndecided := !v.ReadOnly && !staysCopy && !isAnswered && !f.isText()
 	switch {
+	case err == nil && f.isEmpty():
+		s.bindClaim(at, v, relative)
+	case s.t.isListedAsData(v.Source), isData && !staysCopy:
+		s.bindData(at, v, relative)
+	case isUndecided && (err == nil || s.fitsSeed(at, v)):
+		s.askIfData(at, v, relative)
 	case err != nil:
 		at.reject("cannot copy %s into a Secret: %v: remove the mount and COPY the files into the image, "+
 			"or use a named volume and copy the data into it with holt volume import", relative, err)
-	case f.isEmpty():
-		s.bindClaim(at, v, relative)
 	default:
 		s.bindFiles(at, v, f)
 	}
@@ -94,7 +105,8 @@ func (t *translation) isWritten(source string) bool {
 	})
 }
 
-func (s *service) bindClaim(at key, v types.ServiceVolumeConfig, relative string) {
+// noteHiddenFromOthers notes the mounts of a parent directory, which do not show the files of a PVC.
+func (s *service) noteHiddenFromOthers(at key, v types.ServiceVolumeConfig) {
 	for _, other := range s.t.services {
 		for _, outer := range other.Volumes {
 			if outer.Type == types.VolumeTypeBind && isBelow(filepath.ToSlash(v.Source), filepath.ToSlash(outer.Source)) {
@@ -102,6 +114,10 @@ func (s *service) bindClaim(at key, v types.ServiceVolumeConfig, relative string
 			}
 		}
 	}
+}
+
+func (s *service) bindClaim(at key, v types.ServiceVolumeConfig, relative string) {
+	s.noteHiddenFromOthers(at, v)
 	name := label(relative)
 	at.noteAbout(informative, relative+" (PVC "+name+")", "a directory that is empty at its first deploy is replaced with a PVC, "+
 		"and files that you add to it later are not deployed: %s; use holt volume import or holt cp to put files there")
@@ -133,7 +149,7 @@ func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *directory) {
 	}
 	if !v.ReadOnly {
 		at.noteAbout(risky, v.Target, "mounted files are read-only copies: %s; add :ro to accept this, or, if the program writes there, "+
-			"use a named volume and copy the files into it with holt volume import")
+			"add "+extension+": {"+dataSetting+": [PATH]} to the service")
 	}
 	if f.skipped != nil {
 		at.noteAbout(harmless, strings.Join(f.skipped, ", "), ".git and empty directories are not copied: %s")

@@ -24,6 +24,7 @@ type claim struct {
 	// origin describes it in messages, and source is the value of SourceAnnotation.
 	origin, source string
 	settings       map[string]string // of x-holt
+	seed           string            // the value of seedAnnotation, if any
 }
 
 // isUnmarked reports whether a PVC exists without SourceAnnotation. That of a volume stays so and is never filled, so that an
@@ -61,6 +62,9 @@ func (t *translation) addClaim(at key, c claim) {
 	}}
 	if !t.isUnmarked(c.name) || c.source != volumeSource {
 		object.Annotations = map[string]string{SourceAnnotation: c.source}
+	}
+	if c.seed != "" {
+		object.Annotations[seedAnnotation] = c.seed
 	}
 	t.add(at, c.origin, named(object, "v1", claimKind, c.name))
 }

@@ -30,7 +30,7 @@ func claimsFrom(sources map[string]string) (claims []*corev1.PersistentVolumeCla
 }
 
 func TestADirectoryThatHasBecomeAClaimStaysOne(t *testing.T) {
-	dir := shop(t, "services: {web: {image: x, volumes: ['./uploads:/uploads']}}\n-- uploads/local --\n"+strings.Repeat("x", 100))
+	dir := shop(t, "services: {web: {image: x, volumes: ['./uploads:/uploads:ro']}}\n-- uploads/local --\n"+strings.Repeat("x", 100))
 	const claim = "claimName:uploads\n! Secret"
 	for source, want := range map[string]string{directorySource: claim, "": claim, volumeSource: "Secret web-uploads\n! claimName"} {
 		expect(t, objects(t, load(t, withClaims(dir, map[string]string{"uploads": source}))), want)

@@ -266,7 +266,7 @@ func TestChangedContentGetsNewNames(t *testing.T) {
 	const archive = `services:
   db: {image: x, secrets: [pw]}
   follower: {image: x, depends_on: {db: {condition: service_started, restart: true}}}
-  web: {image: x, volumes: ["./conf:/conf"], depends_on: [db]}
+  web: {image: x, volumes: ["./conf:/conf:ro"], depends_on: [db]}
   task: {image: x, deploy: {mode: replicated-job}, env_file: vars}
 secrets: {pw: {file: pw}}
 -- pw --

@@ -27,6 +27,8 @@ type consent struct {
 	// requests are not allowed yet. The attempt goes on without them, so that one list can show as many as possible.
 	requests    []message
 	skippedFile bool // one of the requests is for a file
+	// questions are asked once the attempt has no requests and no errors. It goes on without their mounts.
+	questions []question
 }
 
 // request reports whether the user has allowed an action. If not, it adds the action to the next list.
@@ -156,6 +158,9 @@ func (r *report) usePassedVariables(at key, values types.Mapping) {
 func (s *service) nodeAccess() {
 	if s.Privileged {
 		s.at("privileged").requestForDeploy("runs the service %s with full access to its node", s.Name)
+	}
+	for _, device := range s.Devices {
+		s.at("devices").requestForDeploy("gives the service %s the device %s of its node", s.Name, device.Source)
 	}
 	for name, mode := range map[string]string{"network_mode": s.NetworkMode, "pid": s.Pid, "ipc": s.Ipc} {
 		if mode == "host" {

@@ -76,6 +76,7 @@ func (s *service) resources() {
 			s.at("deploy", "resources").reject("the %s reservation exceeds the limit: lower the reservation", name)
 		}
 	}
+	s.processLimits()
 }
 
 func quantities(cpus float32, memory types.UnitBytes) corev1.ResourceList {

@@ -12,9 +12,11 @@
 //   - The same files, variables, images, PVCs and key give the same objects in the same order.
 //   - Variables, mounted files and the words of commands that come from variables are only in Secrets. A variable reaches another
 //     object only where the API needs a name, a path or a number.
-//   - Secrets and Jobs are named by their content, so an old ReplicaSet keeps its old files.
+//   - Secrets and Jobs are named by their content, so an old ReplicaSet keeps its old files. The exception is the Secret that
+//     fills a data mount. It is left out once a workload uses it, and must not be pruned while one does.
 //   - The package writes no file, and learns about the cluster only through Options.Cluster and WithImages.
-//   - A directory or a VOLUME that has become a PVC stays one.
+//   - A directory or a VOLUME that has become a PVC stays one, and a deployed copy of files stays a copy until the file lists it as
+//     data. data.go decides between the two. The files of a data mount are never part of a pod template (seed.go).
 //
 // Attempts to load are serialized, because compose-go warns through a global logger. Stages does not change its Project.
 package compose

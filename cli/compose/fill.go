@@ -26,9 +26,12 @@ func (s *service) fillByAgent(claim, source string) {
 }
 
 // listLastMountIn adds the volume of the last mount to a list in the pods' annotations.
-func (s *service) listLastMountIn(annotation string) {
+func (s *service) listLastMountIn(annotation string) { s.addToList(annotation, s.lastMount().Name) }
+
+// addToList adds an item to a list in the pods' annotations.
+func (s *service) addToList(annotation, item string) {
 	annotations := s.w.template.Annotations
-	annotations[annotation] = strings.TrimPrefix(annotations[annotation]+","+s.lastMount().Name, ",")
+	annotations[annotation] = strings.TrimPrefix(annotations[annotation]+","+item, ",")
 }
 
 func (s *service) lastMount() corev1.VolumeMount {

@@ -21,6 +21,14 @@ func IsTransient(dir string) bool {
 	return dir == "/" || slices.ContainsFunc(transientDirs, func(transient string) bool { return isAtOrBelow(dir, transient) })
 }
 
+// keepFiles has a container keep its own files when it restarts, as in Docker. A Job's container never restarts in its pod.
+func (s *service) keepFiles() {
+	restarts := s.w.kind == deployment || s.w.kind == daemonSet
+	if restarts && !s.t.cluster.LacksRules {
+		s.w.template.Annotations[composepod.KeepFilesAnnotation] = "true"
+	}
+}
+
 // imageVolumes keeps the data in each VOLUME of the image that has no mount, as Docker Compose does.
 func (s *service) imageVolumes() {
 	wanted, ok := yamlfile.Bool(cmp.Or(s.settings["image_volumes"], "true"))
@@ -48,7 +56,7 @@ func (s *service) imageVolumes() {
 		case s.hasMountAt(dir) && !slices.Contains(withData, dir):
 		case isReplicated:
 			s.w.annotations[DiscardsAnnotation] = "true"
-			s.noteAbout(risky, subject, "replicas cannot each keep their image's VOLUME, so its data is lost whenever a container restarts: %s; "+
+			s.noteAbout(risky, subject, "replicas cannot each keep their image's VOLUME, so its data is lost whenever a pod is replaced, as in an update: %s; "+
 				"mount a named volume there, or set "+extension+": {image_volumes: false} to accept that")
 		default:
 			s.mountOwnClaim(s.key, types.ServiceVolumeConfig{Target: dir}, s.imageSource()+dir)

@@ -44,16 +44,18 @@ var rules = []rule{
 		ipc label_file labels links mem_limit mem_reservation network_mode networks pid platform ports post_start pre_stop privileged profiles
 		pull_policy read_only restart scale secrets security_opt shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty user
 		volumes working_dir extends.service extends.file env_file.[].path env_file.[].format env_file.[].required`, ""},
+	{translated, inService, `devices devices.[].source devices.[].target devices.[].permissions pids_limit deploy.resources.limits.pids
+		ulimits ulimits.*.soft ulimits.*.hard`, ""},
 	{ignored, inService, "attach develop", "this key applies only to local development with Docker Compose"},
 	{ignored, inService, "logging", "nodes keep and rotate the logs, and kubectl logs shows them"},
-	{ignored, inService, `blkio_config cgroup_parent cpu_shares cpuset mem_swappiness memswap_limit oom_kill_disable oom_score_adj pids_limit
-		storage_opt ulimits deploy.resources.limits.pids`, "a pod has no such setting, so the node's default applies"},
+	{ignored, inService, `blkio_config cgroup_parent cpu_shares cpuset mem_swappiness memswap_limit oom_kill_disable oom_score_adj
+		storage_opt`, "a pod has no such setting, so the node's default applies"},
 	{ignored, inService, "cpu_count cpu_percent isolation build.isolation", "it is for Windows containers"},
 	{ignored, inService, "pull_refresh_after", "a node pulls an image only when a container starts"},
 	{ignored, inService, "userns_mode", "the pod uses the same user IDs as its node"},
 	{rejected, inService, "cgroup cpu_rt_period cpu_rt_runtime credential_spec mac_address uts", "a pod has no such setting: remove it"},
 	{rejected, inService, "umask", "a pod has no such setting: call umask in the entrypoint"},
-	{rejected, inService, "devices device_cgroup_rules gpus deploy.resources.reservations.devices deploy.resources.reservations.generic_resources",
+	{rejected, inService, "device_cgroup_rules gpus deploy.resources.reservations.devices deploy.resources.reservations.generic_resources",
 		"pods get devices from a device plugin: " + useManifests},
 	{rejected, inService, "runtime", "nodes do not have Docker's runtimes: remove it, and use a Linux image"},
 	{rejected, inService, "models provider use_api_socket", "it needs Docker, which nodes do not run: remove it"},

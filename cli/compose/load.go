@@ -52,6 +52,8 @@ type Options struct {
 
 	// images has the settings of the services' images, as far as they are known.
 	images map[string]holtapi.ImageSettings
+	// answers has what IsData has returned, by the source of the mount.
+	answers map[string]bool
 }
 
 // Found reports whether a directory has a Compose file under one of the usual names.
@@ -99,6 +101,7 @@ func setsComposeFile(text string) bool {
 
 // Load reads and translates a project. The error has one line for each problem.
 func Load(ctx context.Context, o Options) (*Project, error) {
+	o.answers = map[string]bool{}
 	return loadWith(ctx, o, map[string]bool{})
 }
 
@@ -130,6 +133,12 @@ func loadWith(ctx context.Context, o Options, allowed map[string]bool) (*Project
 	for {
 		r := newReport(o, allowed)
 		p, err := r.attempt(ctx, o)
+		if errors.Is(err, errUnanswered) {
+			if err := r.askAboutData(o); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		// The errors of an attempt with requests do not count, because a file that was left out may be their cause.
 		if len(r.requests) == 0 || ctx.Err() != nil {
 			return p, err
@@ -179,6 +188,9 @@ func (r *report) attempt(ctx context.Context, o Options) (*Project, error) {
 	}
 	if len(r.requests) > 0 {
 		return nil, errNotAllowed
+	}
+	if len(r.questions) > 0 {
+		return nil, errUnanswered
 	}
 	p.Notes = r.mergedNotes()
 	p.options = o

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
@@ -85,6 +86,9 @@ func (p *Project) MoveValuesToSecrets(name string, template *corev1.PodTemplateS
 	}
 	present := p.present(name)
 	template.Annotations = publicAnnotations(template.Annotations, present.template.Annotations)
+	if composepod.KeepsFiles(present.template.Annotations) {
+		metav1.SetMetaDataAnnotation(&template.ObjectMeta, composepod.KeepFilesAnnotation, "true")
+	}
 	if err := moveFiles(template.Spec.Volumes, read, addSecret); err != nil {
 		return nil, err
 	}

@@ -46,6 +46,8 @@ func (s *service) mounts() {
 	for _, use := range s.fileUses() {
 		s.mountFile(use)
 	}
+	s.checkDataTargets()
+	s.devices()
 }
 
 // mount adds a mount, and its volume unless the pod has that volume.
@@ -63,11 +65,18 @@ func (s *service) mount(at key, source corev1.VolumeSource, m corev1.VolumeMount
 	}
 	i := slices.IndexFunc(s.pod.Volumes, func(v corev1.Volume) bool { return reflect.DeepEqual(v.VolumeSource, source) })
 	if i < 0 || source.EmptyDir != nil {
-		i = len(s.pod.Volumes)
-		s.pod.Volumes = append(s.pod.Volumes, corev1.Volume{Name: join(label(path.Base(m.MountPath)), fmt.Sprint(i)), VolumeSource: source})
+		m.Name = s.addVolume(label(path.Base(m.MountPath)), source)
+	} else {
+		m.Name = s.pod.Volumes[i].Name
 	}
-	m.Name = s.pod.Volumes[i].Name
 	s.container.VolumeMounts = append(s.container.VolumeMounts, m)
+}
+
+// addVolume adds a volume to the pod, and returns its name, which is unique and begins with prefix.
+func (s *service) addVolume(prefix string, source corev1.VolumeSource) string {
+	name := join(prefix, fmt.Sprint(len(s.pod.Volumes)))
+	s.pod.Volumes = append(s.pod.Volumes, corev1.Volume{Name: name, VolumeSource: source})
+	return name
 }
 
 func (s *service) imageVolume(at key, v types.ServiceVolumeConfig) {
@@ -125,7 +134,7 @@ func (s *service) anonymousVolume(at key, v types.ServiceVolumeConfig) {
 	if path.Base(v.Target) == "node_modules" || slices.ContainsFunc(s.Volumes, func(outer types.ServiceVolumeConfig) bool {
 		return outer.Type == types.VolumeTypeBind && isBelow(v.Target, outer.Target)
 	}) {
-		at.note("%s contains the image's files, and changes to them are lost when the container exits: use a named volume if it holds data", v.Target)
+		at.note("%s contains the image's files, and changes to them are lost when the pod is replaced: use a named volume if it holds data", v.Target)
 		s.unmountedTargets = append(s.unmountedTargets, path.Clean(v.Target))
 		return
 	}
