@@ -59,11 +59,15 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		detector := nodehealth.NewDetector(c.agentPool)
 		defaultsSupport := controllers.NewAgreement()
 		standInSupport := controllers.NewAgreement()
-		agreements := map[consensus.Feature]*controllers.Agreement{consensus.SafeDefaults: defaultsSupport, consensus.StandIns: standInSupport}
+		composeSupport := controllers.NewAgreement()
+		agreements := map[consensus.Feature]*controllers.Agreement{
+			consensus.SafeDefaults: defaultsSupport, consensus.StandIns: standInSupport, consensus.ComposeRules: composeSupport,
+		}
 		wg.Go(func() { detector.Run(ctx) })
 		wg.Go(func() { followSupport(ctx, m.raft, agreements) })
 		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, c.agentPool)...)
-		run(newWriter(chain.Builtin()), upgradedefaults.New(defaultsSupport), agreedfeatures.New(features.StandIns, standInSupport))
+		run(newWriter(chain.Builtin()), upgradedefaults.New(defaultsSupport), agreedfeatures.New(features.StandIns, standInSupport),
+			agreedfeatures.New(features.ComposeRules, composeSupport))
 		run(newWriter(chain), workloadControllers(m.kinds)...)
 		run(waker.Writer, sleepwake.New(ctx, waker, c.usage.Activity, newNextPodCheck(ctx, diagnoses)))
 		run(newWriter(chain), otherControllers(ctx, cfg, m.kinds, issuer, chain.Dynamic, c, meters.Scheduler())...)

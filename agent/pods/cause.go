@@ -98,6 +98,7 @@ func (box *sandbox) recordShimExit(recorded []protocol.ContainerStatus) {
 			f.Ended.Reason = reason
 		}
 	}
+	p.doubtExits(message)
 	if affected && p.currentSuspension() == nil {
 		p.event("", corev1.EventTypeWarning, reason, message)
 	}

@@ -162,6 +162,8 @@ type Timing struct {
 	ForcedGrace time.Duration
 	// KillWait (15 s) is how long SIGKILL may take before the sandbox is torn down around it.
 	KillWait time.Duration
+	// Finish (1 s) is how long the agent and the shim must outlive a container for its exit with 0 to count as a finish.
+	Finish time.Duration
 	// Sweep (1 m) is how often the leftovers of lost pods are removed.
 	Sweep time.Duration
 	// Call (10 s) is the timeout of one call to a shim. Creating containers or shutting down the shim may take six times as
@@ -185,6 +187,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&t.RetryMax, 20*time.Second)
 	setDefault(&t.ForcedGrace, 2*time.Second)
 	setDefault(&t.KillWait, 15*time.Second)
+	setDefault(&t.Finish, time.Second)
 	setDefault(&t.Call, 10*time.Second)
 	setDefault(&t.Sweep, time.Minute)
 	c.Paths = c.Paths.OrBelow(c.DataDir)

@@ -16,7 +16,6 @@ import (
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/internal/contract/cluster/problem"
-	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -181,9 +180,8 @@ func (s *starter) ensure(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 		if !status.Restarts(pod, c, init, f) {
 			return forever, s.cleanUpContainer(ctx, f)
 		}
-		mayBeTask := composepod.MayFinish(pod.Annotations) && !init && f.Ended.ExitCode == 0 && f.Attempt == 0
-		if wait := time.Until(f.Ended.FinishedAt.Add(composepod.FinishDelay)); mayBeTask && wait > 0 {
-			return wait, nil
+		if !init && mayFinish(pod, f) {
+			return s.finish(ctx, f)
 		}
 		// As in the kubelet, a new image or new resources end the backoff, because they may be what fixes the crash.
 		if imageChanged || needsResize(pod, c, f) {

@@ -115,7 +115,7 @@ func newNodeOf(t *testing.T, servers image.Servers, change ...func(*pods.Config)
 		ShimBinary: testkit.Shim(t),
 		Resolv:     func(*corev1.Pod) (string, error) { return "nameserver 10.96.0.10\n", nil },
 		Timing: pods.Timing{Restart: 20 * time.Millisecond, RestartMax: 50 * time.Millisecond, Pull: 20 * time.Millisecond,
-			PullMax: 50 * time.Millisecond, Retry: 5 * time.Millisecond, RetryMax: 100 * time.Millisecond},
+			PullMax: 50 * time.Millisecond, Retry: 5 * time.Millisecond, RetryMax: 100 * time.Millisecond, Finish: 20 * time.Millisecond},
 	}}
 	for _, f := range change {
 		f(&n.cfg)

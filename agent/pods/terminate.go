@@ -148,7 +148,7 @@ func (t *terminator) begin(pod *corev1.Pod, gone bool, why string) error {
 
 // grace is how long containers have to exit before they are killed.
 func (t *terminator) grace(pod *corev1.Pod, gone bool) time.Duration {
-	own := t.ownGrace(pod, gone)
+	own := withoutPauses(pod, t.ownGrace(pod, gone))
 	if t.state.rec.Grace != nil {
 		return min(own, *t.state.rec.Grace)
 	}
@@ -230,17 +230,19 @@ type killProgress struct {
 // deadline. A preStop hook that fails or runs out of time does not keep the container from being stopped. The only error is
 // a signal that could not be sent, and the next call sends it again.
 func (k *containerKiller) kill(ctx context.Context, c *corev1.Container, f *status.Container, until time.Time, maySignal bool) (time.Duration, error) {
+	pod, _ := k.state.desired()
+	skipsHook := skippedPause(pod, c) > 0
 	p := k.all[f.ID]
 	if p == nil {
 		p = &killProgress{}
 		k.all[f.ID] = p
-		if c != nil && c.Lifecycle != nil && c.Lifecycle.PreStop != nil && time.Now().Before(until) {
+		if c != nil && c.Lifecycle != nil && c.Lifecycle.PreStop != nil && !skipsHook && time.Now().Before(until) {
 			p.hook = k.box.startHook(ctx, c, f, c.Lifecycle.PreStop)
 		}
 	}
 	if p.hook != nil && !p.hookOver {
 		finished := p.hook.finished()
-		if wait := time.Until(until); !finished && wait > 0 {
+		if wait := time.Until(until); !finished && !skipsHook && wait > 0 {
 			return wait, nil
 		}
 		p.hook.cancel()

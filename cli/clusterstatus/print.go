@@ -100,6 +100,9 @@ func writeSummary(b *strings.Builder, r *holtapi.Overview, all bool) {
 	if r.Asleep > 0 {
 		workloadState += fmt.Sprintf("; %d asleep", r.Asleep)
 	}
+	if r.Finished > 0 {
+		workloadState += fmt.Sprintf("; %d finished", r.Finished)
+	}
 	count("Workloads", r.Workloads, workloadState)
 	count("Pods", r.Pods, "ready")
 	if r.Volumes.Health != nil {

@@ -12,6 +12,7 @@ const tones = {
   progressing: "accent",
   healthy: "healthy",
   asleep: "healthy",
+  finished: "muted",
   idle: "muted",
 } as const satisfies Record<Level, string>;
 

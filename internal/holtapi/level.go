@@ -24,11 +24,13 @@ const (
 	LevelHealthy Level = "healthy"
 	// LevelAsleep means that it has stopped its pods, and starts them for the next client.
 	LevelAsleep Level = "asleep"
+	// LevelFinished means that it is a Compose service whose pods have all exited with 0.
+	LevelFinished Level = "finished"
 	// LevelIdle means that it needs no pods at the moment.
 	LevelIdle Level = "idle"
 )
 
-var levels = []Level{LevelDown, LevelFailed, LevelDegraded, LevelAtRisk, LevelProgressing, LevelHealthy, LevelAsleep, LevelIdle}
+var levels = []Level{LevelDown, LevelFailed, LevelDegraded, LevelAtRisk, LevelProgressing, LevelHealthy, LevelAsleep, LevelFinished, LevelIdle}
 
 // Rank sorts levels by harm, with 0 for the most harmful. An unknown level, such as that of a newer release, comes last.
 func (l Level) Rank() int {

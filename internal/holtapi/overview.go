@@ -40,6 +40,8 @@ type Overview struct {
 	Trash         TrashSummary   `json:"trash,omitzero"`
 	// Asleep counts the workloads that have stopped their pods until the next client comes.
 	Asleep int `json:"asleep,omitempty"`
+	// Finished counts the Compose services whose pods have all exited with 0.
+	Finished int `json:"finished,omitempty"`
 	// Extensions counts webhooks, and APIServices of other servers.
 	Extensions HealthCount `json:"extensions"`
 	// Requested is the percentage of the ready nodes' cpu, memory and pods that pods request.

@@ -17,9 +17,12 @@ const SafeDefaults Feature = "safe-defaults"
 // StandIns means that a server starts stand-ins, and counts them in place of their originals.
 const StandIns Feature = "stand-ins"
 
+// ComposeRules means that a server has what composepod.RulesSupportAnnotation stands for, and does not replace a finished pod.
+const ComposeRules Feature = "compose-rules"
+
 // features are the features of this build. No rule here waits for those that v0.4.0 has, but they must stay in the list,
 // because a leader of v0.4.0 turns a rule off when a server does not report it. For example, it wakes all sleeping apps.
-var features = slices.Concat(released.Features, []Feature{SafeDefaults, StandIns})
+var features = slices.Concat(released.Features, []Feature{SafeDefaults, StandIns, ComposeRules})
 
 // Knows reports whether the server has the feature.
 func (h *Health) Knows(feature Feature) bool {

@@ -44,7 +44,7 @@ func (v visit) conclude(o *fsm.Object) {
 	v.d.Level = holtapi.LevelHealthy
 	if apps.ID(o.Key) != "" && (len(v.d.Findings) > 0 || !v.Survey) {
 		status := apps.StatusOf(v.View, o, v.Now)
-		if status.Health == apps.Idle || status.Health == apps.Asleep {
+		if status.Health == apps.Idle || status.Health == apps.Asleep || status.Health == apps.Finished {
 			v.d.Level = holtapi.Level(status.Health)
 		}
 		v.rateErrors(harmOfErrors(o.Value, status))

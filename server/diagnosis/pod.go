@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -38,6 +39,8 @@ func (v visit) pod(pod *corev1.Pod) {
 	case pod.Status.Phase == corev1.PodSucceeded:
 		v.state("has succeeded")
 		v.checked("the pod's phase")
+	case composepod.HasExited(pod):
+		v.state("has exited with 0")
 	case pod.Status.Phase == corev1.PodFailed:
 		v.state("has failed")
 		v.failedPod(pod)

@@ -9,7 +9,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
@@ -112,6 +114,7 @@ func (v visit) deployment(d *appsv1.Deployment) {
 			v.warn("its rollout is paused", "resume the rollout", v.change("rollout resume"))
 		}
 	})
+	v.finished(d)
 	v.sharedVolume(d, all)
 	if onlyRestores(v.d.Findings) { // a restore can outlast the progress deadline, and a rollback would not help
 		return
@@ -121,6 +124,19 @@ func (v visit) deployment(d *appsv1.Deployment) {
 			v.fail(c.Message, "fix the problem with its pods, or roll back the Deployment", v.change("rollout undo"))
 		}
 	}
+}
+
+// finished describes the replicas that have exited with 0, which the Deployment's status counts as ready.
+func (v visit) finished(d *appsv1.Deployment) {
+	count := apps.FinishedReplicas(v.View, &fsm.Object{Key: v.key, Value: d})
+	if count == 0 {
+		return
+	}
+	if composepod.HasFinished(d) {
+		v.state("has finished")
+	}
+	v.note("%d of %d replicas have exited with 0, and run again only when the template changes or after: %s",
+		count, ptr.Deref(d.Spec.Replicas, 1), v.change("rollout restart"))
 }
 
 func isReplicaFailure(c appsv1.DeploymentCondition) bool {

@@ -94,6 +94,10 @@ type Container struct {
 	Outdated bool `json:"outdated,omitempty"`
 	// Begun means that an attempt of the container has been up in the current sandbox.
 	Begun bool `json:"begun,omitempty"`
+	// Finished means that the container has exited with 0 by itself, and that its pod may finish. It does not run again.
+	Finished bool `json:"finished,omitempty"`
+	// ExitSeen is when this agent first saw an exit that may be a finish.
+	ExitSeen time.Time `json:"-"`
 	// CleanedUp means that the container will not run again, and only its log is left.
 	CleanedUp bool `json:"buried,omitempty"`
 	// Delay is the backoff between the exit of this attempt and the next start.
@@ -119,6 +123,8 @@ func (c *Container) NextAttempt() {
 	c.Outdated = false
 	c.CleanedUp = false
 	c.StopCause = ""
+	c.Finished = false
+	c.ExitSeen = time.Time{}
 	c.Attempt++
 }
 
@@ -203,6 +209,12 @@ func (f *Facts) Complete(pod *corev1.Pod) bool {
 		}
 	}
 	return true
+}
+
+// hasFinished reports whether all main containers have finished.
+func (f *Facts) hasFinished(pod *corev1.Pod) bool {
+	isUnfinished := func(c corev1.Container) bool { return f.Containers[c.Name] == nil || !f.Containers[c.Name].Finished }
+	return !slices.ContainsFunc(pod.Spec.Containers, isUnfinished)
 }
 
 // isSuspending reports whether a container is being stopped for a shutdown.

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -203,6 +204,9 @@ func conditions(pod *corev1.Pod, f *Facts, status *corev1.PodStatus) []corev1.Po
 	all := []corev1.PodCondition{
 		cond(corev1.PodReadyToStartContainers, f.SandboxReady, "", ""), initialized, ready, containersReady,
 		cond(corev1.PodScheduled, true, "", ""),
+	}
+	if f.hasFinished(pod) {
+		all = append(all, cond(composepod.PodFinishedCondition, true, "", ""))
 	}
 	if f.RestartAll && !f.Final {
 		all = append(all, corev1.PodCondition{Type: corev1.AllContainersRestarting, Status: corev1.ConditionTrue,

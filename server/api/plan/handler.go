@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/objects/features"
 	"github.com/holt-project/holt/server/transport/admin"
 	"github.com/holt-project/holt/server/transport/fairness"
 )
@@ -101,6 +102,9 @@ func (h *Handler) plan(ctx context.Context, req holtapi.PlanRequest, user auth.U
 	if err := h.Linearize(ctx); err != nil {
 		return nil, err
 	}
+	if len(req.Objects) == 0 && req.Edit == nil && req.Create == "" { // the client only asks what the cluster supports
+		return newReport(h.Store.View()), nil
+	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	store := fsm.Fork(h.Store, maxWrites, maxBytes)
@@ -120,9 +124,7 @@ func (h *Handler) plan(ctx context.Context, req holtapi.PlanRequest, user auth.U
 		return nil, err
 	}
 
-	report := &holtapi.PlanReport{Revision: before.Revision(), Objects: []holtapi.PlannedObject{}, Pods: []holtapi.PlannedPod{}}
-	report.SecretArguments = allNodesSupport(before, composepod.SupportAnnotation)
-	report.ComposeRules = allNodesSupport(before, composepod.RulesSupportAnnotation)
+	report := newReport(before)
 	// From here on, failures go into the report: each object has its own reason, and a canceled plan is marked incomplete.
 	for o := range client.results(ctx) {
 		if ctx.Err() != nil {
@@ -138,6 +140,17 @@ func (h *Handler) plan(ctx context.Context, req holtapi.PlanRequest, user auth.U
 	changes := effects{parts: parts, user: user, before: before, after: store.View(), endReasons: sim.agents.endReasons}
 	changes.addTo(context.WithoutCancel(ctx), report, sim.rejections())
 	return report, nil
+}
+
+// newReport returns a report without any changes.
+func newReport(view fsm.View) *holtapi.PlanReport {
+	return &holtapi.PlanReport{
+		Revision:        view.Revision(),
+		Objects:         []holtapi.PlannedObject{},
+		Pods:            []holtapi.PlannedPod{},
+		SecretArguments: allNodesSupport(view, composepod.SupportAnnotation),
+		ComposeRules:    features.Known(view, features.ComposeRules) && allNodesSupport(view, composepod.RulesSupportAnnotation),
+	}
 }
 
 // allNodesSupport also counts the nodes that are not ready, because they get pods as soon as they are back.

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/owners"
@@ -150,9 +151,9 @@ func (r *rollout) step(ref metav1.OwnerReference) {
 
 // available counts the available pods that a ReplicaSet will still have once it reaches its desired size, given that
 // unavailable pods are deleted first. It reads the pods themselves, because the ReplicaSet's status may be stale. It uses
-// the ReplicaSet's minReadySeconds, which may be an older value than the Deployment's.
+// the ReplicaSet's minReadySeconds, which may be an older value than the Deployment's. Finished replicas count too.
 func (r *observed) available(rs *appsv1.ReplicaSet) int32 {
-	return min(r.count(rs).available, *rs.Spec.Replicas)
+	return min(r.count(rs).available+composepod.FinishedCount(rs), *rs.Spec.Replicas)
 }
 
 // maxPods returns the number of active pods that a ReplicaSet has or its desired size, whichever is larger.

@@ -9,5 +9,8 @@
 // While a guard is trying the new ReplicaSet or has rejected it, the old ones keep all replicas. The template is never
 // rewritten, because Argo CD or Flux would put it back.
 //
+// A finished replica of a Compose service counts as available, so a rollout goes on past it. The record of such replicas belongs to
+// one revision of a ReplicaSet, and a return to an earlier template drops it.
+//
 // The controller holds no state.
 package deployment

@@ -8,6 +8,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 )
@@ -15,10 +16,11 @@ import (
 // trialAnnotations describe the last trial of a ReplicaSet.
 var trialAnnotations = []string{guard.StateAnnotation, guard.EvidenceAnnotation, guard.PodAnnotation}
 
-// isVerdict reports whether an annotation belongs to one ReplicaSet. kubectl rollout undo copies those to the Deployment, from
+// belongsToOneSet reports whether an annotation belongs to one ReplicaSet. kubectl rollout undo copies those to the Deployment, from
 // where they must not spread.
-func isVerdict(annotation string) bool {
-	return annotation == guard.FailedRequestsAnnotation || slices.Contains(trialAnnotations, annotation)
+func belongsToOneSet(annotation string) bool {
+	return annotation == composepod.FinishedReplicasAnnotation || annotation == guard.FailedRequestsAnnotation ||
+		slices.Contains(trialAnnotations, annotation)
 }
 
 // proven returns the old ReplicaSets that a guard may keep.

@@ -17,6 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/contract/workloads/revisions"
 	"github.com/holt-project/holt/server/controllers"
@@ -140,7 +141,7 @@ func (r *rollout) annotations(existing map[string]string, rev int64) map[string]
 		a = map[string]string{}
 	}
 	for k, v := range r.d.Annotations {
-		if k != lastApplied && !strings.HasPrefix(k, "deployment.kubernetes.io/") && !isVerdict(k) {
+		if k != lastApplied && !strings.HasPrefix(k, "deployment.kubernetes.io/") && !belongsToOneSet(k) {
 			a[k] = v
 		}
 	}
@@ -183,6 +184,13 @@ func (r *rollout) syncRevision() bool {
 	if want[desiredAnnotation] == "" {
 		r.setSizes(want) // an adopted ReplicaSet has none yet
 	}
+	if r.state.returnsToOldTemplate() {
+		// The template runs again. Its finished pods must be gone first, or the ReplicaSet would record them once more.
+		if r.deletePods(r.state.new, composepod.PodHasFinished) {
+			return true
+		}
+		delete(want, composepod.FinishedReplicasAnnotation)
+	}
 	if !maps.Equal(want, r.state.new.Annotations) || r.state.new.Spec.MinReadySeconds != r.d.Spec.MinReadySeconds {
 		rs := r.state.new.DeepCopy()
 		rs.Annotations = want
@@ -199,8 +207,10 @@ func (r *rollout) syncRevision() bool {
 	return changed
 }
 
-// cleanUp deletes the oldest empty ReplicaSets that exceed revisionHistoryLimit, once the rollout is complete.
+// cleanUp deletes the finished pods of old versions. Once the rollout is complete, it also deletes the oldest empty ReplicaSets that
+// exceed revisionHistoryLimit.
 func (r *rollout) cleanUp() {
+	r.dropOldRuns()
 	if !r.state.complete() || r.d.Spec.RevisionHistoryLimit == nil {
 		return
 	}

@@ -50,6 +50,7 @@ func (r *statusPlanner) writeStatus() {
 		r.setProgressing(s)
 	}
 	r.setFailure(s)
+	r.setFinished(s)
 	if !equality.Semantic.DeepEqual(r.d.Status, *s) {
 		r.plan.UpdateStatus(resource, next)
 	}

@@ -76,6 +76,10 @@ func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	if len(p.Changes) > 0 {
 		return p // the next plan sees the adopted and released pods
 	}
+	r.recordFinished(claimed)
+	if len(p.Changes) > 0 {
+		return p
+	}
 	for _, o := range claimed {
 		switch pod := o.Value.(*corev1.Pod); {
 		case podutil.Active(pod):

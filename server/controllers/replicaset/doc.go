@@ -5,5 +5,8 @@
 // replaced slowly. A ReplicationController is planned as an equivalent ReplicaSet. A pod that is moving to another node gets
 // a stand-in, and the two count as one replica; see package podmove.
 //
+// A pod that has finished by the rule of package composepod is recorded in its ReplicaSet. From then on, that replica needs no pod
+// and counts as available, even if the ReplicaSet is scaled to 0 and back.
+//
 // The controllers hold no state.
 package replicaset

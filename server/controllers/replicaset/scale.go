@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/owners"
@@ -24,7 +25,7 @@ func (r *replicas) scale() {
 	keep, create := r.ownerAllowsPods()
 	desired := 0
 	if keep {
-		desired = int(*r.rs.Spec.Replicas)
+		desired = int(*r.rs.Spec.Replicas - composepod.FinishedCount(r.rs))
 	}
 	surplus := sets.New[*corev1.Pod]()
 	if len(r.active) > desired {

@@ -13,13 +13,14 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
 )
 
 func (r *replicas) writeStatus() {
 	next := r.currentStatus()
-	if len(r.active) >= int(*r.rs.Spec.Replicas) {
+	if next.Replicas >= *r.rs.Spec.Replicas {
 		next.Conditions = withoutFailure(next.Conditions)
 	}
 	if !equality.Semantic.DeepEqual(r.rs.Status, next) {
@@ -30,10 +31,12 @@ func (r *replicas) writeStatus() {
 // currentStatus computes the status from the pods. It schedules another plan for when a ready pod becomes available.
 func (r *replicas) currentStatus() appsv1.ReplicaSetStatus {
 	s := *r.rs.Status.DeepCopy()
-	s.Replicas = int32(len(r.active))
-	s.FullyLabeledReplicas = 0
-	s.ReadyReplicas = 0
-	s.AvailableReplicas = 0
+	// A finished replica counts as available, because kubectl rollout status and Argo CD would otherwise wait for it forever.
+	finished := composepod.FinishedCount(r.rs)
+	s.Replicas = int32(len(r.active)) + finished
+	s.FullyLabeledReplicas = finished
+	s.ReadyReplicas = finished
+	s.AvailableReplicas = finished
 	s.ObservedGeneration = r.rs.Generation
 	if r.countsTerminating {
 		s.TerminatingReplicas = ptr.To(int32(len(r.terminating)))

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -86,6 +87,9 @@ func (t trial) isReady() bool { return t.pod != nil && podutil.Ready(t.pod) }
 func (t trial) judge(m measurement) verdict {
 	if crash := t.crash(); crash != "" {
 		return verdict{state: guard.Rejected, evidence: crash}
+	}
+	if len(composepod.FinishedReplicas(t.set)) > 0 {
+		return verdict{state: guard.Passed, evidence: "the new pod has finished with the exit code 0"}
 	}
 	window, _ := guard.Window(t.deployment.Annotations)
 	limit := window

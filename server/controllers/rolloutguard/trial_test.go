@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 )
@@ -110,6 +111,15 @@ func TestFishersTestMatchesTheTeaTasting(t *testing.T) {
 		if got := fisher(Count{4, failed}, Count{4, 4 - failed}); math.Abs(got-want) > 1e-9 {
 			t.Errorf("%d of 4: got %g, want %g", failed, got, want)
 		}
+	}
+}
+
+func TestAVersionThatFinishesPasses(t *testing.T) {
+	finished := newTrial()
+	finished.pod = nil
+	finished.set.Annotations = map[string]string{composepod.FinishedReplicasAnnotation: "1"}
+	if v := finished.judge(measurement{unreadyFor: time.Hour}); v.state != guard.Passed {
+		t.Errorf("got %+v", v)
 	}
 }
 

@@ -14,10 +14,13 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/revisions"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/jobutil"
+	"github.com/holt-project/holt/server/objects/owners"
 	"github.com/holt-project/holt/server/objects/podmove"
 )
 
@@ -25,13 +28,15 @@ import (
 type Health string
 
 // An app is Progressing during a normal start or rollout. With a fault it is Degraded, or Down if no pod is ready.
-// It is Asleep if it starts its pods only for the next client, and otherwise Idle if it wants no pod.
+// It is Asleep if it starts its pods only for the next client, and Finished if all its replicas have finished. Any other app that
+// wants no pod is Idle.
 const (
 	Healthy     Health = "healthy"
 	Progressing Health = "progressing"
 	Degraded    Health = "degraded"
 	Down        Health = "down"
 	Asleep      Health = "asleep"
+	Finished    Health = "finished"
 	Idle        Health = "idle"
 )
 
@@ -59,6 +64,8 @@ func StatusOf(v fsm.View, app *fsm.Object, now time.Time) Status {
 	if g.desired > 0 && appsleep.IsAsleep(app.Value) && app.Value.GetDeletionTimestamp() == nil {
 		return Status{Health: Asleep, Desired: g.desired}
 	}
+	finished := FinishedReplicas(v, app)
+	g.desired = max(0, g.desired-finished)
 	c := count(v, Pods(v, app), now)
 	s := Status{Health: Healthy, Ready: c.ready, Desired: g.desired, Recheck: c.recheck}
 	short := c.ready < g.desired
@@ -71,6 +78,8 @@ func StatusOf(v fsm.View, app *fsm.Object, now time.Time) Status {
 	switch {
 	case app.Value.GetDeletionTimestamp() != nil:
 		s.Health = Progressing
+	case g.desired == 0 && finished > 0:
+		s.Health = Finished
 	case g.desired == 0 && !g.failed:
 		s.Health = Idle
 	case faulty && c.ready == 0:
@@ -81,6 +90,24 @@ func StatusOf(v fsm.View, app *fsm.Object, now time.Time) Status {
 		s.Health = Progressing
 	}
 	return s
+}
+
+// FinishedReplicas counts the replicas of a ReplicaSet, or of a Deployment's latest revision, that have finished and need no pod.
+func FinishedReplicas(v fsm.View, app *fsm.Object) int32 {
+	switch a := app.Value.(type) {
+	case *appsv1.ReplicaSet:
+		return composepod.FinishedCount(a)
+	case *appsv1.Deployment:
+		if !composepod.MayFinish(a.Spec.Template.Annotations) {
+			return 0
+		}
+		for _, rs := range owners.Controlled[*appsv1.ReplicaSet](v, a) {
+			if rs.Annotations[revisions.Annotation] == a.Annotations[revisions.Annotation] {
+				return composepod.FinishedCount(rs)
+			}
+		}
+	}
+	return 0
 }
 
 // cronJobStatus returns the status of the newest Job, except that a failure lasts until a later Job has succeeded.

@@ -10,6 +10,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodes/fence"
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -63,7 +64,7 @@ func PodStatusOf(v fsm.View, pod *corev1.Pod, now time.Time) PodStatus {
 	switch {
 	case pod.DeletionTimestamp != nil:
 		return PodStatus{State: Ending, Faulty: lost}
-	case pod.Status.Phase == corev1.PodSucceeded:
+	case pod.Status.Phase == corev1.PodSucceeded, composepod.HasExited(pod):
 		return PodStatus{State: Done}
 	case pod.Status.Phase == corev1.PodFailed:
 		return PodStatus{State: Failing, Faulty: true}

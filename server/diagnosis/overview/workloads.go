@@ -1,10 +1,12 @@
 package overview
 
 import (
+	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -34,6 +36,9 @@ func checkWorkloads(r *Result, in Input) {
 			isAsleep := appsleep.IsAsleep(o.Value) && apps.StatusOf(in.View, o, in.Now).Health == apps.Asleep
 			if isAsleep {
 				r.Asleep++
+			}
+			if d, isDeployment := o.Value.(*appsv1.Deployment); isDeployment && composepod.HasFinished(d) {
+				r.Finished++
 			}
 			if apps.Is(o) && !isComplete {
 				isHealthy := r.examine(in, o)

@@ -10,6 +10,9 @@ import (
 // StandIns means that a server understands the annotations of package podmove. The name is stored, so it never changes.
 const StandIns = "stand-ins"
 
+// ComposeRules means that a server applies the rules of package composepod. The name is stored too.
+const ComposeRules = "compose-rules"
+
 // Key identifies the ConfigMap, whose keys are the features.
 var Key = fsm.Key{Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: "holt-features"}
 

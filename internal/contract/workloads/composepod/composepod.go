@@ -3,7 +3,6 @@ package composepod
 import (
 	"slices"
 	"strings"
-	"time"
 )
 
 const (
@@ -15,10 +14,8 @@ const (
 	ImageVolumesAnnotation = "holt.dev/image-volumes"
 	// UserAnnotation replaces the image's USER, so it may use the names in the image's /etc/passwd and /etc/group.
 	UserAnnotation = "holt.dev/user"
-	// MayFinishAnnotation marks a service that may be a task. If its first run exits with 0, the restart waits for FinishDelay,
-	// which gives holt deploy the time to stop it.
+	// MayFinishAnnotation marks a service that may be a task. If its container exits with 0 by itself, it is not restarted.
 	MayFinishAnnotation = "holt.dev/may-finish"
-	FinishDelay         = 15 * time.Second
 )
 
 // Fills reports whether the annotations ask for the volume to be filled.

@@ -10,11 +10,12 @@ const (
 	// leaves a finished container alone, keeps a container's files, and sets its limits. See nodesupport.Lacks.
 	RulesSupportAnnotation = "holt.dev/compose-rules-support"
 
-	// SkipPauseAnnotation marks a pod that is stopped without a replacement, so its preStop sleep would only delay the stop.
+	// SkipPauseAnnotation marks a pod that is stopped without a replacement, so its preStop sleep would only delay the stop. Its
+	// value is "true".
 	SkipPauseAnnotation = "holt.dev/skip-pause"
 
-	// FinishedCondition is true on a Deployment whose pods have all exited with 0 by themselves. The Deployment then has no pods
-	// until its template changes, although spec.replicas stays as it is.
+	// FinishedCondition is true on a Deployment whose pods have all exited with 0 by themselves. The Deployment then starts no pods
+	// until its template changes, although spec.replicas stays as it is. The finished pods remain for their logs.
 	FinishedCondition appsv1.DeploymentConditionType = "Finished"
 )
 

@@ -16,7 +16,7 @@ const (
 
 func harmOf(level holtapi.Level) harm {
 	switch level {
-	case holtapi.LevelProgressing, holtapi.LevelHealthy, holtapi.LevelAsleep, holtapi.LevelIdle:
+	case holtapi.LevelProgressing, holtapi.LevelHealthy, holtapi.LevelAsleep, holtapi.LevelFinished, holtapi.LevelIdle:
 		return harmless
 	case holtapi.LevelAtRisk:
 		return risky
