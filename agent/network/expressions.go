@@ -102,6 +102,14 @@ func matchWildcard(like netip.Addr) []expr.Any {
 	return slices.Insert(matchSet(is, proxiedSet, like), 1, bitwise(zero, zero))
 }
 
+// matchAllPorts looks a packet up in a set of destinations as if its port were 0.
+func matchAllPorts(name string, like netip.Addr) []expr.Any {
+	exprs := matchSet(is, name, like)
+	port := exprs[2].(*expr.Payload).DestRegister
+	zero := make([]byte, 2)
+	return slices.Insert(exprs, 3, expr.Any(&expr.Bitwise{SourceRegister: port, DestRegister: port, Len: 2, Mask: zero, Xor: zero}))
+}
+
 // dropWithoutReversePath drops a packet unless the route to its source is the link that it came in by.
 func dropWithoutReversePath() []expr.Any {
 	return []expr.Any{

@@ -32,7 +32,7 @@ func (n *Network) tryRule(rule []expr.Any) error {
 }
 
 // Hold adds and removes TCP destinations whose SYN-ACKs are held back. Instead of reaching the client, such a packet goes
-// to the log group that SetHoldGroup has set. If Hold fails, Run completes the change later.
+// to the log group that SetHoldGroup has set. The port 0 means all ports. If Hold fails, Run completes the change later.
 func (n *Network) Hold(add, remove []netip.AddrPort) error {
 	return n.filter.update(false, func() {
 		for _, to := range remove {
@@ -56,8 +56,11 @@ func (l *layout) addHold(in, out *chain) {
 	synAck := slices.Concat(matchProtocol(is, unix.IPPROTO_TCP), matchFlags(is, syn|ack))
 	toLoopback := slices.Concat([]expr.Any{&expr.Notrack{}}, setMark(bothMarks, bothMarks))
 	for _, s := range l.stacks {
-		held := slices.Concat(firewall.MatchFamily(s.nodeIP), matchSet(is, heldSet, s.nodeIP), matchTransparent(1))
-		out.add(fmt.Sprint("handshakes wait for a backend in log group ", l.holdGroup), synAck, held, logTo(l.holdGroup), toLoopback)
+		for _, isHeld := range [][]expr.Any{matchSet(is, heldSet, s.nodeIP), matchAllPorts(heldSet, s.nodeIP)} {
+			held := slices.Concat(firewall.MatchFamily(s.nodeIP), isHeld, matchTransparent(1))
+			out.add(fmt.Sprint("handshakes wait for a backend in log group ", l.holdGroup), synAck, held, logTo(l.holdGroup), toLoopback,
+				verdict(expr.VerdictAccept, ""))
+		}
 	}
 	in.add("held handshakes", firewall.MatchMark(bothMarks, bothMarks), synAck, verdict(expr.VerdictDrop, ""))
 }

@@ -15,7 +15,8 @@ func (n *Network) SetListeners(tcp, udp netip.AddrPort) error {
 }
 
 // Intercept adds and removes destinations whose traffic of one IP protocol goes to the listeners. A destination counts if
-// its address is local, or if it is exposed. 0.0.0.0 and :: mean all of the node's addresses in their family.
+// its address is local, or if it is exposed. 0.0.0.0 and :: mean all of the node's addresses in their family. The port 0
+// means all ports of a ClusterIP.
 //
 // Intercept, Expose and Reserve ignore a family that the node lacks. After an error, Run completes their change.
 func (n *Network) Intercept(protocol uint8, add, remove []netip.AddrPort) error {

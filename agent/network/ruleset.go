@@ -153,6 +153,7 @@ func (l *layout) interceptFamily(rs *ruleset, like netip.Addr) []rule {
 	}
 	service := rs.chain(nameFor("to_service", like))
 	service.add("Services with backends", proxied, proxy.goTo())
+	service.add("Services with all ports", family, matchAllPorts(proxiedSet, like), proxy.goTo())
 	node := rs.chain(nameFor("to_node", like))
 	node.add("a hostIP that the node does not have", matchNotLocal(), leave)
 	node.add("the node's own sockets come first", matchNoNodePort(), matchTransparent(0), leave)

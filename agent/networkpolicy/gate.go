@@ -28,7 +28,7 @@ const (
 	recheckInterval = time.Minute
 )
 
-// destination is what the proxy intercepts. An unspecified address means all addresses of the node.
+// destination is what the proxy intercepts. An unspecified address means all addresses of the node, and the port 0 all ports.
 type destination struct {
 	protocol uint8
 	addr     netip.AddrPort
@@ -120,6 +120,15 @@ func (g *gate) sets(f *family, wildcard bool) (permitted, others *object, fields
 	return g.table.set(name+"_permitted", append([]field{inputLink}, fields...)...), g.table.verdictMap(name, fields...), fields
 }
 
+// allPorts returns the set of the cluster IPs that forward all ports. The gate cannot know each port's verdict in advance, so it
+// leaves their clients to the proxy, which asks Permits.
+func (g *gate) allPorts(f *family) *object { return g.table.set("all_ports"+f.suffix, f.destination) }
+
+// toAllPorts matches the packets to those addresses, in a rule of the chain c.
+func (g *gate) toAllPorts(c *object, f *family) exprs {
+	return slices.Concat(f.match(), lookUp(c.use(g.allPorts(f)), f.destination))
+}
+
 // chain returns the chain for packets on their way to the proxy. For a destination without backends, such as cluster DNS,
 // the chain reaches no verdict, and the pod's egress rules decide by the destination address.
 func (g *gate) chain() *object {
@@ -139,6 +148,7 @@ func (g *gate) chain() *object {
 				c.rule(scope, lookUp(c.use(others), fields...))
 				scope = slices.Concat(scope, routeType.is(word(unix.RTN_LOCAL)...))
 			}
+			c.rule(g.toAllPorts(c, f), accept)
 		}
 	})
 }
@@ -188,6 +198,12 @@ func (g *gate) setClient(link string, e *netpolicy.Endpoint) {
 }
 
 func (g *gate) setDestination(d destination, backends []netip.AddrPort) {
+	if addr := d.addr.Addr(); d.addr.Port() == 0 {
+		if d.protocol == unix.IPPROTO_TCP { // UDP never has backends without TCP
+			g.table.keep(g.allPorts(familyOf(addr)), addrKey(addr), len(backends) > 0)
+		}
+		return
+	}
 	f := g.frontends[d]
 	if f == nil {
 		f = &frontend{destination: d, permitted: map[string]bool{}}

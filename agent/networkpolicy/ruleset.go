@@ -76,12 +76,17 @@ func newRuleset(cfg Config, m *netpolicy.Model, destinations map[destination][]n
 	}
 	t.baseChain("input", nftables.ChainHookInput, func(c *object) {
 		const (
+			echoRequest           = 8
+			echoRequest6          = 128
 			neighborSolicitation  = 135
 			neighborAdvertisement = 136
 		)
 		c.rule(established, accept)
 		c.rule(packetMark.masked(expr.CmpOpNeq, word(cfg.ProxyMark)...), jump(c.use(r.gate.chain())))
 		c.rule(l4Protocol.is(unix.IPPROTO_ICMPV6), icmpType.between([]byte{neighborSolicitation}, []byte{neighborAdvertisement}), accept)
+		// The node itself answers a ping of a cluster IP, so it reaches no pod.
+		c.rule(l4Protocol.is(unix.IPPROTO_ICMP), icmpType.is(echoRequest), r.gate.toAllPorts(c, ipv4), accept)
+		c.rule(l4Protocol.is(unix.IPPROTO_ICMPV6), icmpType.is(echoRequest6), r.gate.toAllPorts(c, ipv6), accept)
 		c.rule(toOverlay, jump(c.use(overlay)))
 		c.rule(lookUp(c.use(r.pods[netpolicy.Egress]), inputLink))
 	})

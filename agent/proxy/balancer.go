@@ -65,6 +65,7 @@ func (f *failures) has(backend destination, now time.Duration) bool {
 type picker struct {
 	route     *route
 	client    netip.Addr
+	port      uint16 // that the client has dialed
 	backends  []netip.AddrPort
 	start, at int
 	sticky    bool // backends[start] was chosen by session affinity
@@ -72,8 +73,8 @@ type picker struct {
 	settled   netip.AddrPort // see settleOn
 }
 
-func newPicker(cfg *Config, r *route, client netip.Addr) picker {
-	k := picker{route: r, client: client, backends: r.backends}
+func newPicker(cfg *Config, r *route, client netip.Addr, port uint16) picker {
+	k := picker{route: r, client: client, port: port, backends: r.backends}
 	if cfg.isInside(client) {
 		k.backends = r.inside
 	}
@@ -99,6 +100,9 @@ func (k *picker) next(d *dataPath, now time.Duration) (backend netip.AddrPort, o
 			k.route.balancer.turn.Add(1) // otherwise the backend after a skipped one would get twice its share
 		}
 		backend = k.backends[(k.start+k.at)%len(k.backends)]
+		if k.route.hasAllPorts() {
+			backend = netip.AddrPortFrom(backend.Addr(), k.port)
+		}
 		ok = d.cfg.Permits(k.client, uint8(proto), backend)
 		hasFailed := !k.isAffine(backend) && d.failures.has(destination{proto, backend}, now)
 		if ok && (hasFailed || d.nodes.Of(backend.Addr()).IsLastChoice()) {
@@ -122,14 +126,14 @@ func (k *picker) hasMore() bool { return k.at < len(k.backends) || len(k.postpon
 
 // isAffine reports whether the client's session affinity has chosen a backend.
 func (k *picker) isAffine(backend netip.AddrPort) bool {
-	return k.sticky && backend == k.backends[k.start]
+	return k.sticky && k.route.listed(backend) == k.backends[k.start]
 }
 
 // settleOn makes a backend the one that the client's session affinity leads to, if the route has any.
 func (k *picker) settleOn(backend netip.AddrPort) {
 	if k.route.affinity > 0 && backend != k.settled {
 		k.settled = backend
-		k.route.balancer.affinity.put(k.client, backend, k.route.affinity)
+		k.route.balancer.affinity.put(k.client, k.route.listed(backend), k.route.affinity)
 	}
 }
 
@@ -139,11 +143,14 @@ func (d *dataPath) noteFailure(s *stats, backend destination) {
 }
 
 // noteRejection counts a client that got no backend. If there were backends but none was dialed, policies denied them
-// all.
+// all. On a route with all ports, a closed port is no failure of the Service, because programs poll ports until they open.
 func (d *dataPath) noteRejection(k *picker, dialed bool) {
 	s := k.route.stats
 	if !dialed && len(k.backends) > 0 {
 		s.failures[denied].Add(1)
+		return
+	}
+	if k.route.hasAllPorts() {
 		return
 	}
 	s.failures[noBackend].Add(1)

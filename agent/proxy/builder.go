@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -35,6 +36,13 @@ func (b *builder) build() {
 		if !b.cfg.isClusterIP(clusterIP) && !b.isFree(clusterIP) {
 			continue
 		}
+		if serviceproxy.ForwardsAllPorts(s) && b.cfg.isClusterIP(clusterIP) {
+			for _, proto := range []protocol{tcp, udp} {
+				key := portKey{allPortsName, proto, clusterIP.Is6()}
+				_, internal := b.portRoutes(key, candidates[key])
+				b.addAt(internal, allocatedRoute, netip.AddrPortFrom(clusterIP, allPorts))
+			}
+		}
 		localReady := map[netip.Addr]bool{}
 		for _, port := range s.Spec.Ports {
 			proto, ok := protocolOf(port.Protocol)
@@ -58,12 +66,11 @@ func (b *builder) build() {
 	}
 }
 
-// addPort adds the routes of one port in the family of clusterIP.
-func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key portKey, all []candidate) {
+// portRoutes returns a port's route to all nodes, and the one for the cluster IP. Neither has an address yet.
+func (b *builder) portRoutes(key portKey, all []candidate) (r, internal route) {
 	s := b.service.Service
-	nodeIP := b.cfg.NodeIPs.For(clusterIP)
 	cluster := choose(all, false)
-	r := route{
+	r = route{
 		to:       destination{protocol: key.protocol},
 		backends: cluster,
 		inside:   cluster,
@@ -76,18 +83,29 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 	if key.protocol == udp {
 		r.serving = addrsOf(filter(all, func(c candidate) bool { return c.serving }))
 	}
-	internal := r
+	internal = r
 	if value(s.Spec.InternalTrafficPolicy) == corev1.ServiceInternalTrafficPolicyLocal {
 		internal.backends = choose(all, true)
 		internal.inside = internal.backends
 	}
-	b.add(internal, allocatedRoute, clusterIP, port.Port)
+	return r, internal
+}
+
+// addPort adds the routes of one port in the family of clusterIP.
+func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key portKey, all []candidate) {
+	s := b.service.Service
+	nodeIP := b.cfg.NodeIPs.For(clusterIP)
+	r, internal := b.portRoutes(key, all)
+	isAmongAllPorts := serviceproxy.ForwardsAllPorts(s) && key.protocol != sctpNAT && port.TargetPort.IntVal == port.Port
+	if !isAmongAllPorts {
+		b.add(internal, allocatedRoute, clusterIP, port.Port)
+	}
 
 	external := r
 	if s.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal {
 		external.backends = choose(all, true)
 	}
-	if len(external.backends) == 0 && len(cluster) > 0 {
+	if len(external.backends) == 0 && len(r.backends) > 0 {
 		// Only this node and its pods can be served. The kernel must keep other machines out, because an external load
 		// balancer would treat an accepted connection as a sign of health.
 		external.exposed = true
@@ -153,12 +171,16 @@ func (b *builder) expose(r route, kind routeKind, addr string, port int32) {
 
 func (b *builder) add(r route, kind routeKind, ip netip.Addr, port int32) {
 	if isPort(port) {
-		r.to.addr = netip.AddrPortFrom(ip, uint16(port))
-		r.kind = kind
-		r.created = b.service.Service.CreationTimestamp.Time
-		r.stats = b.service.stats
-		b.service.routes = append(b.service.routes, &r)
+		b.addAt(r, kind, netip.AddrPortFrom(ip, uint16(port)))
 	}
+}
+
+func (b *builder) addAt(r route, kind routeKind, to netip.AddrPort) {
+	r.to.addr = to
+	r.kind = kind
+	r.created = b.service.Service.CreationTimestamp.Time
+	r.stats = b.service.stats
+	b.service.routes = append(b.service.routes, &r)
 }
 
 // isFree reports whether a Service may capture an address. Capturing a server's address would cut the agent off

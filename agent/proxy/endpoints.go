@@ -16,6 +16,9 @@ type candidate struct {
 	node, zone                  hint
 }
 
+// allPortsName is the name in the portKey of all ports. No port of a Service can have it.
+const allPortsName = "*"
+
 // portKey names one port of a Service in one IP family.
 type portKey struct {
 	name     string
@@ -66,6 +69,13 @@ func (b *builder) candidates() map[portKey][]candidate {
 			}
 			c.serving = c.ready || value(e.Conditions.Serving)
 			c.node, c.zone = hints(e, b.cfg.Node, b.topology.zone)
+			if serviceproxy.ForwardsAllPorts(b.service.Service) {
+				c.addr = netip.AddrPortFrom(ip, allPorts)
+				for _, proto := range []protocol{tcp, udp} {
+					key := portKey{allPortsName, proto, ip.Is6()}
+					out[key] = append(out[key], c)
+				}
+			}
 			for _, p := range slice.Ports {
 				if proto, ok := protocolOf(value(p.Protocol)); ok && isPort(value(p.Port)) {
 					key := portKey{value(p.Name), proto, ip.Is6()}

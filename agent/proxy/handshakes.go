@@ -110,7 +110,7 @@ func (l *loop) beginHandshake(synAck segment) {
 		return
 	}
 	r := l.table.find(destination{tcp, f.to})
-	if !r.unconfirmed() || h.awaits(f) || len(h.dialing)+int(h.count.Load()) >= maxHandshakes {
+	if !r.holdsHandshakes() || h.awaits(f) || len(h.dialing)+int(h.count.Load()) >= maxHandshakes {
 		h.sockets.send(synAck)
 		return
 	}
@@ -120,7 +120,7 @@ func (l *loop) beginHandshake(synAck segment) {
 		return
 	}
 	c := l.newConn(r, -1, f)
-	c.attempt.picker = newPicker(&l.cfg, r, client)
+	c.attempt.picker = newPicker(&l.cfg, r, client, f.to.Port())
 	c.attempt.synAck = &synAck
 	h.dialing[f] = c
 	l.dialNext(c)

@@ -15,7 +15,7 @@ import (
 // holdUpdateInterval limits the rate of nftables transactions that clients can trigger.
 const holdUpdateInterval = 100 * time.Millisecond
 
-// holds keeps the kernel's set of held destinations in step with the unconfirmed routes.
+// holds keeps the kernel's set of held destinations in step with the routes.
 type holds struct {
 	held map[netip.AddrPort]bool // nil while nothing can be held. Proxy.updating guards it.
 
@@ -29,10 +29,19 @@ func (r *route) unconfirmed() bool {
 	return r != nil && r.listening != nil && r.listening.Load() == nil
 }
 
+// holdsHandshakes reports whether a client's handshake waits for the backend's. One open port says nothing about the others, so a
+// route with all ports always holds them, unless its app may sleep. r may be nil.
+func (r *route) holdsHandshakes() bool {
+	if !r.hasAllPorts() {
+		return r.unconfirmed()
+	}
+	return r.intercepted() && (!r.holdsClients() || r.sleep.mark.IsReplacing())
+}
+
 // inheritListening carries the confirmed backend over from the old route, if r still has that backend. r must not be in
 // the table yet, and old may be nil.
 func (r *route) inheritListening(old *route) {
-	if r.to.protocol != tcp || len(r.backends)+len(r.inside) == 0 || r.holdsClients() {
+	if r.to.protocol != tcp || len(r.backends)+len(r.inside) == 0 || r.holdsClients() || r.hasAllPorts() {
 		return
 	}
 	r.listening = &atomic.Pointer[netip.AddrPort]{}
@@ -64,8 +73,8 @@ func (h *holds) noteListening(r *route, backend *netip.AddrPort) {
 	}
 }
 
-// updateHolds adds these destinations to the kernel's held set or removes them, depending on whether their routes are
-// confirmed. A port on all addresses is held only on the node's InternalIP.
+// updateHolds adds these destinations to the kernel's held set or removes them, depending on their routes.
+// A port on all addresses is held only on the node's InternalIP.
 func (t *table) updateHolds(addrs []netip.AddrPort) error {
 	held := t.holds.held
 	if held == nil {
@@ -76,7 +85,9 @@ func (t *table) updateHolds(addrs []netip.AddrPort) error {
 		if addr.Addr().IsUnspecified() {
 			addr = netip.AddrPortFrom(t.cfg.NodeIPs.For(addr.Addr()), addr.Port())
 		}
-		shouldHold := t.find(destination{tcp, addr}).unconfirmed()
+		r := t.find(destination{tcp, addr})
+		belongsToAllPorts := r.hasAllPorts() && r.to.addr != addr // which have their own element
+		shouldHold := r.holdsHandshakes() && !belongsToAllPorts
 		switch {
 		case shouldHold && !held[addr]:
 			held[addr] = true

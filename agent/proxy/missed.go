@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
 	"github.com/holt-project/holt/internal/linux/nflog"
 )
 
@@ -161,6 +162,7 @@ func (p *Proxy) creditMisses() {
 		case !p.cfg.ServiceRanges().Contains(pair.to.Addr()):
 			miss.Backends = []netip.AddrPort{pair.to}
 			p.cfg.Clients.Blocked(miss)
+		case serviceproxy.ForwardsAllPorts(miss.Service): // a client is waiting for the app to start, which the app reports itself
 		case !hasTCPPort(miss.Service, pair.to.Port()):
 			p.cfg.Clients.Misdirected(miss)
 		default:

@@ -89,7 +89,7 @@ type Config struct {
 	Permits func(client netip.Addr, protocol uint8, backend netip.AddrPort) bool
 	// Changed gets the new backends of a destination before clients do. An unspecified address means all addresses
 	// of the node. Calls do not overlap, and must not modify the list or call the proxy. It may be nil.
-	// The only backend of a Service that may sleep is serviceproxy.UnknownBackend.
+	// The only backend of a Service that may sleep, and of the port 0, which means all ports, is serviceproxy.UnknownBackend.
 	Changed func(protocol uint8, destination netip.AddrPort, backends []netip.AddrPort)
 	// Wake is called again and again while clients wait for a sleeping app. It is called concurrently, and must not block. It may be nil.
 	Wake func(appsleep.WakeRequest)

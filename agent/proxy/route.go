@@ -50,6 +50,14 @@ type destination struct {
 	addr     netip.AddrPort
 }
 
+// allPorts is the port of a destination that stands for all ports without a route of their own. Its backends have that port too.
+const allPorts = 0
+
+// withAllPorts returns the destination that stands for all ports of the same address.
+func (d destination) withAllPorts() destination {
+	return destination{d.protocol, netip.AddrPortFrom(d.addr.Addr(), allPorts)}
+}
+
 // routeKind says where a route comes from. Of several routes to one destination, the lowest kind is served.
 type routeKind uint8
 
@@ -79,7 +87,8 @@ type route struct {
 	backends, inside, serving []netip.AddrPort
 	balancer                  *balancer
 	affinity                  time.Duration
-	// listening points to a backend that has accepted a connection, if one is known. Only TCP routes with backends have it.
+	// listening points to a backend that has accepted a connection, if one is known. Only TCP routes with backends have it,
+	// and only if they have a single port.
 	listening *atomic.Pointer[netip.AddrPort]
 
 	sleep sleepState
@@ -87,6 +96,19 @@ type route struct {
 	// exposed and sources are for Interceptor.Expose.
 	exposed bool
 	sources []netip.Prefix
+}
+
+// hasAllPorts reports whether the route sends each client to the port that the client has dialed. r may be nil.
+func (r *route) hasAllPorts() bool {
+	return r != nil && r.to.addr.Port() == allPorts && r.kind == allocatedRoute
+}
+
+// listed returns a dialed backend in the form that the route's lists have.
+func (r *route) listed(backend netip.AddrPort) netip.AddrPort {
+	if r.hasAllPorts() {
+		return netip.AddrPortFrom(backend.Addr(), allPorts)
+	}
+	return backend
 }
 
 // restrictTo makes the kernel drop the packets of all other clients, in addition to those that the route already keeps out.
@@ -120,7 +142,7 @@ func (r *route) reachable() []netip.AddrPort {
 
 // announced returns the backends for Config.Changed. r may be nil.
 func (r *route) announced() []netip.AddrPort {
-	if r.holdsClients() {
+	if r.holdsClients() || r.hasAllPorts() && r.intercepted() {
 		return []netip.AddrPort{serviceproxy.UnknownBackend}
 	}
 	return r.reachable()

@@ -66,7 +66,7 @@ func (l *loop) park(c *conn) bool {
 	c.endTurn()
 	a := c.attempt
 	r := l.table.find(destination{tcp, a.to})
-	if !r.holdsClients() || r.stats != c.stats || a.synAck != nil {
+	if !r.holdsClients() || r.stats != c.stats || a.synAck != nil && !r.holdsHandshakes() {
 		return false
 	}
 	delay, isWorthWaiting := l.delayOfRetry(a, r)
@@ -142,11 +142,14 @@ func (l *loop) retryParked() {
 			continue
 		}
 		delete(l.parked, c)
-		if !isSameService || wasReset(c.client.fd) {
+		if !isSameService || a.synAck == nil && wasReset(c.client.fd) {
+			if a.synAck != nil {
+				l.refuseHandshake(c)
+			}
 			l.finish(c, true)
 			continue
 		}
-		c.attempt = &attempt{flow: a.flow, picker: newPicker(&l.cfg, r, a.picker.client), began: l.now, giveUpAt: a.giveUpAt}
+		c.attempt = &attempt{flow: a.flow, picker: newPicker(&l.cfg, r, a.picker.client, a.to.Port()), synAck: a.synAck, began: l.now, giveUpAt: a.giveUpAt}
 		l.dialNext(c)
 	}
 }

@@ -25,15 +25,12 @@ func (t *table) find(to destination) *route {
 	defer t.mu.RUnlock()
 	addr := to.addr.Addr()
 	r := first(t.routes[to])
-	// A host port on all addresses applies if no route has the exact address, unless that is a ClusterIP. On the node's own
-	// addresses it also wins over routes of a lower priority.
-	var tryWildcard bool
-	if r == nil {
-		tryWildcard = !t.cfg.isClusterIP(addr)
-	} else {
-		tryWildcard = r.kind > hostPortRoute && t.cfg.isOwn(addr)
+	if r == nil && t.cfg.isClusterIP(addr) {
+		return first(t.routes[to.withAllPorts()])
 	}
-	if tryWildcard {
+	// A host port on all addresses applies if no route has the exact address. On the node's own addresses it also wins over
+	// routes of a lower priority.
+	if r == nil || r.kind > hostPortRoute && t.cfg.isOwn(addr) {
 		wildcard := destination{to.protocol, netip.AddrPortFrom(dualstack.Unspecified(addr), to.addr.Port())}
 		if routes := t.routes[wildcard]; routes != nil {
 			return routes[0]

@@ -112,7 +112,7 @@ func (l *loop) admit(fd int, from netip.AddrPort) {
 
 	c := l.newConn(r, fd, flow{from, to})
 	if r.kind != tunnelRoute {
-		c.attempt.picker = newPicker(&l.cfg, l.currentRoute(r), client)
+		c.attempt.picker = newPicker(&l.cfg, l.currentRoute(r), client, to.Port())
 		l.dialNext(c)
 	} else if l.watch(&c.client) != nil {
 		l.finish(c, true)
@@ -154,7 +154,7 @@ func (l *loop) readHeader(c *conn) {
 		_, _ = send(c.client.fd, []byte{backendRefused}) // best effort; the connection is closed either way
 		l.finish(c, false)
 	default:
-		a.picker = newPicker(&l.cfg, r, client)
+		a.picker = newPicker(&l.cfg, r, client, a.to.Port())
 		l.dialNext(c)
 	}
 }
@@ -184,7 +184,7 @@ func (l *loop) dialNext(c *conn) {
 		if !sameService || r.kind == tunnelRoute || !a.deservesAnotherRound(r, l.now) {
 			break
 		}
-		a.picker = newPicker(&l.cfg, r, a.picker.client)
+		a.picker = newPicker(&l.cfg, r, a.picker.client, a.to.Port())
 		a.secondRound = true
 		a.timedOut = false
 	}

@@ -113,7 +113,7 @@ func (u *udpRelay) isValid(s *session) bool {
 	if r == nil {
 		return false
 	}
-	serving := r.kind == tunnelRoute || contains(r.serving, s.backend.addr)
+	serving := r.kind == tunnelRoute || contains(r.serving, r.listed(s.backend.addr))
 	if !serving || !u.cfg.Permits(s.client, uint8(udp), s.backend.addr) {
 		return false
 	}
@@ -197,7 +197,7 @@ func (u *udpRelay) startAnswering(s *session) {
 
 // dial connects the session to the first backend that works, and reports whether it found one.
 func (u *udpRelay) dial(s *session, r *route) bool {
-	k := newPicker(&u.cfg, r, s.client)
+	k := newPicker(&u.cfg, r, s.client, s.key.to.Port())
 	for {
 		addr, ok := k.next(u.dataPath, uptime())
 		if !ok {

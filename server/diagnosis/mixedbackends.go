@@ -9,7 +9,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -76,7 +75,7 @@ func (v visit) appOf(pod *corev1.Pod) fsm.Key {
 // servesAnyPort reports whether the pod is an endpoint of the Service. A named targetPort leaves out the pods that lack it.
 func servesAnyPort(pod *corev1.Pod, s *corev1.Service) bool {
 	return slices.ContainsFunc(s.Spec.Ports, func(p corev1.ServicePort) bool {
-		return p.TargetPort.Type != intstr.String || anyHasNamedPort([]*corev1.Pod{pod}, p.TargetPort.StrVal, p.Protocol)
+		return anyHasTargetPort([]*corev1.Pod{pod}, s, p)
 	})
 }
 

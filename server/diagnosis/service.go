@@ -71,15 +71,16 @@ func (v visit) service(s *corev1.Service) {
 
 func (v visit) servicePorts(s *corev1.Service) {
 	v.brokenPaths(s)
+	if len(s.Spec.Ports) == 0 || serviceproxy.ForwardsAllPorts(s) { // which of all ports are open is the app's business
+		v.endpoints(s, nil, false)
+		return
+	}
 	for i, port := range s.Spec.Ports {
 		if i == holtapi.MaxDiagnosisEntries {
 			v.unchecked("a Service's remaining ports (only the first %d are checked)", holtapi.MaxDiagnosisEntries)
 			break
 		}
 		v.endpoints(s, &port, false)
-	}
-	if len(s.Spec.Ports) == 0 {
-		v.endpoints(s, nil, false)
 	}
 }
 
@@ -245,7 +246,7 @@ func (v visit) withoutEndpoints(s *corev1.Service, port *corev1.ServicePort) {
 	switch {
 	case len(selected) == 0:
 		v.withoutPods(s, others)
-	case port != nil && port.TargetPort.Type == intstr.String && !anyHasNamedPort(selected, port.TargetPort.StrVal, port.Protocol):
+	case port != nil && !anyHasTargetPort(selected, s, *port):
 		v.fail(fmt.Sprintf("%s: no pod has a %s port named %s", noEndpoint, port.Protocol, port.TargetPort.StrVal),
 			"set targetPort to the name or the number of a container's port", "")
 	case slices.ContainsFunc(selected, podutil.Ready):
@@ -262,8 +263,12 @@ func (v visit) withoutEndpoints(s *corev1.Service, port *corev1.ServicePort) {
 	}
 }
 
-func anyHasNamedPort(all []*corev1.Pod, name string, protocol corev1.Protocol) bool {
-	matches := func(p podpeer.Port) bool { return p.Name == name && p.Protocol == protocol }
+// anyHasTargetPort reports whether a port of the Service leads to a port number in one of the pods.
+func anyHasTargetPort(all []*corev1.Pod, s *corev1.Service, port corev1.ServicePort) bool {
+	if _, hasFallback := serviceproxy.FallbackPort(s, port.Name); hasFallback || port.TargetPort.Type != intstr.String {
+		return true
+	}
+	matches := func(p podpeer.Port) bool { return p.Name == port.TargetPort.StrVal && p.Protocol == port.Protocol }
 	return slices.ContainsFunc(all, func(pod *corev1.Pod) bool { return slices.ContainsFunc(podpeer.Of(pod).Ports, matches) })
 }
 

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
 )
 
 func validateService(obj fsm.Value) field.ErrorList {
@@ -21,7 +22,8 @@ func validateService(obj fsm.Value) field.ErrorList {
 	path := field.NewPath("spec")
 	headless := s.ClusterIP == corev1.ClusterIPNone
 	var errs field.ErrorList
-	if len(s.Ports) == 0 && !headless && s.Type != corev1.ServiceTypeExternalName {
+	forwardsAllPorts := s.Type == corev1.ServiceTypeClusterIP && serviceproxy.ForwardsAllPorts(obj.(*corev1.Service))
+	if len(s.Ports) == 0 && !headless && !forwardsAllPorts && s.Type != corev1.ServiceTypeExternalName {
 		errs = append(errs, field.Required(path.Child("ports"), ""))
 	}
 	errs = append(errs, oneOf(path.Child("type"), s.Type, corev1.ServiceTypeClusterIP, corev1.ServiceTypeExternalName,

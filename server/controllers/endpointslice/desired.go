@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -71,7 +72,7 @@ func groups(v fsm.View, s *corev1.Service, family corev1.IPFamily) []*group {
 		}
 		numbers = numbers[:0]
 		for _, p := range s.Spec.Ports {
-			number, _ := targetPort(p, pod)
+			number, _ := targetPort(s, p, pod)
 			numbers = binary.BigEndian.AppendUint32(numbers, uint32(number))
 		}
 		g, ok := byKey[string(numbers)]
@@ -139,7 +140,7 @@ func (g *group) kept(slice *discoveryv1.EndpointSlice, unplaced map[string]disco
 func resolvePorts(s *corev1.Service, pod *corev1.Pod) []discoveryv1.EndpointPort {
 	var out []discoveryv1.EndpointPort
 	for _, p := range s.Spec.Ports {
-		number, ok := targetPort(p, pod)
+		number, ok := targetPort(s, p, pod)
 		if !ok {
 			continue
 		}
@@ -150,7 +151,7 @@ func resolvePorts(s *corev1.Service, pod *corev1.Pod) []discoveryv1.EndpointPort
 	return out
 }
 
-func targetPort(p corev1.ServicePort, pod *corev1.Pod) (int32, bool) {
+func targetPort(s *corev1.Service, p corev1.ServicePort, pod *corev1.Pod) (int32, bool) {
 	if p.TargetPort.Type == intstr.Int {
 		if p.TargetPort.IntVal == 0 {
 			return p.Port, true
@@ -164,13 +165,16 @@ func targetPort(p corev1.ServicePort, pod *corev1.Pod) (int32, bool) {
 			}
 		}
 	}
-	return 0, false
+	return serviceproxy.FallbackPort(s, p.Name)
 }
 
 func endpoint(v fsm.View, s *corev1.Service, pod *corev1.Pod, ip string) discoveryv1.Endpoint {
 	serving := podutil.Ready(pod)
 	terminating := pod.DeletionTimestamp != nil
 	ready := s.Spec.PublishNotReadyAddresses || (serving && !terminating)
+	if terminating && serviceproxy.ForwardsAllPorts(s) {
+		ready = false // so that clients wait for the pod's replacement
+	}
 	e := discoveryv1.Endpoint{
 		Addresses:  []string{ip},
 		Conditions: discoveryv1.EndpointConditions{Ready: &ready, Serving: &serving, Terminating: &terminating},

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/endpointslice"
 )
@@ -160,6 +161,26 @@ func TestHeadlessLabelIsNotCopied(t *testing.T) {
 	if s := w.settle()[0]; metav1.HasLabel(s.ObjectMeta, corev1.IsHeadlessService) {
 		t.Errorf("a Service with a cluster IP has a slice with the labels %v", s.Labels)
 	}
+}
+
+func TestAPodWithoutTheNamedPortGetsTheFallback(t *testing.T) {
+	w := newWorld(t, func(s *corev1.Service) {
+		s.Annotations = map[string]string{serviceproxy.FallbackPortsAnnotation: "other=1,http=8080"}
+	})
+	w.pod("new", "10.0.0.1", 3000, true)
+	w.Create(ct.Pod("old", app))
+	w.status("old", func(p *corev1.Pod) { p.Status.PodIP = "10.0.0.2" })
+	w.want("10.0.0.1:3000 ready=true serving=true terminating=false", "10.0.0.2:8080 ready=false serving=false terminating=false")
+}
+
+func TestAServiceWithAllPortsWithdrawsATerminatingPod(t *testing.T) {
+	w := newWorld(t, func(s *corev1.Service) {
+		s.Annotations = map[string]string{serviceproxy.AllPortsAnnotation: "true"}
+		s.Spec.PublishNotReadyAddresses = true
+	})
+	w.pod("a", "10.0.0.1", 8080, true)
+	w.Delete(ct.Get[*corev1.Pod](w.Cluster, "a"))
+	w.want("10.0.0.1:8080 ready=false serving=true terminating=true")
 }
 
 func TestPublishNotReadyAddresses(t *testing.T) {
