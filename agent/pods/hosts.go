@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 )
 
 // The maximum lengths of a hostname and of one of its labels, in bytes.
@@ -77,6 +79,9 @@ func (p *podFiles) hosts(pod *corev1.Pod, ips []string) (string, error) {
 		names := hostname(pod)
 		if full := fullName(pod, p.cfg.ClusterDomain); full != "" {
 			names = full + "\t" + names
+		}
+		for _, name := range composepod.OwnNames(pod.Annotations) {
+			names += "\t" + name
 		}
 		for _, ip := range ips {
 			fmt.Fprintf(&out, "%s\t%s\n", ip, names)

@@ -241,27 +241,6 @@ services: {a: {scale: 3}}`)
 	expectRefusals(t, filepath.Join(dir, "sub"), "has no compose.yaml")
 }
 
-func TestARestartingDependencyIsABackend(t *testing.T) {
-	dir := shop(t, `services:
-  api: {image: x}
-  front: {image: x, depends_on: {api: {condition: service_started, restart: true}}}
-  inner: {image: x, depends_on: {nginx: {condition: service_started, restart: true}}}
-  nginx: {image: x, environment: {UPSTREAM: "http://inner:80"}}
-  plain: {image: x, depends_on: [api]}`)
-	all := objects(t, load(t, Options{Dir: dir}))
-	expect(t, all, "Deployment front ...backends:api\nDeployment nginx ...backends:inner")
-	if got := strings.Count(all, BackendsAnnotation); got != 2 {
-		t.Errorf("%d workloads have backends:\n%s", got, all)
-	}
-}
-
-func TestAProxysPodsChangeWithItsBackendsEndpointMode(t *testing.T) {
-	for mode, want := range map[string]string{"vip": "Deployment nginx ...template...fixed-backends:api", "dnsrr": "! fixed-backends"} {
-		dir := shop(t, "services: {nginx: {image: x, depends_on: [api]}, api: {image: x, expose: [80], deploy: {endpoint_mode: "+mode+"}}}")
-		expect(t, objects(t, load(t, Options{Dir: dir})), want)
-	}
-}
-
 func TestChangedContentGetsNewNames(t *testing.T) {
 	const archive = `services:
   db: {image: x, secrets: [pw]}

@@ -7,7 +7,11 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 )
 
 // text is a setting or a mounted file in which a service may name hosts.
@@ -39,38 +43,88 @@ func (s *service) mentions(name string) (keys []key) {
 	return keys
 }
 
-func (s *service) hasFixedAddress() bool { return s.Deploy.EndpointMode == "vip" || s.sleeps() }
+// hasAddressRules reports whether the project gets addresses that forward all ports, and named container ports. A project that has
+// them keeps them when an old node appears, because its programs would otherwise be left with addresses that no longer exist.
+func (t *translation) hasAddressRules() bool {
+	return !t.cluster.LacksRules || slices.ContainsFunc(t.cluster.Services, serviceproxy.ForwardsAllPorts)
+}
+
+func (s *service) keepsRunning() bool { return s.w.kind == deployment || s.w.kind == daemonSet }
+
+func (s *service) asksForStableAddress() bool { return s.Deploy.EndpointMode == "vip" || s.sleeps() }
+
+// hasStableAddress reports whether the service's names resolve to a cluster IP instead of its pods' addresses. A task or a service in
+// its node's network must ask for one: the first has no lasting clients, and the second would forward to all programs of the node.
+func (s *service) hasStableAddress() bool {
+	isDefault := s.Deploy.EndpointMode == "" && s.keepsRunning() && !s.pod.HostNetwork && s.t.hasAddressRules()
+	return isDefault || s.asksForStableAddress()
+}
+
+// isReachableEarly reports whether the service's names lead to pods that are not ready. The members of a database cluster must find
+// each other in order to become ready. The clients of a service that sleeps or has rolling updates must get only ready pods.
+func (s *service) isReachableEarly() bool { return s.w.surge == 0 && !s.sleeps() }
 
 // ownName makes the service's name resolve. It does so even after rejecting the endpoint mode, which makes Load fail in
 // the end.
 func (s *service) ownName() {
 	at := s.at("deploy", "endpoint_mode")
-	switch {
-	case s.Deploy.EndpointMode != "" && s.Deploy.EndpointMode != "dnsrr" && s.Deploy.EndpointMode != "vip":
+	if !slices.Contains([]string{"", "dnsrr", "vip"}, s.Deploy.EndpointMode) {
 		at.reject("unknown mode: use \"vip\" or \"dnsrr\"")
-	case s.sleeps() && len(s.listens) == 0: // sleep has rejected that
-	case s.hasFixedAddress() && len(s.listens) == 0:
-		at.reject("a service with a fixed address must declare its ports: list them under \"expose\"")
-	case s.hasFixedAddress():
-		s.addService(at, "vip", corev1.ServiceSpec{Ports: s.listens})
 	}
-	s.addName(s.key, s.Name)
+	if s.hasStableAddress() {
+		s.addStableAddress(at)
+	}
+	s.addOwnName(s.key, s.Name)
+	s.keepBackends()
+}
+
+// addStableAddress adds the Service for which the names are aliases. It lists the known ports for the sake of SCTP, Ingresses
+// and kubectl port-forward.
+func (s *service) addStableAddress(at key) {
+	address := s.addService(at, "vip", corev1.ServiceSpec{Ports: s.listens})
+	switch {
+	case s.t.hasAddressRules():
+		metav1.SetMetaDataAnnotation(&address.ObjectMeta, serviceproxy.AllPortsAnnotation, "true")
+		address.Spec.PublishNotReadyAddresses = s.isReachableEarly()
+		if s.t.cluster.LacksRules {
+			s.noteAbout(risky, s.Name, "pods on the nodes of an older release reach only the listed ports of %s: upgrade or remove those nodes")
+		}
+	case len(s.listens) == 0:
+		if s.sleeps() {
+			at = s.at(extension, sleepKey)
+		}
+		at.reject("a server or node of an older release forwards only listed ports: finish the upgrade, or list the ports under \"expose\"")
+	}
+}
+
+// keepBackends leaves a proxy the list that v0.4.0 has given it, until the project gets stable addresses. A leader of that release
+// would otherwise rebalance the pods whose addresses the proxy holds.
+func (s *service) keepBackends() {
+	var live metav1.ObjectMeta
+	if d := findByName(s.t.cluster.Deployments, s.w.name); d != nil {
+		live = d.ObjectMeta
+	} else if d := findByName(s.t.cluster.DaemonSets, s.w.name); d != nil {
+		live = d.ObjectMeta
+	}
+	if backends := live.Annotations[BackendsAnnotation]; backends != "" && !s.t.hasAddressRules() {
+		s.w.annotations[BackendsAnnotation] = backends
+	}
 }
 
 func (s *service) aliases() {
-	s.addName(s.at("container_name"), s.ContainerName)
+	s.addOwnName(s.at("container_name"), s.ContainerName)
 	origin := s.t.origins["Service "+label(s.Hostname)]
 	takenByOther := origin != "" && origin != s.title()
 	if strings.Contains(s.Hostname, ".") || takenByOther {
 		s.at("hostname").note("this hostname resolves only inside the container: other services reach it as %s", s.w.name)
 	} else {
-		s.addName(s.at("hostname"), s.Hostname)
+		s.addOwnName(s.at("hostname"), s.Hostname)
 	}
 	for _, name := range sorted(s.Networks) {
 		network := valueOf(s.Networks[name])
 		at := s.at("networks", name)
 		for _, alias := range network.Aliases {
-			s.addName(at.at("aliases").item(alias), alias)
+			s.addOwnName(at.at("aliases").item(alias), alias)
 		}
 		if use := network.UseServiceNameAlias; use != nil && !*use {
 			at.at("use_service_name_alias").noteIgnored("every service in the project can resolve this service's name")
@@ -83,23 +137,34 @@ func (s *service) aliases() {
 	}
 }
 
-// addName lets a name resolve to the service's pods, on every port.
+// addOwnName adds a name that the service knows itself by. Inside its pods, that resolves to the pod's own address.
+func (s *service) addOwnName(at key, name string) {
+	s.addName(at, name)
+	if name == "" || !s.hasStableAddress() || !s.keepsRunning() || !s.t.hasAddressRules() {
+		return
+	}
+	names := append(composepod.OwnNames(s.w.template.Annotations), name, label(name))
+	slices.Sort(names)
+	s.w.template.Annotations[composepod.OwnNamesAnnotation] = strings.Join(slices.Compact(names), " ")
+}
+
+// addName lets a name lead to the service's pods, on every port.
 func (s *service) addName(at key, name string) {
 	if name == "" {
 		return
 	}
-	s.names = append(s.names, name, label(name))
-	// A service with rolling updates must not get requests before it is ready. Other services publish their addresses
-	// right away, because the members of a database cluster must find each other in order to become ready.
 	spec := corev1.ServiceSpec{Type: corev1.ServiceTypeClusterIP, ClusterIP: corev1.ClusterIPNone, Selector: s.w.selector(),
-		PublishNotReadyAddresses: s.w.surge == 0}
-	if s.hasFixedAddress() { // a stored headless Service cannot get an address, but it can become an alias
+		PublishNotReadyAddresses: s.isReachableEarly()}
+	if s.hasStableAddress() { // a stored headless Service cannot get an address, but it can become an alias
 		spec = corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName,
 			ExternalName: join(s.w.name, "vip") + "." + s.t.out.Namespace + ".svc.cluster.local"}
 	}
 	s.t.add(at, s.title(), named(&corev1.Service{Spec: spec}, "v1", "Service", label(name)))
-	if !spec.PublishNotReadyAddresses && s.pod.Hostname == "" && len(s.mentions(name)) > 0 {
-		s.pod.Hostname = label(name) // the pod finds itself in /etc/hosts before it is ready
+	// The hostname lets a pod without OwnNamesAnnotation find itself before it is ready. The others keep it, because some programs
+	// store their data under their hostname.
+	mayNotFindItself := !s.isReachableEarly() || s.asksForStableAddress()
+	if mayNotFindItself && s.pod.Hostname == "" && len(s.mentions(name)) > 0 {
+		s.pod.Hostname = label(name)
 	}
 	// The cluster's DNS reads an underscore as a dash.
 	if label(name) == strings.ReplaceAll(strings.ToLower(name), "_", "-") {

@@ -75,12 +75,8 @@ func selectServices(operator metav1.LabelSelectorOperator, names []string) *meta
 // policy opens the service's published ports and its site, and keeps an internal service inside.
 func (s *service) policy() {
 	spec := networkingv1.NetworkPolicySpec{PodSelector: *labelled(ServiceLabel, s.w.name)}
-	var open networkingv1.NetworkPolicyIngressRule
-	for _, p := range s.public {
-		open.Ports = append(open.Ports, networkingv1.NetworkPolicyPort{Protocol: &p.Protocol, Port: &p.TargetPort})
-	}
-	if open.Ports != nil {
-		spec.Ingress = append(spec.Ingress, open)
+	if s.public != nil {
+		spec.Ingress = append(spec.Ingress, networkingv1.NetworkPolicyIngressRule{Ports: s.public})
 	}
 	if s.sitePort != 0 {
 		spec.Ingress = append(spec.Ingress, networkingv1.NetworkPolicyIngressRule{

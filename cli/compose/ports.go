@@ -11,6 +11,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/internal/contract/network/ports"
@@ -31,7 +32,7 @@ func (s *service) ports() {
 		if !s.isPublic(at, p) {
 			continue
 		}
-		s.public = withPort(s.public, port)
+		s.open(port.Protocol, port.TargetPort)
 		if p.Published == "" || p.Published == "0" {
 			random = withPort(random, port)
 		} else {
@@ -39,7 +40,7 @@ func (s *service) ports() {
 		}
 	}
 	if fixed != nil {
-		s.addService(s.at("ports"), "published",
+		s.balancer = s.addService(s.at("ports"), "published",
 			corev1.ServiceSpec{Type: corev1.ServiceTypeLoadBalancer, Ports: fixed, AllocateLoadBalancerNodePorts: new(false)})
 	}
 	if random != nil {
@@ -136,9 +137,19 @@ func (s *service) publish(at key, p types.ServicePortConfig, port corev1.Service
 	return port
 }
 
-func (s *service) addService(at key, suffix string, spec corev1.ServiceSpec) {
+// open lets all clients reach a port of the container.
+func (s *service) open(protocol corev1.Protocol, port intstr.IntOrString) {
+	isSame := func(p networkingv1.NetworkPolicyPort) bool { return *p.Protocol == protocol && *p.Port == port }
+	if !slices.ContainsFunc(s.public, isSame) {
+		s.public = append(s.public, networkingv1.NetworkPolicyPort{Protocol: &protocol, Port: &port})
+	}
+}
+
+func (s *service) addService(at key, suffix string, spec corev1.ServiceSpec) *corev1.Service {
 	spec.Selector = s.w.selector()
-	s.t.add(at, at.title(), named(&corev1.Service{Spec: spec}, "v1", "Service", join(s.w.name, suffix)))
+	added := &corev1.Service{Spec: spec}
+	s.t.add(at, at.title(), named(added, "v1", "Service", join(s.w.name, suffix)))
+	return added
 }
 
 // number reads a number from 1 to limit.

@@ -26,7 +26,7 @@ const (
 
 	// StageAnnotation has a workload's place in the order of depends_on.
 	StageAnnotation = composepod.StageAnnotation
-	// BackendsAnnotation lists the workloads whose addresses a proxy may have looked up only once, separated by commas.
+	// BackendsAnnotation is on the proxies that v0.4.0 has deployed. It lists the workloads behind them, separated by commas.
 	BackendsAnnotation = composepod.BackendsAnnotation
 	// NoEntrypointAnnotation marks a workload whose container's command is the service's command instead of its entrypoint.
 	NoEntrypointAnnotation = "holt.dev/no-entrypoint"

@@ -127,7 +127,9 @@ func printedByV040(t *testing.T) (dir string, all byName, read StoredData) {
 
 func TestAnUnchangedWorkloadOfV040BecomesThePresentOne(t *testing.T) {
 	dir, old, read := printedByV040(t)
-	p := load(t, Options{Dir: dir, EnvFiles: []string{"values"}})
+	beforeUpgrade := inCluster(dir, Cluster{LacksRules: true})
+	beforeUpgrade.EnvFiles = []string{"values"}
+	p := load(t, beforeUpgrade)
 	present := objectsOf(t, p)
 	for name, showsValues := range map[string]bool{"cache": true, "plain": false} {
 		template := old.template(t, name)

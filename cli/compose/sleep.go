@@ -13,7 +13,7 @@ const sleepKey = "sleep"
 
 func (s *service) sleeps() bool { return s.settings[sleepKey] != "" }
 
-// sleep translates the key. A sleeping service gets a fixed address, because Holt does not see the connections to a headless Service.
+// sleep translates the key. A sleeping service gets a stable address, because Holt does not see the connections to a headless Service.
 func (s *service) sleep() {
 	if !s.sleeps() {
 		return
@@ -30,8 +30,6 @@ func (s *service) sleep() {
 		at.reject("Holt does not see the connections of a service with network_mode: host, so it cannot sleep: remove one of the two")
 	case s.Deploy.EndpointMode == "dnsrr":
 		at.reject("Holt does not see the connections of a service with endpoint_mode: dnsrr, so it cannot sleep: remove one of the two")
-	case len(s.listens) == 0:
-		at.reject("only a connection to a listed port can wake the service: list its ports under \"expose\"")
 	case slices.ContainsFunc(s.listens, isNotTCP):
 		at.reject("only TCP clients can wait for the service to wake: remove its other ports, or this key")
 	default:

@@ -8,6 +8,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/tree"
 	"github.com/compose-spec/compose-go/v2/types"
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 )
 
 // translation is the state of one project's translation. It continues after an error, so that it can report them all.
@@ -37,7 +38,8 @@ type service struct {
 	container        *corev1.Container
 	sitePort         int32
 	listens          []corev1.ServicePort // all known ports of the container, the likeliest first
-	public           []corev1.ServicePort
+	public           []networkingv1.NetworkPolicyPort
+	balancer         *corev1.Service // has the published ports, if there are any
 	claims           []string
 	settings         map[string]string // of x-holt
 	env              map[string]string
@@ -50,7 +52,6 @@ type service struct {
 	// healthIsUnknown means that the service needs the HEALTHCHECK of its image, which has not been read.
 	healthIsUnknown bool
 	texts           []text
-	names           []string // that resolve to it
 	visiting        bool
 }
 
@@ -80,7 +81,7 @@ func translate(r *report, in *types.Project, model map[string]any, o Options) *P
 		(*service).mode, (*service).schedule, (*service).inheritHealthCheck,
 		(*service).keepFiles, (*service).imageVolumes, (*service).strategy, (*service).guard, (*service).sleep,
 		(*service).health, (*service).lifecycle, (*service).secretValues, (*service).order,
-		(*service).ownName, (*service).aliases, (*service).backends, (*service).dockerAddresses, (*service).policy, (*service).nodeAccess,
+		(*service).ownName, (*service).aliases, (*service).namePorts, (*service).dockerAddresses, (*service).policy, (*service).nodeAccess,
 	} {
 		for _, s := range t.services {
 			step(s)

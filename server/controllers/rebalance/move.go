@@ -88,8 +88,8 @@ func (m *move) obstacle(enabled bool) string {
 		return "the Deployment has changed"
 	case !failover.MovesUnnoticed(m.view, m.original):
 		return "the pod may no longer be moved"
-	case isProxyBackend(m.view, m.deployment):
-		return "a proxy may be using its address"
+	case hasPodAddresses(m.view, m.deployment):
+		return "other services may be using its address"
 	case m.standIn == nil && m.Rejection != "":
 		return "the new pod was rejected: " + m.Rejection
 	case isLate && !budgetsAllow(m.view, m.original):

@@ -254,11 +254,6 @@ func TestDeploymentsThatStay(t *testing.T) {
 			d.Spec.Template.Spec.Affinity = &corev1.Affinity{PodAffinity: &corev1.PodAffinity{
 				RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{together}}}
 		},
-		"Compose service of v0.3.0": func(d *appsv1.Deployment) {
-			d.Labels = map[string]string{composepod.ServiceLabel: "web"}
-			d.Spec.Template.Spec.Containers[0].Name = "web"
-			d.Spec.Template.Spec.EnableServiceLinks = new(false)
-		},
 	} {
 		scenario(t, name, func(w *world) {
 			d := web(3)
@@ -266,6 +261,28 @@ func TestDeploymentsThatStay(t *testing.T) {
 			w.pileUp(d)
 			w.run(8 * time.Minute)
 			w.expect("a=3", 0)
+		})
+	}
+}
+
+func TestAComposeServiceMovesOnlyBehindAStableAddress(t *testing.T) {
+	for name, c := range map[string]struct {
+		spec   corev1.ServiceSpec
+		spread string
+		moves  int
+	}{
+		"headless": {corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone}, "a=3", 0},
+		"alias":    {corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName, ExternalName: "web-vip"}, "a=2 b=1", 1},
+	} {
+		scenario(t, name, func(w *world) {
+			d := web(3)
+			d.Labels = map[string]string{composepod.ServiceLabel: "web"}
+			d.Spec.Template.Spec.Containers[0].Name = "web"
+			d.Spec.Template.Spec.EnableServiceLinks = new(false)
+			w.Create(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "web"}, Spec: c.spec})
+			w.pileUp(d)
+			w.run(8 * time.Minute)
+			w.expect(c.spread, c.moves)
 		})
 	}
 }
@@ -302,12 +319,6 @@ func TestSituationsWithoutMoves(t *testing.T) {
 			w.minReady = 2
 			name := ct.List[*corev1.Pod](w.Cluster)[0].Name
 			ct.EditStatus(w.Cluster, name, func(p *corev1.Pod) { ct.SetReady(p, false, time.Now()) })
-		},
-		"backend of a proxy": func(w *world) {
-			proxy := web(0)
-			proxy.Name = "proxy"
-			proxy.Annotations = map[string]string{composepod.BackendsAnnotation: "api,web"}
-			w.Create(proxy)
 		},
 		"autoscaler at work": func(w *world) {
 			w.Put(&autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "web"},

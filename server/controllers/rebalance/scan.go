@@ -71,7 +71,7 @@ func (r *rebalancer) scan(p *controllers.Plan, v fsm.View, now time.Time) {
 			continue
 		}
 		r.lastTried = o.Key
-		mayMove := !isProxyBackend(v, w.deployment) && !isAutoscaling(v, w.deployment) && budgetsAllow(v, pod)
+		mayMove := !hasPodAddresses(v, w.deployment) && !isAutoscaling(v, w.deployment) && budgetsAllow(v, pod)
 		if mayMove && slices.Contains(targets, predictor()(pod)) {
 			w.startMove(p, pod, now)
 			return

@@ -2,7 +2,6 @@ package rebalance
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -80,25 +79,12 @@ func isAutoscaling(v fsm.View, d *appsv1.Deployment) bool {
 	return false
 }
 
-// isProxyBackend reports whether a proxy of a Compose project may have looked up the addresses of the Deployment's pods only once.
-func isProxyBackend(v fsm.View, d *appsv1.Deployment) bool {
-	if predatesBackendLists(d) {
-		return true
-	}
-	for _, resource := range []string{deployments, "statefulsets.apps", "daemonsets.apps"} {
-		for o := range v.List(resource, d.Namespace) {
-			list := o.Value.GetAnnotations()[composepod.BackendsAnnotation]
-			if list != "" && slices.Contains(strings.Split(list, ","), d.Name) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// predatesBackendLists recognizes a Compose service that v0.3.0 has deployed. The proxies of its project do not list their backends.
-func predatesBackendLists(d *appsv1.Deployment) bool {
+// hasPodAddresses reports whether the Deployment is a Compose service whose name resolves to its pods instead of a stable address. A
+// program that has looked the name up only once would lose a pod that moves.
+func hasPodAddresses(v fsm.View, d *appsv1.Deployment) bool {
 	spec := &d.Spec.Template.Spec
 	hasOwnName := d.Labels[composepod.ServiceLabel] == d.Name && len(spec.Containers) == 1 && spec.Containers[0].Name == d.Name
-	return hasOwnName && !ptr.Deref(spec.EnableServiceLinks, true) && d.Annotations[composepod.StageAnnotation] == ""
+	isFromCompose := hasOwnName && !ptr.Deref(spec.EnableServiceLinks, true)
+	service, exists := v.Get(fsm.Key{Resource: "services", Namespace: d.Namespace, Name: d.Name})
+	return isFromCompose && exists && service.Value.(*corev1.Service).Spec.ClusterIP == corev1.ClusterIPNone
 }

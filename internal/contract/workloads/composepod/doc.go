@@ -1,5 +1,5 @@
 // Package composepod has the pod annotations with which a translated Compose service asks its agent for Docker's behavior.
-// It also has the marks from which the leader learns that a proxy depends on a service's pods.
+// It also has the marks from which the leader recognizes such a service.
 //
 // finish.go has the marks of a service that has run to its end: the agent sets a condition on the pod, the ReplicaSet records the
 // replica, and the Deployment gets FinishedCondition once all have finished.
