@@ -34,6 +34,11 @@ func TestTrustedAnnotationsOfAPodCannotChange(t *testing.T) {
 		{"holt.dev/user: www-data", "holt.dev/user: root", fixed},
 		{"", "holt.dev/fill-volumes: data", fixed},
 		{"", "holt.dev/image-volumes: data", fixed},
+		{"", "holt.dev/devices: 'a:/dev/a:r'", fixed},
+		{"", "holt.dev/seed-volumes: a=b", fixed},
+		{"", "holt.dev/keep-files: 'true'", fixed},
+		{"holt.dev/ulimits: 'core=0:0'", "", fixed},
+		{"holt.dev/pids-limit: '1'", "", fixed},
 		{"", "holt.dev/secret-arguments: 'true'", fixed},
 	} {
 		old := parse(t, k, fmt.Sprintf(pod, c.from))
@@ -50,5 +55,25 @@ func TestABindingCannotAddABackupCommand(t *testing.T) {
 	binding.Annotations = map[string]string{"volumes.holt.dev/backup-command": "env"}
 	if err := k.Subresources["binding"].Create(pod, binding); !apierrors.IsInvalid(err) || len(pod.GetAnnotations()) > 0 {
 		t.Errorf("got %v, and the annotations %v", err, pod.GetAnnotations())
+	}
+}
+
+func TestTheAnnotationsForLimitsAndDevicesAreValidated(t *testing.T) {
+	k := find(t, "pods")
+	const pod = `{metadata: {name: a, annotations: {%s}}, spec: {containers: [{name: c, image: i}],
+		volumes: [{name: fuse, hostPath: {path: /dev/fuse}}, {name: logs, hostPath: {path: /var/log}}, {name: own, emptyDir: {}}]}}`
+	for annotation, want := range map[string]string{
+		"holt.dev/ulimits: 'nofile=1:2,core=0:-1'": "",
+		"holt.dev/ulimits: 'nofile=-1:2'":          "exceeds its hard limit",
+		"holt.dev/ulimits: 'nofile=1'":             "needs a soft and a hard limit",
+		"holt.dev/pids-limit: '-1'":                "",
+		"holt.dev/pids-limit: '0'":                 "not a valid number of processes",
+		"holt.dev/devices: 'fuse:/dev/a:b:rw'":     "",
+		"holt.dev/devices: 'own:/dev/a:rw'":        "no hostPath volume",
+		"holt.dev/devices: 'logs:/dev/a:rw'":       "below /dev",
+	} {
+		o := parse(t, k, fmt.Sprintf(pod, annotation))
+		k.Default(o)
+		wantError(t, k.Validate(o), want)
 	}
 }

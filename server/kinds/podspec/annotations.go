@@ -31,16 +31,18 @@ const (
 	localhost      = "localhost/"
 )
 
-// runtimeAnnotations decide which command the agent runs in a pod, as which user, and with which files. A user who could change
-// them in a running pod would not need the right to pods/exec.
+// runtimeAnnotations decide which command the agent runs in a pod, as which user, and with which files, limits and devices.
+// A user who could change them in a running pod would not need the right to pods/exec.
 var runtimeAnnotations = []string{
 	volumebackup.CommandAnnotation, volumebackup.ContainerAnnotation, volumebackup.CommandVolumesAnnotation,
 	composepod.UserAnnotation, composepod.FillAnnotation, composepod.ImageVolumesAnnotation, composepod.SecretArgumentsAnnotation,
+	composepod.KeepFilesAnnotation, composepod.SeedAnnotation, composepod.UlimitsAnnotation, composepod.PidsLimitAnnotation,
+	composepod.DevicesAnnotation,
 }
 
 // ValidateAnnotations checks the annotations that have a meaning on a pod or a template.
 func ValidateAnnotations(annotations map[string]string, spec *corev1.PodSpec, path *field.Path) field.ErrorList {
-	var errs field.ErrorList
+	errs := validateLimitsAndDevices(annotations, spec, path)
 	for _, key := range slices.Sorted(maps.Keys(annotations)) {
 		at := path.Key(key)
 		value := annotations[key]
@@ -64,6 +66,22 @@ func ValidateAnnotations(annotations map[string]string, spec *corev1.PodSpec, pa
 			errs = append(errs, field.Invalid(at, value, "must be a valid seccomp profile"))
 		}
 	}
+	return errs
+}
+
+func validateLimitsAndDevices(annotations map[string]string, spec *corev1.PodSpec, path *field.Path) field.ErrorList {
+	var errs field.ErrorList
+	check := func(key string, err error) {
+		if err != nil {
+			errs = append(errs, field.Invalid(path.Key(key), annotations[key], err.Error()))
+		}
+	}
+	_, err := composepod.Ulimits(annotations[composepod.UlimitsAnnotation])
+	check(composepod.UlimitsAnnotation, err)
+	_, err = composepod.PidsLimit(annotations[composepod.PidsLimitAnnotation])
+	check(composepod.PidsLimitAnnotation, err)
+	_, err = composepod.Devices(annotations[composepod.DevicesAnnotation], spec)
+	check(composepod.DevicesAnnotation, err)
 	return errs
 }
 
