@@ -84,7 +84,7 @@ const (
 // overlay stays mounted.
 func (o mountOptions) mount(dir string, lowers int) (err error) {
 	if o.userns == "" {
-		return mountOverlay(dir, lowerDirName, lowers)
+		return o.mountOverlay(dir, lowerDirName, lowers)
 	}
 	if err := chownNew(filepath.Join(dir, "upper"), o.root); err != nil {
 		return err
@@ -94,7 +94,7 @@ func (o mountOptions) mount(dir string, lowers int) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, undo()) }()
-	return mountOverlay(dir, mappedDirName, lowers)
+	return o.mountOverlay(dir, mappedDirName, lowers)
 }
 
 // prepare creates the directories of a mount, and a numbered symlink for each layer. The short names let hundreds of layers
@@ -145,8 +145,23 @@ func linkLayer(dir string, index int, target string) error {
 	return nil
 }
 
-func otherImageError(dir string) error {
-	return fmt.Errorf("%s already has another image mounted on it; unmount it first", dir)
+// ErrOtherImage means that the directory of a mount belongs to another image.
+var ErrOtherImage = errors.New("already has another image mounted on it; unmount it first")
+
+func otherImageError(dir string) error { return fmt.Errorf("%s %w", dir, ErrOtherImage) }
+
+// MountedIn returns the image that Mount has put in dir, even before a reboot, if that image can be mounted there again.
+func (s *Store) MountedIn(dir string) (Image, bool) {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return Image{}, false
+	}
+	img, ok := s.catalog.usedBy(dir)
+	isMissing := func(layer string) bool {
+		exists, _ := s.dir.hasLayer(layer) // a pull reports a layer that cannot be examined
+		return !exists
+	}
+	return img, ok && !slices.ContainsFunc(img.Layers, isMissing)
 }
 
 // chownNew sets the owner and group of an upper directory, if it is still empty.
@@ -168,15 +183,17 @@ func chmodNew(upper string) error {
 }
 
 // mountOverlay mounts with paths relative to dir, so it needs a thread with its own working directory.
-func mountOverlay(dir, layers string, lowers int) error {
+func (o mountOptions) mountOverlay(dir, layers string, lowers int) error {
 	names := make([]string, lowers)
 	for i := range names {
 		names[i] = strconv.Itoa(i)
 	}
 	// A layer is part of many mounts at once, and successive containers reuse the same upper directory. So the features
-	// that link inodes across layers must be off, regardless of the kernel's defaults. Without volatile, each unmount would
-	// sync the node's whole disk.
-	opts := "index=off,metacopy=off,volatile,lowerdir=" + strings.Join(names, ":") + ",upperdir=../upper,workdir=../work"
+	// that link inodes across layers must be off, regardless of the kernel's defaults.
+	opts := "index=off,metacopy=off,lowerdir=" + strings.Join(names, ":") + ",upperdir=../upper,workdir=../work"
+	if !o.isDurable {
+		opts += ",volatile" // otherwise each unmount would sync the node's whole disk
+	}
 	return thread.Run(func() error {
 		if err := unix.Unshare(unix.CLONE_FS); err != nil {
 			return fmt.Errorf("unshare: %w", err)

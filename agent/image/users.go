@@ -16,6 +16,14 @@ type MountOption func(*mountOptions)
 type mountOptions struct {
 	userns string // the path of a user namespace, or empty
 	root   int
+	// isDurable means that fsync works in the root file system.
+	isDurable bool
+}
+
+// Durable makes fsync work, for a directory that is mounted again after a power cut. In return, the end of the mount syncs the
+// whole file system that the directory is on.
+func Durable() MountOption {
+	return func(o *mountOptions) { o.isDurable = true }
 }
 
 // ForUsers maps the owners of an image's files into the user namespace at the path userns, so that files of UID 0 belong to

@@ -34,6 +34,17 @@ func (c *catalog) use(id, dir string) error {
 	return nil
 }
 
+// usedBy returns the image that use has recorded for dir.
+func (c *catalog) usedBy(dir string) (Image, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.records[c.mounts[dir]]
+	if r == nil {
+		return Image{}, false
+	}
+	return r.image(), true
+}
+
 // release undoes use. Call it after dir has been removed.
 func (c *catalog) release(dir string) error {
 	c.mu.Lock()

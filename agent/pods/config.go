@@ -48,6 +48,8 @@ type Images interface {
 	Pull(ctx context.Context, ref string, auth image.Auth) (image.Image, error)
 	Mount(ctx context.Context, img image.Image, dir string, options ...image.MountOption) (rootfs string, err error)
 	Unmount(dir string) error
+	// MountedIn returns the image that Mount has put in a directory, until Unmount is called.
+	MountedIn(dir string) (image.Image, bool)
 }
 
 // Links connects pods to the network. All methods are idempotent, and a repeated Attach returns the same addresses.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -34,9 +35,9 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 	}
 	s.box.arguments.remember(c, env)
 
-	rootfs, err := s.m.parts.Images.Mount(ctx, img, s.state.containerDir(f.ID), s.box.owners()...)
+	rootfs, err := s.mountRootfs(ctx, pod, c.Name, f.ID, img)
 	if err != nil {
-		return request, createError, errors.Join(err, s.m.parts.Images.Unmount(s.state.containerDir(f.ID)))
+		return request, createError, err
 	}
 	defaultUser := cmp.Or(pod.Annotations[composepod.UserAnnotation], img.Config.User)
 	user, err := oci.User(pod, c, defaultUser, rootfs, s.m.parts.Users)
@@ -48,11 +49,14 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 	if err := s.state.makeMessageFile(f.ID); err != nil {
 		return request, createError, err
 	}
+	if err := s.emptyTmpfs(pod, c); err != nil {
+		return request, createError, err
+	}
 	done, err := s.m.pauses.beginStart(s.state.uid) // fillVolumes and mounts write to the volumes
 	if err != nil {
 		return request, createError, err
 	}
-	if err := s.fillVolumes(ctx, pod, c, rootfs); err != nil {
+	if err := s.fillVolumes(ctx, pod, c, rootfs, user); err != nil {
 		done()
 		return request, createError, err
 	}
@@ -64,7 +68,7 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 	if err != nil {
 		return request, configError, err
 	}
-	declared, err := s.declaredVolumes(ctx, c, f.ID, img, rootfs)
+	declared, err := s.declaredVolumes(ctx, pod, c, f.ID, img, rootfs)
 	if err != nil {
 		return request, createError, err
 	}
@@ -77,7 +81,15 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 	if err != nil {
 		return request, configError, err
 	}
-	devices.Nodes = slices.Concat(devices.Nodes, disks)
+	annotated, err := annotatedDevices(pod, c, s.volumes.places)
+	if err != nil {
+		return request, configError, err
+	}
+	devices.Nodes = slices.Concat(devices.Nodes, disks, annotated)
+	limits, err := s.limitsOf(pod, c)
+	if err != nil {
+		return request, configError, err
+	}
 
 	name, err := kernelName(pod, s.m.cfg.ClusterDomain)
 	if err != nil {
@@ -98,6 +110,7 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 		Shm:          shm,
 		Mounts:       append(declared, mounts...),
 		Devices:      devices,
+		Limits:       limits,
 		Capacity:     s.m.cfg.Capacity,
 		OOMFloor:     s.m.oomFloor,
 		Capabilities: s.m.capabilities,
@@ -110,6 +123,18 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 		ID: f.ID, Spec: spec, LogPath: s.state.logFiles().File(c.Name, f.Attempt), LogMaxSize: s.m.cfg.LogMaxSize,
 		Stdin: c.Stdin, StdinOnce: c.StdinOnce, TTY: c.TTY, Target: s.targetID(pod, c.Name),
 	}, configError, err
+}
+
+// limitsOf returns the limits that the pod's annotations set for a container. It records an Event if the node lowers any.
+func (s *starter) limitsOf(pod *corev1.Pod, c *corev1.Container) (oci.Limits, error) {
+	if !isAppContainer(pod, c.Name) {
+		return oci.Limits{}, nil
+	}
+	limits, err := oci.LimitsOf(pod.Annotations, s.m.cfg.PodPids)
+	if err == nil && len(limits.Lowered) > 0 {
+		s.state.event("limits", corev1.EventTypeWarning, "LimitLowered", strings.Join(limits.Lowered, " "))
+	}
+	return limits, err
 }
 
 // kubernetesService returns the Service default/kubernetes, whose environment variables every pod gets.

@@ -208,7 +208,7 @@ func (s *starter) ensure(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 		return wait, err
 	}
 	// img is nil while the pull is running, and after it has failed. A failure is described in waiting.
-	img, waiting, wait := s.puller.need(ctx, pod, c)
+	img, waiting, wait := s.needImage(ctx, pod, c, f)
 	if img == nil {
 		if waiting != nil {
 			f.Waiting = waiting

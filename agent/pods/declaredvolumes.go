@@ -2,6 +2,7 @@ package pods
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -25,11 +26,16 @@ func (p *podState) declaredDir(id string) string {
 
 // declaredVolumes creates a writable directory for each VOLUME of the image, filled with the image's files. The mounts must
 // come before the pod's own, so that they never hide one. A VOLUME at a file, or at the image's root, is skipped.
-func (s *starter) declaredVolumes(ctx context.Context, c *corev1.Container, id string, img image.Image, rootfs string) ([]specs.Mount, error) {
+func (s *starter) declaredVolumes(ctx context.Context, pod *corev1.Pod, c *corev1.Container, id string, img image.Image,
+	rootfs string) ([]specs.Mount, error) {
+	isKept := keepsFiles(pod, c.Name)
 	var out []specs.Mount
 	for i, path := range declaredPaths(c, img) {
 		dir := filepath.Join(s.state.declaredDir(id), strconv.Itoa(i))
-		err := volume.CopyDeclared(ctx, rootfs, path, dir, s.state.rec.Users)
+		if isKept { // another image may have the path at another index
+			dir = filepath.Join(s.state.keptDeclaredDir(c.Name), fmt.Sprintf("%x", sha256.Sum256([]byte(path))))
+		}
+		err := volume.CopyDeclared(ctx, rootfs, path, dir, s.state.rec.Users, isKept)
 		if errors.Is(err, volume.ErrNotADirectory) {
 			continue
 		}
@@ -58,14 +64,20 @@ func declaredPaths(c *corev1.Container, img image.Image) []string {
 	return slices.Compact(out)
 }
 
-// fillVolumes fills the container's empty PVC volumes from its image, if the pod asks for that.
-func (s *starter) fillVolumes(ctx context.Context, pod *corev1.Pod, c *corev1.Container, rootfs string) error {
+// fillVolumes fills the container's empty PVC volumes from a Secret or from its image, if the pod asks for that.
+func (s *starter) fillVolumes(ctx context.Context, pod *corev1.Pod, c *corev1.Container, rootfs string, user specs.User) error {
 	for _, m := range c.VolumeMounts {
 		v := findVolume(pod, m.Name)
 		dir := s.volumes.places[m.Name]
 		isWritableClaim := v != nil && v.PersistentVolumeClaim != nil && !v.PersistentVolumeClaim.ReadOnly && !volume.IsDevice(dir)
+		if !isWritableClaim {
+			continue
+		}
+		if err := s.seedVolume(ctx, pod, &m, user); err != nil {
+			return fmt.Errorf("fill the PVC %s: %w", v.PersistentVolumeClaim.ClaimName, err)
+		}
 		isWhole := m.SubPath == "" && m.SubPathExpr == ""
-		if !composepod.Fills(pod.Annotations, m.Name) || !isWritableClaim || !isWhole {
+		if !composepod.Fills(pod.Annotations, m.Name) || !isWhole {
 			continue
 		}
 		if err := volume.Fill(ctx, rootfs, m.MountPath, dir, s.state.rec.Users); err != nil {
@@ -73,4 +85,25 @@ func (s *starter) fillVolumes(ctx context.Context, pod *corev1.Pod, c *corev1.Co
 		}
 	}
 	return nil
+}
+
+// seedVolume fills the volume of a mount from its Secret, if the pod names one.
+func (s *starter) seedVolume(ctx context.Context, pod *corev1.Pod, m *corev1.VolumeMount, user specs.User) error {
+	name := composepod.SeedOf(pod.Annotations, m.Name)
+	if name == "" {
+		return nil
+	}
+	seed := findVolume(pod, name)
+	if seed == nil || seed.Secret == nil {
+		return fmt.Errorf("the pod has no Secret volume %q: correct the annotation %s", name, composepod.SeedAnnotation)
+	}
+	var writer *volume.Owner
+	if !m.ReadOnly {
+		writer = &volume.Owner{UID: int(user.UID), GID: int(user.GID)}
+	}
+	err := volume.Seed(ctx, s.volumes.places[name], s.volumes.places[m.Name], writer)
+	if errors.Is(err, volume.ErrNoSeed) {
+		return fmt.Errorf("%w (%s): delete the empty PVC and deploy again, or fill it with holt volume import", err, seed.Secret.SecretName)
+	}
+	return err
 }

@@ -3,6 +3,7 @@ package pods
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 
 	corev1 "k8s.io/api/core/v1"
@@ -54,7 +55,12 @@ func (m *Manager) Places(pod *corev1.Pod) Places {
 	out.Files = map[string]string{"etc": w.box.files.etc(""), "message": w.state.messageFile("")}
 	eachContainer(pod, func(c *corev1.Container, _ bool) {
 		out.Logs[c.Name] = m.logFiles(pod).Dir(c.Name)
-		if number, _, ok := w.state.logs.find(c.Name, false); ok {
+		// An older agent may have started the container without keeping its files.
+		_, err := os.Lstat(w.state.keptLayerDir(c.Name))
+		if err == nil {
+			out.Written[c.Name] = filepath.Join(w.state.keptLayerDir(c.Name), "upper")
+			out.Files["declared/"+c.Name] = w.state.keptDeclaredDir(c.Name)
+		} else if number, _, ok := w.state.logs.find(c.Name, false); ok {
 			out.Written[c.Name] = filepath.Join(w.state.containerDir(attemptID(c.Name, number)), "upper")
 			out.Files["declared/"+c.Name] = w.state.declaredDir(attemptID(c.Name, number))
 		}

@@ -15,6 +15,7 @@
 //	DataDir/pods/UID/record.json    the worker's state, replaced atomically
 //	DataDir/pods/UID/c/ID           a container's root file system and its writes
 //	DataDir/pods/UID/c/ID/declared  the volumes that the container's image declares
+//	DataDir/pods/UID/c/kept.NAME    the same two for all attempts of a container that keeps its files; the second ends in .declared
 //	DataDir/pods/UID/c/volume.NAME  an image that containers mount as a volume
 //	DataDir/pods/UID/etc            hosts, hostname and resolv.conf
 //	DataDir/pods/UID/volumes        the pod's emptyDirs, subPaths and /dev/shm, and a link to each other volume

@@ -3,7 +3,6 @@ package pods
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -382,6 +381,9 @@ func (t *terminator) killSandbox(ctx context.Context) error {
 
 // releaseDisk removes everything but the record and the CSI volumes.
 func (t *terminator) releaseDisk(ctx context.Context) error {
+	if err := t.removeKeptFiles(); err != nil {
+		return err
+	}
 	// This must succeed first, or RemoveAll could descend into a volume that is still mounted.
 	if err := t.releaseSandboxFiles(ctx); err != nil {
 		return err
@@ -391,19 +393,13 @@ func (t *terminator) releaseDisk(ctx context.Context) error {
 
 // releaseSandboxFiles unmounts everything but the CSI volumes, and removes the files that a new sandbox creates again.
 func (t *terminator) releaseSandboxFiles(ctx context.Context) error {
-	entries, err := os.ReadDir(filepath.Join(t.state.dataDir, "c"))
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := t.unmountRootfs(ctx); err != nil {
 		return err
-	}
-	for _, e := range entries {
-		if err := t.m.parts.Images.Unmount(t.state.containerDir(e.Name())); err != nil {
-			return err
-		}
 	}
 	if err := t.volumes.Unmount(ctx, t.state.dataDir); err != nil {
 		return err
 	}
-	for _, name := range []string{"c", "etc", "message"} {
+	for _, name := range []string{"etc", "message"} {
 		if err := dirtree.RemoveAll(filepath.Join(t.state.dataDir, name)); err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/internal/contract/cluster/problem"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 )
 
 // unsupported describes a feature that the pod needs and this node lacks. It returns "" if there is none.
@@ -45,6 +46,22 @@ func blockDevices(pod *corev1.Pod, c *corev1.Container, places map[string]string
 			node.Permissions = "r"
 		}
 		nodes = append(nodes, node)
+	}
+	return nodes, nil
+}
+
+// annotatedDevices are the devices of the node that the pod's annotation gives a container. The annotation is checked here too,
+// because an older server may have stored the pod.
+func annotatedDevices(pod *corev1.Pod, c *corev1.Container, places map[string]string) (nodes []oci.DeviceNode, err error) {
+	if !isAppContainer(pod, c.Name) {
+		return nil, nil
+	}
+	devices, err := composepod.Devices(pod.Annotations[composepod.DevicesAnnotation], &pod.Spec)
+	if err != nil {
+		return nil, fmt.Errorf("annotation %s: %w", composepod.DevicesAnnotation, err)
+	}
+	for _, d := range devices {
+		nodes = append(nodes, oci.DeviceNode{HostPath: places[d.Volume], Path: d.Path, Permissions: d.Permissions})
 	}
 	return nodes, nil
 }

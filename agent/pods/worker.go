@@ -319,6 +319,11 @@ func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
 	if err := client.Cleanup(ctx, w.state.runDir); err != nil {
 		return err
 	}
+	if !gone && hasUserNamespace(pod) { // the files belong to the lost range of user IDs
+		if err := w.terminator.removeKeptFiles(); err != nil {
+			return err
+		}
+	}
 	w.m.users.keep(0, w.state.uid) // none of its processes is left
 	if gone {
 		pod = &corev1.Pod{}

@@ -29,7 +29,7 @@ func TestADeclaredVolumeIsACopy(t *testing.T) {
 		os.WriteFile(outside+"/file", nil, 0o600), os.MkdirAll(dir+".partial/file", 0o700),
 	))
 	hasXattrs := unix.Setxattr(data+"/file", "user.note", []byte("x"), 0) == nil
-	testkit.Must(t, volume.CopyDeclared(t.Context(), root, "/alias", dir, 1000))
+	testkit.Must(t, volume.CopyDeclared(t.Context(), root, "/alias", dir, 1000, true))
 	for name, want := range map[string]string{".": "40700 70:71 1000", "hard": "104750 5:6 1000"} {
 		var s unix.Stat_t
 		testkit.Must(t, unix.Lstat(filepath.Join(dir, name), &s))
@@ -45,12 +45,12 @@ func TestADeclaredVolumeIsACopy(t *testing.T) {
 	}
 
 	testkit.Must(t, os.WriteFile(dir+"/file", []byte("changed"), 0))
-	testkit.Must(t, volume.CopyDeclared(t.Context(), root, "/alias", dir, 1000))
+	testkit.Must(t, volume.CopyDeclared(t.Context(), root, "/alias", dir, 1000, true))
 	if text, err := os.ReadFile(dir + "/hard"); string(text) != "changed" {
 		t.Errorf("after a second call the hard link has %q: %v", text, err)
 	}
 
-	testkit.Must(t, volume.CopyDeclared(t.Context(), root, "/data/link", dir+"-link", 0))
+	testkit.Must(t, volume.CopyDeclared(t.Context(), root, "/data/link", dir+"-link", 0, false))
 	if entries, err := os.ReadDir(dir + "-link"); err != nil || len(entries) > 0 {
 		t.Errorf("copied from outside the image: %v, %v", entries, err)
 	}

@@ -16,7 +16,8 @@
 // Files are kept up to date with their sources: the caller calls Refresh at Made.Next, and Make when the pod has changed.
 // The names in a volume are symbolic links through "..data", which is replaced by a single rename, so a reader never sees
 // half of an update. A token is renewed after 80% of its lifetime, and a pod certificate at the time that its signer
-// specifies. CopyDeclared creates the volumes that images declare.
+// specifies. CopyDeclared creates the volumes that images declare. Fill and Seed give a new PVC its first files, from an image or
+// from a Secret.
 //
 // Invariants:
 //

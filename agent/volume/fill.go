@@ -93,6 +93,22 @@ func (f filler) imageIsBare() (bool, error) {
 }
 
 func (f filler) fill(ctx context.Context) error {
+	return f.withMarker(func() error {
+		return fs.WalkDir(f.image, ".", func(name string, entry fs.DirEntry, err error) error {
+			if err := errors.Join(err, ctx.Err()); err != nil || name == fillMarker {
+				return err
+			}
+			info, err := entry.Info()
+			if err != nil {
+				return err
+			}
+			return f.copyEntry(name, info)
+		})
+	})
+}
+
+// withMarker keeps fillMarker in the volume until write has succeeded and its files are on the disk.
+func (f filler) withMarker(write func() error) error {
 	root, err := f.volume.Open(".")
 	if err != nil {
 		return err
@@ -104,17 +120,7 @@ func (f filler) fill(ctx context.Context) error {
 	if err := root.Sync(); err != nil {
 		return err
 	}
-	err = fs.WalkDir(f.image, ".", func(name string, entry fs.DirEntry, err error) error {
-		if err := errors.Join(err, ctx.Err()); err != nil || name == fillMarker {
-			return err
-		}
-		info, err := entry.Info()
-		if err != nil {
-			return err
-		}
-		return f.copyEntry(name, info)
-	})
-	if err != nil {
+	if err := write(); err != nil {
 		return err
 	}
 	// If the marker went first, a power cut could leave empty files that nothing repairs.
@@ -124,7 +130,7 @@ func (f filler) fill(ctx context.Context) error {
 	if err := f.volume.Remove(fillMarker); err != nil {
 		return err
 	}
-	// If the marker came back after a power cut, the image's files would replace those of the program.
+	// If the marker came back after a power cut, the copied files would replace those of the program.
 	return root.Sync()
 }
 
@@ -169,11 +175,7 @@ func (f filler) copyContent(name string, stat *syscall.Stat_t) error {
 		return err
 	}
 	defer in.Close()
-	var out *os.File
-	err = f.replace(name, func() (err error) {
-		out, err = f.volume.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		return err
-	})
+	out, err := f.create(name)
 	if err != nil {
 		return err
 	}
@@ -182,6 +184,15 @@ func (f filler) copyContent(name string, stat *syscall.Stat_t) error {
 	}
 	times := []unix.Timeval{unix.NsecToTimeval(stat.Atim.Nano()), unix.NsecToTimeval(stat.Mtim.Nano())}
 	return errors.Join(f.setOwnerAndMode(out, stat), unix.Futimes(int(out.Fd()), times), out.Close())
+}
+
+// create opens a new file for writing.
+func (f filler) create(name string) (out *os.File, err error) {
+	err = f.replace(name, func() (err error) {
+		out, err = f.volume.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		return err
+	})
+	return out, err
 }
 
 // replace calls create again after removing what an interrupted copy has left under the name.

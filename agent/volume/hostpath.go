@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
@@ -22,6 +23,10 @@ var hostPathType = volumeType{
 	plugin: hostPathPlugin,
 	is:     func(v *corev1.Volume) bool { return v.HostPath != nil },
 	setUp: func(ctx context.Context, r request) (string, time.Time, error) {
+		if composepod.IsDevice(r.pod.Annotations, r.volume.Name) {
+			path := r.set.node.Paths.OnMachine(r.volume.HostPath.Path)
+			return path, time.Time{}, mounts.Do(ctx, func() error { return checkDevicePath(path) })
+		}
 		path, err := r.set.hostPath(ctx, r.volume.HostPath)
 		return path, time.Time{}, err
 	},
@@ -31,6 +36,15 @@ var hostPathType = volumeType{
 func (s *Set) hostPath(ctx context.Context, v *corev1.HostPathVolumeSource) (string, error) {
 	real := &corev1.HostPathVolumeSource{Path: s.node.Paths.OnMachine(v.Path), Type: v.Type}
 	return real.Path, mounts.Do(ctx, func() error { return checkHostPath(real) })
+}
+
+// checkDevicePath creates nothing, because a directory would be in the way of a device that is plugged in later.
+func checkDevicePath(path string) error {
+	_, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("the node has no device %s: connect it, or run the pod on the node that has it", path)
+	}
+	return err
 }
 
 func checkHostPath(v *corev1.HostPathVolumeSource) error {

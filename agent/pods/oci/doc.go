@@ -3,7 +3,7 @@
 //
 // Invariants:
 //   - The package starts, mounts and writes nothing. Env reads objects through a Source, and files of the pod's volumes.
-//     Spec reads the node's name, devices, CDI specs and security profiles.
+//     Spec reads the node's name, devices, CDI specs and security profiles. LimitsOf reads the agent's own resource limits.
 //   - An error means that the container cannot be configured. Kubernetes calls that CreateContainerConfigError.
 //   - By default a container gets no more than under containerd. docs/operate/requirements.md lists the defaults.
 //

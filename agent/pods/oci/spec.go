@@ -29,6 +29,7 @@ type Container struct {
 	// Mounts come after the usual ones: the pod's files and volumes.
 	Mounts  []specs.Mount
 	Devices Devices
+	Limits  Limits
 	// Capacity is the node's, for the OOM score.
 	Capacity corev1.ResourceList
 	// OOMFloor is the least OOM score that this node's agent may give.
@@ -73,6 +74,7 @@ func Spec(c Container) (*specs.Spec, error) {
 			ApparmorProfile: confined,
 			OOMScoreAdj:     &score,
 			Terminal:        c.Container.TTY,
+			Rlimits:         c.Limits.Rlimits,
 		},
 		Mounts: append(defaultMounts(privileged(sc), c.Shm), c.Mounts...),
 		Linux: &specs.Linux{
@@ -82,6 +84,9 @@ func Spec(c Container) (*specs.Spec, error) {
 			ReadonlyPaths:     readonlyPaths,
 			RootfsPropagation: rootPropagation(c.Mounts),
 		},
+	}
+	if c.Limits.Pids > 0 {
+		out.Linux.Resources.Pids.Limit = &c.Limits.Pids
 	}
 	out.Linux.Resources.Devices = denyDevices()
 	if privileged(sc) {

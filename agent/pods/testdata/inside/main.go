@@ -75,6 +75,23 @@ func main() {
 		note("begins")
 		<-c
 		note("ends")
+	case "starts": // FILES: adds a byte to each, prints /version and their sizes, and waits for SIGTERM
+		c := make(chan os.Signal, 1)
+		signal.Notify(c, syscall.SIGTERM)
+		line, _ := os.ReadFile("/version")
+		for _, name := range os.Args[2:] {
+			data, _ := os.ReadFile(name)
+			if err := os.WriteFile(name, append(data, 'x'), 0o644); err != nil {
+				fmt.Println(err)
+			}
+			line = fmt.Append(line, " ", len(data)+1)
+		}
+		fmt.Println(string(line))
+		<-c
+	case "open": // FILE: prints whether it can be opened for reading and for writing
+		_, readErr := os.Open(os.Args[2])
+		_, writeErr := os.OpenFile(os.Args[2], os.O_WRONLY, 0)
+		fmt.Printf("read: %t, write: %t\n", readErr == nil, writeErr == nil)
 	case "exists": // FILE
 		if _, err := os.Stat(os.Args[2]); err != nil {
 			fmt.Println("not there")
