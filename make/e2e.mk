@@ -51,7 +51,7 @@ e2e-long: build images kubectl test-packages ## the long forms of the tests of s
 		$(E2E) -parallel 1 -v -run '^Test($(LONG))$$' ./e2e
 
 e2e-deploy: ENGINE = podman
-e2e-deploy: build images kubectl restic minio test-packages postgresql ## holt deploy of the guestbook with ENGINE=podman or buildah: HTTPS, an update under load, and the loss of every machine
+e2e-deploy: build images kubectl restic minio test-packages postgresql bin/nginx ## holt deploy with ENGINE=podman or buildah: HTTPS, updates under load and behind nginx, and the loss of every machine
 	$(call install,podman buildah crun python3-pip python3-pg8000)
 	HOLT_GUESTBOOK_ENGINE=$(ENGINE) $(E2E) -v -run '^TestDeploy' ./e2e
 

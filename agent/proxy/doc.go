@@ -8,7 +8,8 @@
 //
 //   - Only destinations with a usable backend are intercepted, so the kernel refuses other clients at once. The exception is a
 //     Service whose app may sleep or is being replaced: its clients are accepted, and wait for a backend within the limits of package appsleep.
-//   - While no backend of a route is known to listen, a client's handshake waits for the backend's.
+//   - While no backend of a route is known to listen, a client's handshake waits for the backend's. On a route that forwards
+//     all ports, it always waits, unless the app may sleep.
 //   - A route is immutable. A connection keeps its backend until either side closes it, or the backend's machine is dead.
 //   - Hints of endpoints (trafficDistribution) keep traffic on the node or in its zone, by kube-proxy's rules.
 //   - A client's bytes reach at most one backend. Other backends are tried only before a connection is made.

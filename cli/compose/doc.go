@@ -14,6 +14,8 @@
 //     object only where the API needs a name, a path or a number.
 //   - Secrets and Jobs are named by their content, so an old ReplicaSet keeps its old files. The exception is the Secret that
 //     fills a data mount. It is left out once a workload uses it, and must not be pruned while one does.
+//   - A service's names are aliases for the Service NAME-vip, which forwards all ports (dns.go). Published ports refer to container
+//     ports by name, so no change cuts off the pods that are running (portnames.go).
 //   - The package writes no file, and learns about the cluster only through Options.Cluster and WithImages.
 //   - A directory or a VOLUME that has become a PVC stays one, and a deployed copy of files stays a copy until the file lists it as
 //     data. data.go decides between the two. The files of a data mount are never part of a pod template (seed.go).
