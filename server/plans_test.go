@@ -159,6 +159,18 @@ func TestAPlanOfNewObjects(t *testing.T) {
 	}
 }
 
+func TestAPlanWithoutObjectsReportsWhatTheClusterSupports(t *testing.T) {
+	t.Parallel()
+	c := config(t, "s1")
+	run(t, c)
+	cl := api(t, c)
+	eventually(t, func() bool {
+		var r holtapi.PlanReport
+		err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: holtapi.PathPlan, Body: holtapi.PlanRequest{Namespace: "new"}}, &r)
+		return err == nil && r.ComposeRules
+	})
+}
+
 func TestAPlanIsBounded(t *testing.T) {
 	c := config(t, "s1")
 	run(t, c)

@@ -29,6 +29,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/holtapi"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // testRegistry is a registry on the loopback that can be made to misbehave.
@@ -154,6 +156,7 @@ func TestPullByTagAndDigest(t *testing.T) {
 	got := img
 	want.Config.Cmd = []string{"/x"}
 	want.Layers = got.Layers
+	want.HealthCheck = &holtapi.HealthCheck{}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("image (-want +got):\n%s", diff)
 	}
@@ -584,5 +587,21 @@ func TestInspectAsksTheRegistryAndStoresNothing(t *testing.T) {
 		if err != nil || img.Digest != want.String() || len(img.Config.Cmd) != 1 || len(s.List()) > 0 {
 			t.Fatalf("got %+v and the error %v, want the digest %s; the store has %v", img, err, want, s.List())
 		}
+	}
+}
+
+func TestTheHealthCheckOfAnOldRecordIsThatOfTheStoredImage(t *testing.T) {
+	r := startRegistry(t)
+	s := openStore(t, t.TempDir(), quick)
+	r.pushed(t, "x:1", tarOf(t, file("a", "old")))
+	img, err := s.Pull(t.Context(), r.host+"/x:1", image.Auth{})
+	testkit.Must(t, err)
+	r.pushed(t, "x:1", tarOf(t, file("a", "new")))
+	img.HealthCheck = nil
+	if s.CompleteHealthCheck(t.Context(), img, r.host+"/x:1", image.Auth{}) == nil {
+		t.Error("the check is unknown after the tag has moved")
+	}
+	if check := s.CompleteHealthCheck(t.Context(), img, r.host+"/missing:1", image.Auth{}); check != nil {
+		t.Errorf("got %+v without the registry's answer", check)
 	}
 }

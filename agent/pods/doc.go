@@ -32,6 +32,7 @@
 //   - A pod with a user namespace shares no user ID with another pod or with the machine.
 //   - Containers do not notice that the agent stops or starts. Run returns without touching a running pod.
 //   - A container that is lost with its shim has exit code 137. Its restart policy applies, in a new sandbox.
+//   - A container that has finished (finish.go) never runs again, even in a new sandbox.
 //   - Each container that the node stops gets an Event with the cause (cause.go).
 //   - Probes and hooks run in goroutines that the worker joins. They wake the worker, and only the worker changes the record.
 //   - The record has the results of probes and hooks, so a restart of the agent changes no container's readiness or deadline.

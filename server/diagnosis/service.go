@@ -20,6 +20,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
 	"github.com/holt-project/holt/internal/contract/network/podpeer"
 	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -304,6 +305,10 @@ func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
 		found = true
 		if ptr.Deref(replicas, 1) == 0 {
 			at.fail("is scaled to 0 replicas, so the Service "+noEndpoint, "scale it up", at.change("scale --replicas=1"))
+			return
+		}
+		if d, isDeployment := obj.(*appsv1.Deployment); isDeployment && composepod.HasFinished(d) {
+			at.note("it has finished, so the Service %s", noEndpoint)
 			return
 		}
 		v.lacksPods(s, holtapi.Finding{Cause: cause, Next: "find out why " + label(resource, obj.GetName()) + " is not starting its pods"})

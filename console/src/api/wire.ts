@@ -171,7 +171,7 @@ export interface Diagnosis {
   object: string;
   namespace?: string;
   state: string;
-  level?: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "idle";
+  level?: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "finished" | "idle";
   changes?: Array<RecentChange>;
   findings?: Array<Finding>;
   notes?: Array<string>;
@@ -294,6 +294,7 @@ export interface Overview {
   volumes?: VolumeSummary;
   trash?: TrashSummary;
   asleep?: number;
+  finished?: number;
   extensions: HealthCount;
   requested: Record<string, number>;
   nextExpiry?: string;
@@ -336,6 +337,7 @@ export interface PlanReport {
   notes?: Array<string>;
   incomplete?: string;
   secretArguments?: boolean;
+  composeRules?: boolean;
 }
 
 /** holtapi.PlanRequest */
@@ -383,7 +385,7 @@ export interface ReportedProblem {
   reason: string;
   command: string;
   id?: string;
-  level?: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "idle";
+  level?: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "finished" | "idle";
   next?: string;
   since?: string;
   causedBy?: string;
@@ -468,8 +470,8 @@ export interface Amount {
 
 /** summary.App */
 export interface App {
-  health: "healthy" | "progressing" | "degraded" | "down" | "asleep" | "idle";
-  level: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "idle";
+  health: "healthy" | "progressing" | "degraded" | "down" | "asleep" | "finished" | "idle";
+  level: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "finished" | "idle";
   ready: number;
   desired: number;
   images: Array<string>;
@@ -493,7 +495,7 @@ export interface Cluster {
 /** summary.Machine */
 export interface Machine {
   state: "ready" | "lost" | "notReady";
-  level: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "idle";
+  level: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "finished" | "idle";
   since?: string;
   stranded?: number;
   evictAt?: string;
@@ -527,7 +529,7 @@ export interface Problem {
   cause: string;
   next?: string;
   command?: string;
-  level: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "idle";
+  level: "down" | "failed" | "degraded" | "at-risk" | "progressing" | "healthy" | "asleep" | "finished" | "idle";
   symptom?: string;
   advisory?: boolean;
   changes?: Array<RecentChange>;
