@@ -24,7 +24,7 @@ type claim struct {
 	// origin describes it in messages, and source is the value of SourceAnnotation.
 	origin, source string
 	settings       map[string]string // of x-holt
-	seed           string            // the value of seedAnnotation, if any
+	seed           string            // the value of SeedAnnotation, if any
 }
 
 // isUnmarked reports whether a PVC exists without SourceAnnotation. That of a volume stays so and is never filled, so that an
@@ -64,7 +64,7 @@ func (t *translation) addClaim(at key, c claim) {
 		object.Annotations = map[string]string{SourceAnnotation: c.source}
 	}
 	if c.seed != "" {
-		object.Annotations[seedAnnotation] = c.seed
+		object.Annotations[SeedAnnotation] = c.seed
 	}
 	t.add(at, c.origin, named(object, "v1", claimKind, c.name))
 }

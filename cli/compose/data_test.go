@@ -92,7 +92,7 @@ func TestDataIsCopiedOnce(t *testing.T) {
 	p := load(t, answering(Options{Dir: dir}, true, &asked))
 	first := objects(t, p)
 	const seeded = "seed-volumes:...=seed-1...claimName:files...optional:true,secretName:files-seed"
-	expect(t, first, "0 Secret files-seed \nDeployment app ..."+seeded+"\nDeployment also ..."+seeded+"\nJob task-..."+seeded)
+	expect(t, first, "0 Secret files-seed ...compose-seed\nDeployment app ..."+seeded+"\nDeployment also ..."+seeded+"\nJob task-..."+seeded)
 	cluster := afterDeploy(t, p)
 
 	// The first deploy has failed after it created the PVC.

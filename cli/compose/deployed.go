@@ -69,7 +69,7 @@ func (c Cluster) mountsSecret(name string) bool {
 type storage struct {
 	// Sources has each PVC's SourceAnnotation, or "", by the PVC's name.
 	Sources map[string]string
-	// Seeded has the seedAnnotation of the PVCs that have one.
+	// Seeded has the SeedAnnotation of the PVCs that have one.
 	Seeded map[string]string
 	// Mounted has the PVCs of each Deployment.
 	Mounted map[string][]string
@@ -88,7 +88,7 @@ func (t *translation) readCluster() {
 	t.storage = storage{Sources: map[string]string{}, Seeded: map[string]string{}, Mounted: map[string][]string{}}
 	for _, claim := range t.cluster.Claims {
 		t.storage.Sources[claim.Name] = claim.Annotations[SourceAnnotation]
-		if seed := claim.Annotations[seedAnnotation]; seed != "" {
+		if seed := claim.Annotations[SeedAnnotation]; seed != "" {
 			t.storage.Seeded[claim.Name] = seed
 		}
 	}

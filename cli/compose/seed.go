@@ -18,12 +18,12 @@ import (
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 )
 
-// seedAnnotation marks a PVC that is filled once with the user's files. Its value is wholeVolume for a directory, and the name in
-// the volume for a single file.
-const (
-	seedAnnotation = "holt.dev/compose-seed"
-	wholeVolume    = "."
-)
+// SeedAnnotation marks a PVC that is filled once with the user's files, and the Secret that has them. Only the first deploy includes
+// that Secret, but it must stay while a workload refers to it. The value is wholeVolume for a directory, and the name in the volume
+// for a single file.
+const SeedAnnotation = "holt.dev/compose-seed"
+
+const wholeVolume = "."
 
 var errSeedTooLarge = fmt.Errorf("its size is more than 1 MiB when compressed, or more than %d MiB", composepod.MaxSeedSize>>20)
 
@@ -43,6 +43,7 @@ func (s *service) bindData(at key, v types.ServiceVolumeConfig, relative string)
 		archive, err := s.packSeed(at, v)
 		if err == nil {
 			object := &corev1.Secret{Data: map[string][]byte{composepod.SeedFile: archive}}
+			object.Annotations = map[string]string{SeedAnnotation: content}
 			s.t.add(at, "the files of "+relative, named(object, "v1", "Secret", secret))
 		} else if !exists {
 			at.reject("cannot copy %s into the cluster: %v: mount a named volume instead, deploy and stop the service, and run "+
@@ -84,7 +85,7 @@ func (s *service) checkNewData(at key, name, relative string) {
 	}
 }
 
-// seedContent returns the value of seedAnnotation for a path. If the path cannot be examined, packSeed reports that.
+// seedContent returns the value of SeedAnnotation for a path. If the path cannot be examined, packSeed reports that.
 func seedContent(source string) string {
 	if info, err := os.Stat(source); err == nil && !info.IsDir() {
 		return filepath.Base(source)

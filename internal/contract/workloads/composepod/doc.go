@@ -5,4 +5,5 @@
 // replica, and the Deployment gets FinishedCondition once all have finished.
 //
 // The words of a command that come from variables are in a Secret. arguments.go has the form in which a pod refers to them.
+// files.go, limits.go and devices.go have the annotations for a container's files, for its limits, and for devices of its node.
 package composepod
