@@ -43,9 +43,17 @@ type Sources interface {
 
 // Images is the node's image store.
 type Images interface {
+	imageSource
+	imageMounter
+}
+
+type imageSource interface {
 	// LookupFor finds an image that is already on the node, if these credentials allow access to it.
 	LookupFor(ref string, auth image.Auth) (image.Image, bool)
 	Pull(ctx context.Context, ref string, auth image.Auth) (image.Image, error)
+}
+
+type imageMounter interface {
 	Mount(ctx context.Context, img image.Image, dir string, options ...image.MountOption) (rootfs string, err error)
 	Unmount(dir string) error
 	// MountedIn returns the image that Mount has put in a directory, until Unmount is called.

@@ -175,7 +175,7 @@ func (t *terminator) removeKeptFiles() error {
 
 // removeKeptDir does not wait for the disk. The kernel syncs the node's whole file system when the last user of a durable overlay
 // lets go of it, so a goroutine is made that last user.
-func removeKeptDir(images Images, dir string) error {
+func removeKeptDir(images imageMounter, dir string) error {
 	if rootfs, err := os.Open(filepath.Join(dir, "rootfs")); err == nil {
 		defer func() { go rootfs.Close() }()
 	}

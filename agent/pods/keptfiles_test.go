@@ -58,7 +58,8 @@ func TestAContainerKeepsItsFilesForTheLifeOfItsPod(t *testing.T) {
 	for _, hostUsers := range []bool{true, false} {
 		t.Run(fmt.Sprint("hostUsers ", hostUsers), func(t *testing.T) {
 			t.Parallel()
-			const name, other = "holt.local/kept:1", "holt.local/kept:2"
+			const name = "holt.local/kept:1"
+			const other = "holt.local/kept:2"
 			n := newNode(t)
 			n.importVersion(t, name, "a")
 			pod := countingStarts("kept", name)

@@ -54,7 +54,7 @@ func TestADeviceOfTheNode(t *testing.T) {
 	// Unlike /dev/null, this device is not allowed in every container. Opening it has no effect.
 	const device = "/dev/fuse"
 	if _, err := os.Stat(device); err != nil {
-		t.Skip(err)
+		testkit.NotApplicable(t, err)
 	}
 	n := newNode(t)
 	n.api.create(withDevice("writer", device, "rw", "open", "/dev/mine"))

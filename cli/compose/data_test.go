@@ -38,8 +38,8 @@ func answering(o Options, isData bool, asked *int) Options {
 	return o
 }
 
-// afterDeploy returns the cluster that a deploy of the project leaves behind.
-func afterDeploy(t *testing.T, p *Project) (c Cluster) {
+// clusterWith returns the cluster that a deploy of the project leaves behind.
+func clusterWith(t *testing.T, p *Project) (c Cluster) {
 	t.Helper()
 	stages, err := p.Stages(nil)
 	must(t, err)
@@ -77,7 +77,7 @@ func TestConfigurationIsAskedOnceAndStays(t *testing.T) {
 	}
 	first := objects(t, p)
 	expect(t, first, "Secret app-data-\n! claimName")
-	deployed := inCluster(dir, afterDeploy(t, p))
+	deployed := inCluster(dir, clusterWith(t, p))
 	if diff := cmp.Diff(first, objects(t, load(t, deployed))); diff != "" {
 		t.Errorf("the next deploy differs:\n%s", diff)
 	}
@@ -93,7 +93,7 @@ func TestDataIsCopiedOnce(t *testing.T) {
 	first := objects(t, p)
 	const seeded = "seed-volumes:...=seed-1...claimName:files...optional:true,secretName:files-seed"
 	expect(t, first, "0 Secret files-seed ...compose-seed\nDeployment app ..."+seeded+"\nDeployment also ..."+seeded+"\nJob task-..."+seeded)
-	cluster := afterDeploy(t, p)
+	cluster := clusterWith(t, p)
 
 	// The first deploy has failed after it created the PVC.
 	if diff := cmp.Diff(first, objects(t, load(t, inCluster(dir, Cluster{Claims: cluster.Claims})))); diff != "" {
@@ -151,7 +151,7 @@ func TestAWritableFile(t *testing.T) {
 		save(t, dir, "b.x", content)
 		p := load(t, answering(Options{Dir: dir}, true, new(0)))
 		expect(t, objects(t, p), want)
-		expect(t, objects(t, load(t, inCluster(dir, afterDeploy(t, p)))), want)
+		expect(t, objects(t, load(t, inCluster(dir, clusterWith(t, p)))), want)
 	}
 }
 
