@@ -58,7 +58,7 @@ func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster,
 	permits := newFence(cluster, pool, renew)
 	manager = pods.New(config, pods.Parts{Cluster: desired, Sources: desired, Synced: desired.synced,
 		RuntimeHandler: cluster.RuntimeHandler, NamespaceUID: cluster.namespaceUID, Certificates: cluster.API, Node: nodeSource{cluster},
-		Images: image.Importing{Store: images, Dir: cfg.ImportDir}, Users: images,
+		Images: image.Importing{Store: images, Dir: cfg.ImportDir}, Mounter: images, Users: images,
 		Links: policyLinks{traffic.network, traffic.policies, traffic.metadata, desired}, Permits: permits, Admit: admit, CSI: drivers.csi,
 		Sized: drivers.sized.Manager, Devices: drivers.devices, RetireLogs: logs.Retire, AwaitWithdrawal: cluster.feed.AwaitWithdrawal,
 		Holders: slices.Concat(drivers.devices.Holders(), drivers.csi.Holders(), drivers.sized.Pods()),

@@ -41,19 +41,15 @@ type Sources interface {
 	volume.Source
 }
 
-// Images is the node's image store.
+// Images finds and pulls images.
 type Images interface {
-	imageSource
-	imageMounter
-}
-
-type imageSource interface {
 	// LookupFor finds an image that is already on the node, if these credentials allow access to it.
 	LookupFor(ref string, auth image.Auth) (image.Image, bool)
 	Pull(ctx context.Context, ref string, auth image.Auth) (image.Image, error)
 }
 
-type imageMounter interface {
+// Mounter mounts the root file systems of containers, and image volumes.
+type Mounter interface {
 	Mount(ctx context.Context, img image.Image, dir string, options ...image.MountOption) (rootfs string, err error)
 	Unmount(dir string) error
 	// MountedIn returns the image that Mount has put in a directory, until Unmount is called.
@@ -89,6 +85,7 @@ type Parts struct {
 	Cluster Cluster
 	Sources Sources
 	Images  Images
+	Mounter Mounter
 	Users   oci.Resolver
 	Links   Links
 	// Certificates is needed only by pods that mount trust bundles or pod certificates.

@@ -337,7 +337,7 @@ func (s *starter) clear(ctx context.Context, id string) error {
 	if err := os.Remove(s.state.messageFile(id)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return s.m.parts.Images.Unmount(s.state.containerDir(id))
+	return s.m.parts.Mounter.Unmount(s.state.containerDir(id))
 }
 
 // cleanUpContainer removes all but the log of a container that will not run again.

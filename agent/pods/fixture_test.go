@@ -133,7 +133,8 @@ func (n *node) start() {
 	}
 	log := slog.New(slog.NewTextHandler(n.Output(), &slog.HandlerOptions{Level: level}))
 	drivers, stopDrivers := n.storage.open(n.cfg.Paths, log)
-	n.Manager = pods.New(n.cfg, pods.Parts{Cluster: n.api, Sources: n.api, Images: n.store, Users: n.store, Links: n.links, Admit: n.admit, Node: n.nodes,
+	n.Manager = pods.New(n.cfg, pods.Parts{Cluster: n.api, Sources: n.api, Images: n.store, Mounter: n.store,
+		Users: n.store, Links: n.links, Admit: n.admit, Node: n.nodes,
 		Permits: n.permits, RetireLogs: n.retire, Devices: &n.gpus, CSI: drivers, Sized: n.images, Holders: append(n.gpus.list(), holders(drivers)...),
 		NamespaceUID:   n.api.namespaceUID,
 		RuntimeHandler: func(_ context.Context, class string) (string, error) { return class, nil }}, log)

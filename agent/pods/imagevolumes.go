@@ -40,9 +40,9 @@ func (s *starter) imageVolumes(ctx context.Context, pod *corev1.Pod, c *corev1.C
 			return wait, nil
 		}
 		// The directory survives a reboot, and the reference may point to another image by now, so release it first.
-		err := s.m.parts.Images.Unmount(dir)
+		err := s.m.parts.Mounter.Unmount(dir)
 		if err == nil {
-			_, err = s.m.parts.Images.Mount(ctx, *img, dir, s.box.owners()...)
+			_, err = s.m.parts.Mounter.Mount(ctx, *img, dir, s.box.owners()...)
 		}
 		s.puller.used(name)
 		if err != nil {

@@ -44,7 +44,7 @@ func (p *podState) keptDeclaredDir(name string) string { return p.keptLayerDir(n
 func (s *starter) needImage(ctx context.Context, pod *corev1.Pod, c *corev1.Container,
 	f *status.Container) (*image.Image, *corev1.ContainerStateWaiting, time.Duration) {
 	if keepsFiles(pod, c.Name) && f.Image == c.Image {
-		img, isMounted := s.m.parts.Images.MountedIn(s.state.keptLayerDir(c.Name))
+		img, isMounted := s.m.parts.Mounter.MountedIn(s.state.keptLayerDir(c.Name))
 		if isMounted && imageID(img) == f.ImageID {
 			return &img, nil, 0
 		}
@@ -54,27 +54,27 @@ func (s *starter) needImage(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 
 // mountRootfs mounts the root file system of a container's attempt.
 func (s *starter) mountRootfs(ctx context.Context, pod *corev1.Pod, name, id string, img image.Image) (string, error) {
-	images := s.m.parts.Images
+	mounter := s.m.parts.Mounter
 	if !keepsFiles(pod, name) {
 		dir := s.state.containerDir(id)
-		rootfs, err := images.Mount(ctx, img, dir, s.box.owners()...)
+		rootfs, err := mounter.Mount(ctx, img, dir, s.box.owners()...)
 		if err != nil {
-			return "", errors.Join(err, images.Unmount(dir))
+			return "", errors.Join(err, mounter.Unmount(dir))
 		}
 		return rootfs, nil
 	}
 	// No other error removes the files, because it may be temporary.
 	dir := s.state.keptLayerDir(name)
 	options := append(s.box.owners(), image.Durable())
-	rootfs, err := images.Mount(ctx, img, dir, options...)
+	rootfs, err := mounter.Mount(ctx, img, dir, options...)
 	if !errors.Is(err, image.ErrOtherImage) {
 		return rootfs, err
 	}
-	if err := removeKeptDir(images, dir); err != nil {
+	if err := removeKeptDir(mounter, dir); err != nil {
 		return "", err
 	}
 	s.state.event(name, corev1.EventTypeNormal, "FilesReset", "Container "+name+" has a new image, so it starts with a new writable layer")
-	return images.Mount(ctx, img, dir, options...)
+	return mounter.Mount(ctx, img, dir, options...)
 }
 
 // emptyTmpfs empties the tmpfs volumes of a container that keeps its files, as Docker does at every start. People mount a tmpfs at
@@ -149,7 +149,7 @@ func (t *terminator) unmountRootfs(ctx context.Context) error {
 		}
 	}
 	for _, dir := range others {
-		if err := t.m.parts.Images.Unmount(dir); err != nil {
+		if err := t.m.parts.Mounter.Unmount(dir); err != nil {
 			return err
 		}
 	}
@@ -166,7 +166,7 @@ func (t *terminator) removeKeptFiles() error {
 		return err
 	}
 	for _, dir := range kept {
-		if err := removeKeptDir(t.m.parts.Images, dir); err != nil {
+		if err := removeKeptDir(t.m.parts.Mounter, dir); err != nil {
 			return err
 		}
 	}
@@ -175,9 +175,9 @@ func (t *terminator) removeKeptFiles() error {
 
 // removeKeptDir does not wait for the disk. The kernel syncs the node's whole file system when the last user of a durable overlay
 // lets go of it, so a goroutine is made that last user.
-func removeKeptDir(images imageMounter, dir string) error {
+func removeKeptDir(mounter Mounter, dir string) error {
 	if rootfs, err := os.Open(filepath.Join(dir, "rootfs")); err == nil {
 		defer func() { go rootfs.Close() }()
 	}
-	return images.Unmount(dir)
+	return mounter.Unmount(dir)
 }

@@ -61,7 +61,8 @@ func agentToKill(file string) int {
 	drivers, stopDrivers := newStorage(k.Plugin, k.Volume).open(nodepaths.Paths{}.OrBelow(k.Data), log)
 	defer stopDrivers()
 	m := pods.New(pods.Config{NodeIPs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}, RunDir: k.Run, DataDir: k.Data,
-		CgroupRoot: k.Group, ShimBinary: k.Shim}, pods.Parts{Cluster: api, Sources: api, Images: store, Users: store, Links: &links{}, CSI: drivers},
+		CgroupRoot: k.Group, ShimBinary: k.Shim}, pods.Parts{Cluster: api, Sources: api, Images: store, Mounter: store,
+		Users: store, Links: &links{}, CSI: drivers},
 		log)
 	api.changed(m.Sync)
 	err = m.Run(ctx)

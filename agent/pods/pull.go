@@ -22,7 +22,7 @@ const showPullError = 3 * time.Second
 // puller pulls the images of one pod, one at a time. It pulls in the background, so the worker can look after the pod's
 // other containers meanwhile.
 type puller struct {
-	images imageSource
+	images Images
 	timing Timing
 	auth   func(ctx context.Context, pod *corev1.Pod, ref string) credentials
 	ran    func(*corev1.Container) bool

@@ -27,7 +27,7 @@ type credentials struct {
 
 // pull tries each login in turn for as long as the registry rejects them. It stops at any other error, which would be the
 // same for all logins.
-func (c credentials) pull(ctx context.Context, images imageSource, ref string) (image.Image, error) {
+func (c credentials) pull(ctx context.Context, images Images, ref string) (image.Image, error) {
 	var failed []error
 	for _, auth := range c.all {
 		img, err := images.Pull(ctx, ref, auth)
