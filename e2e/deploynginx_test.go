@@ -126,8 +126,8 @@ func TestDeployBehindNginx(t *testing.T) {
 	if report := load.Stop(); report.Failed > 0 || report.Sent == 0 {
 		t.Errorf("requests through nginx were lost: %s", report)
 	}
-	if status := run("status", "-n", namespace); strings.Contains(status, "service/") {
-		t.Errorf("holt status blames a Service:\n%s", status)
+	if status := run("status", "-n", namespace); !strings.Contains(status, "No problems found") {
+		t.Errorf("holt status finds a problem:\n%s", status)
 	}
 
 	testkit.Must(t, c.Local.Kill(within(t, bound), moved.Spec.NodeName))
@@ -135,7 +135,8 @@ func TestDeployBehindNginx(t *testing.T) {
 		_, err := harness.Ask(ctx, url)
 		return err
 	}))
-	if before, now := harness.Lives(front), harness.Lives(awaitPods("front", 1, nil)); !slices.Equal(before, now) {
+	before := harness.Lives(front)
+	if now := harness.Lives(awaitPods("front", 1, nil)); !slices.Equal(before, now) {
 		t.Errorf("nginx was restarted: it was %v, and is %v", before, now)
 	}
 }

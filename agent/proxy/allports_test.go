@@ -44,8 +44,9 @@ func TestAllPortsAreForwarded(t *testing.T) {
 	datagrams, err := client.Dial(t.Context(), "udp", unlistedAddr)
 	testkit.Must(t, err)
 	defer datagrams.Close()
+	want := server.saw("3 from " + client.addr.String())
 	for range 2 {
-		if got, want := say(t, datagrams, 3), server.saw("3 from "+client.addr.String()); got != want {
+		if got := say(t, datagrams, 3); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -42,27 +42,11 @@ func (r *observed) held() guard.State {
 
 // needsTrial reports whether a new version must be tried. It need not if no old pod is ready, because a repair must not wait.
 func (r *observed) needsTrial() bool {
-	if !guard.Applies(r.d) {
-		return false
-	}
-	proven := r.proven()
-	if slices.ContainsFunc(proven, r.isSameVersion) {
-		return false
-	}
-	return slices.ContainsFunc(proven, r.hasReadyPod)
+	return guard.Applies(r.d) && slices.ContainsFunc(r.proven(), r.hasReadyPod)
 }
 
 func (r *observed) hasReadyPod(rs *appsv1.ReplicaSet) bool {
 	return slices.ContainsFunc(r.pods(rs), func(pod *corev1.Pod) bool { return podutil.Active(pod) && podutil.Ready(pod) })
-}
-
-// isSameVersion reports whether a ReplicaSet has shown that the current template works, apart from guard.RefreshAnnotation.
-func (r *observed) isSameVersion(rs *appsv1.ReplicaSet) bool {
-	old := rs.Spec.Template.DeepCopy()
-	current := r.d.Spec.Template.DeepCopy()
-	delete(old.Annotations, guard.RefreshAnnotation)
-	delete(current.Annotations, guard.RefreshAnnotation)
-	return guard.StateOf(rs.Annotations) != guard.Undecided && sameTemplate(old, current)
 }
 
 // resetTrial sets the annotations of a ReplicaSet that is about to become the newest revision, or whose guard was turned off.

@@ -58,18 +58,6 @@ func TestAnUndecidedVersionRollsOutButIsTriedAgain(t *testing.T) {
 	w.wantSizes(map[string]int32{"v1": 3, "v2": 1})
 }
 
-func TestRefreshingAProxyNeedsNoTrial(t *testing.T) {
-	w := newWorld(t, web(3, guarded))
-	w.done("v1", 3)
-	w.edit(func(d *appsv1.Deployment) {
-		d.Spec.Template.Annotations = map[string]string{guard.RefreshAnnotation: "now"}
-	})
-	w.settle()
-	if err := w.rolledOut(); err != nil {
-		t.Error(err)
-	}
-}
-
 func TestARejectionKeepsTheTemplateAndTheOldPods(t *testing.T) {
 	w := newTrial(t)
 	w.judge("v2", guard.Rejected)

@@ -53,7 +53,7 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 		have = o.Value.(*corev1.Endpoints)
 	}
 	stored, ok := v.Get(key)
-	if !ok || stored.Value.GetDeletionTimestamp() != nil {
+	if !ok || stored.Value.GetDeletionTimestamp() != nil || stored.Value.(*corev1.Service).Spec.Type == corev1.ServiceTypeExternalName {
 		if have != nil && have.DeletionTimestamp == nil && have.Labels[managedByLabel] == managedBy {
 			p.Delete(resource, have)
 		}
@@ -82,8 +82,7 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 
 // isManaged reports whether Holt, rather than the user, maintains the Service's Endpoints.
 func isManaged(s *corev1.Service) bool {
-	selectsPods := len(s.Spec.Selector) > 0 && s.Spec.Type != corev1.ServiceTypeExternalName
-	return selectsPods || isAPIService(s)
+	return len(s.Spec.Selector) > 0 || isAPIService(s)
 }
 
 // isAPIService reports whether s is the Service default/kubernetes, whose endpoints are the servers.

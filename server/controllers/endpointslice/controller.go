@@ -93,7 +93,8 @@ func selectsPods(s *corev1.Service) bool {
 func (c *planner) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	var p controllers.Plan
 	stored, ok := v.Get(key)
-	active := ok && stored.Value.GetDeletionTimestamp() == nil
+	// A Service that has become an alias loses its slices, which would otherwise list pods that are long gone.
+	active := ok && stored.Value.GetDeletionTimestamp() == nil && stored.Value.(*corev1.Service).Spec.Type != corev1.ServiceTypeExternalName
 	if active && !selectsPods(stored.Value.(*corev1.Service)) {
 		return p // as in Kubernetes, removing the selector leaves the existing slices to the user
 	}

@@ -235,23 +235,24 @@ func TestSelectorChangesAndServiceGoes(t *testing.T) {
 
 // A Service whose selector is taken away goes on to serve what it has, until somebody changes its slices.
 func TestSelectorIsTakenAway(t *testing.T) {
-	for name, change := range map[string]func(*corev1.Service){
-		"none": func(s *corev1.Service) { s.Spec.Selector = nil },
-		"ExternalName": func(s *corev1.Service) {
-			s.Spec.Type = corev1.ServiceTypeExternalName
-			s.Spec.ExternalName = "example.com"
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			w.pod("a", "10.0.0.1", 8080, true)
-			w.settle()
-			ct.Edit(w.Cluster, "web", change)
-			w.want("10.0.0.1:8080 ready=true serving=true terminating=false")
-			w.Remove(ct.Get[*corev1.Service](w.Cluster, "web"))
-			w.want()
-		})
-	}
+	w := newWorld(t)
+	w.pod("a", "10.0.0.1", 8080, true)
+	w.settle()
+	ct.Edit(w.Cluster, "web", func(s *corev1.Service) { s.Spec.Selector = nil })
+	w.want("10.0.0.1:8080 ready=true serving=true terminating=false")
+	w.Remove(ct.Get[*corev1.Service](w.Cluster, "web"))
+	w.want()
+}
+
+func TestAnAliasLosesItsSlices(t *testing.T) {
+	w := newWorld(t)
+	w.pod("a", "10.0.0.1", 8080, true)
+	w.settle()
+	ct.Edit(w.Cluster, "web", func(s *corev1.Service) {
+		s.Spec.Type = corev1.ServiceTypeExternalName
+		s.Spec.ExternalName = "example.com"
+	})
+	w.want()
 }
 
 func TestSliceThatSomebodyDamages(t *testing.T) {

@@ -23,7 +23,7 @@ const (
 	// therefore cannot pass without traffic.
 	FailedRequestsAnnotation = "holt.dev/guard-failed-requests"
 
-	// RefreshAnnotation in a pod template restarts a proxy whose backends have new addresses. A change of it alone needs no trial.
+	// RefreshAnnotation in a pod template restarts a proxy whose backends have new addresses.
 	RefreshAnnotation = "holt.dev/backends-refreshed"
 
 	// Condition is on a Deployment while its rollout is held back. Its reason is the State.
