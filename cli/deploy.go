@@ -37,6 +37,8 @@ logs.
 If a Compose project needs something from outside its directory or Git repository, such as a file, a variable
 from your shell or your SSH agent, the command lists it and asks before it reads or builds anything.
 
+A Compose project remembers its -f, --env-file, --profile and --host-path, so later commands do not need them.
+
 Objects that you have removed from the files are deleted from the cluster, except for PersistentVolumeClaims,
 volumes, Namespaces and CustomResourceDefinitions.
 
@@ -73,7 +75,14 @@ func (o *deployOptions) addFlags(cmd *cobra.Command) {
 	yesFlag(cmd, &o.yes, "deploy without asking for confirmation, and allow the project to reach outside its directory")
 	o.addDiscardFlag(cmd)
 	f.BoolVar(&o.DryRun, "dry-run", false, "show the plan without building or changing anything")
+	f.BoolVar(&o.source.Switch, "switch-files", false,
+		"forget the Compose files, env files, profiles and host paths that the project remembers, and use only those given now")
+	o.addDetailsFlag(cmd)
 	o.addWaitFlags(cmd)
+}
+
+func (o *deployOptions) addDetailsFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&o.Details, "details", false, "show every object, field and pod in the plan")
 }
 
 // addProjectFlags adds the flags that select a project in a cluster.
@@ -131,6 +140,24 @@ func (o *deployOptions) allow(cmd *cobra.Command, requests []string) error {
 	return askYes(cmd, "")
 }
 
+// askIsData asks whether a mounted directory holds data, until it gets one of the two answers.
+func askIsData(cmd *cobra.Command, question string) (bool, error) {
+	fmt.Fprintln(cmd.ErrOrStderr(), question)
+	for {
+		fmt.Fprint(cmd.ErrOrStderr(), "Is it configuration (a read-only copy, whose edits are deployed) or data (a volume, filled once)? ")
+		answer, err := readLine(cmd.Context(), cmd.InOrStdin())
+		if err != nil {
+			return false, errors.Join(errors.New("nothing was changed"), err)
+		}
+		switch strings.TrimSpace(answer) {
+		case "data":
+			return true, nil
+		case "configuration", "config":
+			return false, nil
+		}
+	}
+}
+
 // connect connects to the cluster, and fills in the options that depend on it. Call disconnect afterwards.
 func (o *deployOptions) connect(cmd *cobra.Command) (err error) {
 	if o.API, o.Namespace, err = o.cluster.connectAll(cmd.Context()); err != nil {
@@ -165,6 +192,13 @@ func (o *deployOptions) run(cmd *cobra.Command) error {
 	defer o.disconnect()
 	o.source.Preview = o.print || o.DryRun
 	o.source.Allow = func(requests []string) error { return o.allow(cmd, requests) }
+	if !o.yes && terminal.Interactive() {
+		o.source.IsData = func(question string) (bool, error) { return askIsData(cmd, question) }
+		o.source.Confirm = func(question string) error {
+			fmt.Fprint(cmd.ErrOrStderr(), strings.ToUpper(question[:1]), question[1:])
+			return askYes(cmd, "")
+		}
+	}
 	cannotConfirm := !o.yes && !o.source.Preview && !terminal.Interactive()
 	// The project is loaded even without a cluster or a terminal, so that the user first sees the errors in the files, and what
 	// --yes would allow.

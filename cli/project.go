@@ -27,13 +27,13 @@ These commands find the project from the current directory, as holt deploy does.
 		Args:       arguments(),
 		RunE:       showHelp,
 	}
-	cmd.AddCommand(newProjectStatus(), newProjectLogs(), newProjectRun(), newProjectDeploy(), newProjectUpdate(), newProjectRollback(),
-		newProjectStop(), newProjectStart(), newProjectRemove())
+	cmd.AddCommand(newProjectStatus(), newProjectLogs(), newProjectRun(), newProjectDeploy(), newProjectUpdate(), newProjectReleases(),
+		newProjectRollback(), newProjectStop(), newProjectStart(), newProjectRemove())
 	return cmd
 }
 
 // onProject makes a command find the project, and then call action.
-func (o *deployOptions) onProject(cmd *cobra.Command, action func(project deploy.Deployed, args []string) error) *cobra.Command {
+func (o *deployOptions) onProject(cmd *cobra.Command, action func(project *deploy.Deployed, args []string) error) *cobra.Command {
 	o.addProjectFlags(cmd)
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -84,7 +84,7 @@ A service's state is one of the levels of holt status, or "stopping", "stopped" 
 		Args:    arguments(),
 	}
 	output.add(cmd)
-	return o.onProject(cmd, func(project deploy.Deployed, _ []string) error {
+	return o.onProject(cmd, func(project *deploy.Deployed, _ []string) error {
 		status, err := project.Status(cmd.Context())
 		if err != nil {
 			return err
@@ -114,8 +114,8 @@ If you name a single service, the output includes its deleted pods. See holt tai
 	f.IntVar(&logs.tail, "tail", holtapi.DefaultTail, "number of recent lines to start with")
 	f.BoolVar(&logs.timestamps, "timestamps", false, "print the time of each line")
 	logs.output.add(cmd)
-	return o.onProject(cmd, func(project deploy.Deployed, services []string) error {
-		source, err := project.Logs(cmd.Context(), services)
+	return o.onProject(cmd, func(project *deploy.Deployed, services []string) error {
+		source, err := project.Logs(services)
 		if err != nil {
 			return err
 		}
@@ -171,22 +171,51 @@ func (o *deployOptions) onServices(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-func newProjectRollback() *cobra.Command {
+func newProjectReleases() *cobra.Command {
 	var o deployOptions
+	var output outputFlag
 	cmd := &cobra.Command{
-		Use:   "rollback",
-		Short: "Bring the whole project back to its last good deploy",
-		Long: `Bring the whole project back to its last good deploy.
+		Use:   "releases",
+		Short: "List the releases that a rollback can restore",
+		Long: `List the releases that a rollback can restore.
 
-After a failed deploy, that is the last one that succeeded. Otherwise it is the one before the latest, and
-each further rollback goes back one more. The command shows a plan and asks for confirmation. It runs no Job
-and keeps all volumes, so data that a newer version has migrated stays migrated.`,
-		Example: "  holt project rollback",
+A release is a deploy or a rollback after which the whole project was good. The last ten are saved. The commit
+is the one that was checked out, so it does not show changes that were not committed.`,
+		Example: "  holt project releases",
 		Args:    arguments(),
 	}
+	output.add(cmd)
+	return o.onProject(cmd, func(project *deploy.Deployed, _ []string) error {
+		if output.isJSON() {
+			return terminal.WriteJSON(rawOutput(cmd), project.Releases(), "  ")
+		}
+		return project.Releases().Print(cmd.OutOrStdout())
+	})
+}
+
+func newProjectRollback() *cobra.Command {
+	var o deployOptions
+	var rollback deploy.RollbackOptions
+	cmd := &cobra.Command{
+		Use:   "rollback",
+		Short: "Bring the whole project back to an earlier release",
+		Long: `Bring the whole project back to an earlier release.
+
+After a failed deploy, that is the last one that succeeded. Otherwise it is the one before the latest, and
+each further rollback goes back one more. The command shows a plan and asks for confirmation.
+
+Variables and secrets keep the values of the last good deploy. The command runs no Job and keeps all volumes,
+so data that a newer version has migrated stays migrated.`,
+		Example: "  holt project rollback\n  holt project rollback --to 3",
+		Args:    arguments(),
+	}
+	cmd.Flags().IntVar(&rollback.To, "to", 0, "number of the release to restore, from holt project releases")
+	cmd.Flags().BoolVar(&rollback.RestoresVariables, "restore-variables", false,
+		"also give a Compose project's variables and secrets the values that they had in that release")
 	o.addConfirmation(cmd, "roll back")
+	o.addDetailsFlag(cmd)
 	o.addWaitFlags(cmd)
-	return o.onProject(cmd, func(project deploy.Deployed, _ []string) error { return project.Rollback(cmd.Context()) })
+	return o.onProject(cmd, func(project *deploy.Deployed, _ []string) error { return project.Rollback(cmd.Context(), rollback) })
 }
 
 func newProjectStop() *cobra.Command {
@@ -203,7 +232,7 @@ deploy.`,
 	}
 	o.addDiscardFlag(cmd)
 	o.addWaitFlags(cmd)
-	return o.onProject(cmd, func(project deploy.Deployed, services []string) error { return project.Stop(cmd.Context(), services) })
+	return o.onProject(cmd, func(project *deploy.Deployed, services []string) error { return project.Stop(cmd.Context(), services) })
 }
 
 func newProjectStart() *cobra.Command {
@@ -219,7 +248,7 @@ and does not apply changes in your files.`,
 		Args:    cobra.ArbitraryArgs,
 	}
 	o.addWaitFlags(cmd)
-	return o.onProject(cmd, func(project deploy.Deployed, services []string) error { return project.Start(cmd.Context(), services) })
+	return o.onProject(cmd, func(project *deploy.Deployed, services []string) error { return project.Start(cmd.Context(), services) })
 }
 
 func newProjectRemove() *cobra.Command {
@@ -238,5 +267,5 @@ The namespace always stays.`,
 	cmd.Flags().BoolVar(&withVolumes, "volumes", false, "also delete the project's PersistentVolumeClaims, with their data")
 	o.addConfirmation(cmd, "remove the project")
 	o.addWaitFlags(cmd)
-	return o.onProject(cmd, func(project deploy.Deployed, _ []string) error { return project.Remove(cmd.Context(), withVolumes) })
+	return o.onProject(cmd, func(project *deploy.Deployed, _ []string) error { return project.Remove(cmd.Context(), withVolumes) })
 }

@@ -40,7 +40,7 @@ COMMAND replaces the service's command, and holt exits with its exit code. Put f
 	}
 	cmd.Flags().SetInterspersed(false)
 	cmd.Flags().StringVar(&command.Entrypoint, "entrypoint", "", "program to run instead of the service's entrypoint")
-	return o.onProject(cmd, func(project deploy.Deployed, args []string) error {
+	return o.onProject(cmd, func(project *deploy.Deployed, args []string) error {
 		command.Service = args[0]
 		command.Args = args[1:]
 		if len(command.Args) > 0 && command.Args[0] == "--" {

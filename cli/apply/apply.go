@@ -7,7 +7,9 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"sync"
 
+	"golang.org/x/sync/singleflight"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -25,8 +27,11 @@ type Applier struct {
 	// it sets them too.
 	Adopt []string
 
-	api       *client.Client
-	manager   string
+	api         *client.Client
+	manager     string
+	discoveries singleflight.Group
+
+	mu        sync.Mutex
 	resources map[schema.GroupVersionKind]resource
 	defined   map[schema.GroupKind]bool
 }
@@ -65,7 +70,9 @@ func (a *Applier) Store(ctx context.Context, u *unstructured.Unstructured) (*uns
 }
 
 func (a *Applier) apply(ctx context.Context, u *unstructured.Unstructured, out any) error {
+	a.mu.Lock()
 	newKind := a.defined[u.GroupVersionKind().GroupKind()]
+	a.mu.Unlock()
 	// Two errors are retried here: a conflict during adoption, and an unknown kind whose CRD was just applied and may not
 	// be served yet. Any other error is final.
 	err := retry(ctx, func() (bool, error) {
@@ -79,6 +86,8 @@ func (a *Applier) apply(ctx context.Context, u *unstructured.Unstructured, out a
 		return fmt.Errorf("%s: %w", Name(u), err)
 	}
 	if kind, _, ok := defines(u); ok {
+		a.mu.Lock()
+		defer a.mu.Unlock()
 		a.defined[kind] = true
 	}
 	return nil

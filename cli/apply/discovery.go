@@ -27,17 +27,25 @@ type resource struct {
 
 // resource looks up the resource of a kind. It does not cache misses, because a CRD may add a kind at any time.
 func (a *Applier) resource(ctx context.Context, kind schema.GroupVersionKind) (resource, error) {
-	if _, ok := a.resources[kind]; !ok {
+	if _, ok := a.known(kind); !ok {
+		_, err, _ := a.discoveries.Do(kind.GroupVersion().String(), func() (any, error) { return nil, a.discover(ctx, kind.GroupVersion()) })
 		// NotFound means that the cluster lacks the whole group version, which is reported as ErrUnknownKind below.
-		if err := a.discover(ctx, kind.GroupVersion()); err != nil && !apierrors.IsNotFound(err) {
+		if err != nil && !apierrors.IsNotFound(err) {
 			return resource{}, err
 		}
 	}
-	r, ok := a.resources[kind]
+	r, ok := a.known(kind)
 	if !ok {
 		return r, fmt.Errorf("%w %q in %q: correct kind and apiVersion, or add the CustomResourceDefinition", ErrUnknownKind, kind.Kind, kind.GroupVersion())
 	}
 	return r, nil
+}
+
+func (a *Applier) known(kind schema.GroupVersionKind) (resource, bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	r, ok := a.resources[kind]
+	return r, ok
 }
 
 func (a *Applier) discover(ctx context.Context, version schema.GroupVersion) error {
@@ -50,6 +58,8 @@ func (a *Applier) discover(ctx context.Context, version schema.GroupVersion) err
 	if err != nil {
 		return err
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	for _, r := range list.APIResources {
 		if !strings.Contains(r.Name, "/") {
 			a.resources[version.WithKind(r.Kind)] = resource{version.WithResource(r.Name), r.Namespaced}

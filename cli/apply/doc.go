@@ -4,5 +4,5 @@
 //   - Every request is safe to repeat, and is repeated while the cluster has no leader.
 //   - Namespaces and CustomResourceDefinitions go first. An object waits only for a kind that the same Applier has defined.
 //
-// One goroutine uses an Applier.
+// A View keeps a local copy of the objects that a command works on. Any goroutine may use an Applier or a View.
 package apply

@@ -48,10 +48,11 @@ func Name(u *unstructured.Unstructured) string {
 
 // Sorted returns the objects with dependencies first. Objects of one rank keep their order.
 func Sorted(objects []*unstructured.Unstructured) []*unstructured.Unstructured {
-	return slices.SortedStableFunc(slices.Values(objects), func(a, b *unstructured.Unstructured) int { return cmp.Compare(rank(a), rank(b)) })
+	return slices.SortedStableFunc(slices.Values(objects), func(a, b *unstructured.Unstructured) int { return cmp.Compare(Rank(a), Rank(b)) })
 }
 
-func rank(u *unstructured.Unstructured) int {
+// Rank returns an object's place in the order of Sorted. Objects of one rank can be applied together.
+func Rank(u *unstructured.Unstructured) int {
 	switch u.GetKind() {
 	case Namespace.Kind:
 		return 0

@@ -36,11 +36,18 @@ func retry(ctx context.Context, try func() (again bool, err error)) error {
 // Do sends a request that is safe to repeat. It tries again while the servers are busy or have no leader.
 // It waits for unreachable servers only after a first answer, so a wrong address fails at once.
 func (a *Applier) Do(ctx context.Context, r client.Request, out any) error {
+	return a.persist(ctx, func() error { return a.api.Do(ctx, r, out) })
+}
+
+// persist repeats send as Do describes.
+func (a *Applier) persist(ctx context.Context, send func() error) error {
 	return retry(ctx, func() (bool, error) {
-		err := a.api.Do(ctx, r, out)
+		err := send()
 		if status, ok := errors.AsType[*apierrors.StatusError](err); ok {
 			return status.ErrStatus.Code == http.StatusTooManyRequests || apierrors.IsServiceUnavailable(err) || apierrors.IsTimeout(err), err
 		}
+		a.mu.Lock()
+		defer a.mu.Unlock()
 		serversHaveAnswered := len(a.resources) > 0
 		return err != nil && !errors.Is(err, client.ErrLogin) && serversHaveAnswered, err
 	})

@@ -50,6 +50,7 @@ func (s *service) mountFile(use fileUse) {
 		s.remember(at, string(f.data))
 		*item.Mode |= f.mode & 0o111
 		name = s.t.addSecret(top, label(use.Source), map[string][]byte{item.Key: f.data})
+		s.noteIfSecret(use)
 	}
 	if use.Mode != nil {
 		*item.Mode = int32(*use.Mode & 0o777)

@@ -193,6 +193,8 @@ func (r *report) attempt(ctx context.Context, o Options) (*Project, error) {
 		return nil, errUnanswered
 	}
 	p.Notes = r.mergedNotes()
+	p.Files = filesOf(details)
+	p.EnvFiles = r.envFiles(o)
 	p.options = o
 	p.allowed = r.allowed
 	return p, nil
@@ -205,13 +207,27 @@ func (r *report) begin(o Options) (files, envFiles []string) {
 	if len(files) > 0 {
 		home = filepath.Dir(files[0])
 	}
-	envFiles = inDirectory(r.dir, o.EnvFiles...)
 	r.boundary = newBoundary(home)
-	r.choose(home, slices.Concat(files, envFiles))
-	if len(envFiles) == 0 {
-		envFiles = existing(home, ".env")
+	r.choose(home, slices.Concat(files, inDirectory(r.dir, o.EnvFiles...)))
+	return files, r.envFiles(o)
+}
+
+// envFiles returns the files of variables that the user has named, or else the .env beside the first Compose file that they have.
+func (r *report) envFiles(o Options) []string {
+	switch {
+	case len(o.EnvFiles) > 0:
+		return inDirectory(r.dir, o.EnvFiles...)
+	case len(o.Files) > 0:
+		return existing(filepath.Dir(inDirectory(r.dir, o.Files[0])[0]), ".env")
 	}
-	return files, envFiles
+	return existing(r.dir, ".env")
+}
+
+func filesOf(details types.ConfigDetails) (paths []string) {
+	for _, file := range details.ConfigFiles {
+		paths = append(paths, file.Filename)
+	}
+	return paths
 }
 
 // open reads the variables and the Compose files.

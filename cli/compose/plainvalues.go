@@ -17,7 +17,7 @@ import (
 // files have in the same place count as public.
 
 // StoredData returns the data of a Secret or a ConfigMap that a deploy of the project has created, or nil if there is no such object.
-type StoredData func(kind, name string) (map[string][]byte, error)
+type StoredData func(kind, name string) map[string][]byte
 
 // present returns the workload that the files have under a name. It is empty if they have none.
 func (p *Project) present(name string) *workload {
@@ -89,13 +89,8 @@ func (p *Project) MoveValuesToSecrets(name string, template *corev1.PodTemplateS
 	if composepod.KeepsFiles(present.template.Annotations) {
 		metav1.SetMetaDataAnnotation(&template.ObjectMeta, composepod.KeepFilesAnnotation, "true")
 	}
-	if err := moveFiles(template.Spec.Volumes, read, addSecret); err != nil {
-		return nil, err
-	}
-	variables, err := takeVariables(&template.Spec.Containers[0], read)
-	if err != nil {
-		return nil, err
-	}
+	moveFiles(template.Spec.Volumes, read, addSecret)
+	variables := takeVariables(&template.Spec.Containers[0], read)
 	useSecret(template, variables, present.publicWords(), func(data map[string][]byte) string { return addSecret(join(name, "env"), data) })
 
 	var manifests []*unstructured.Unstructured
@@ -110,26 +105,21 @@ func (p *Project) MoveValuesToSecrets(name string, template *corev1.PodTemplateS
 }
 
 // moveFiles replaces the volumes of ConfigMaps by those of Secrets. It leaves an external or deleted ConfigMap alone.
-func moveFiles(volumes []corev1.Volume, read StoredData, addSecret func(prefix string, data map[string][]byte) string) error {
+func moveFiles(volumes []corev1.Volume, read StoredData, addSecret func(prefix string, data map[string][]byte) string) {
 	for i, v := range volumes {
 		if v.ConfigMap == nil {
 			continue
 		}
-		data, err := read("ConfigMap", v.ConfigMap.Name)
-		if err != nil {
-			return err
-		}
-		if data != nil {
+		if data := read("ConfigMap", v.ConfigMap.Name); data != nil {
 			prefix := strings.TrimSuffix(v.ConfigMap.Name, "-"+hash(nil, data))
 			volumes[i].VolumeSource = secretVolume(addSecret(prefix, data), v.ConfigMap.Items)
 		}
 	}
-	return nil
 }
 
 // takeVariables removes a container's variables, and returns their values. One whose Secret has been deleted stays, so that a
 // rollback reports the missing Secret.
-func takeVariables(c *corev1.Container, read StoredData) (map[string]string, error) {
+func takeVariables(c *corev1.Container, read StoredData) map[string]string {
 	variables := map[string]string{}
 	var unresolved []corev1.EnvVar
 	for _, e := range c.Env {
@@ -138,16 +128,12 @@ func takeVariables(c *corev1.Container, read StoredData) (map[string]string, err
 			continue
 		}
 		source := valueOf(e.ValueFrom.SecretKeyRef)
-		data, err := read("Secret", source.Name)
-		if err != nil {
-			return nil, err
-		}
-		if value, ok := data[source.Key]; ok {
+		if value, ok := read("Secret", source.Name)[source.Key]; ok {
 			variables[e.Name] = string(value)
 		} else {
 			unresolved = append(unresolved, e)
 		}
 	}
 	c.Env = unresolved
-	return variables, nil
+	return variables
 }

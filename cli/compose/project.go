@@ -44,6 +44,8 @@ const (
 type Project struct {
 	// Name is the project's name as Docker Compose spells it, and Namespace is that name as a DNS label.
 	Name, Namespace string
+	// Files and EnvFiles are as in Identity.
+	Files, EnvFiles []string
 	Builds          []Build
 	// Inactive has the workload names of the services that are in the file, but that no profile selects.
 	Inactive []string

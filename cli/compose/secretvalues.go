@@ -88,6 +88,11 @@ func useSecret(template *corev1.PodTemplateSpec, variables map[string]string, pu
 			metav1.SetMetaDataAnnotation(&template.ObjectMeta, composepod.SecretArgumentsAnnotation, "true")
 		}
 	}
+	setVariables(c, variables, addSecret)
+}
+
+// setVariables has a container get the variables from one Secret, whose name addSecret returns.
+func setVariables(c *corev1.Container, variables map[string]string, addSecret func(map[string][]byte) string) {
 	if len(variables) == 0 {
 		return
 	}

@@ -113,14 +113,14 @@ func printedByV040(t *testing.T) (dir string, all byName, read StoredData) {
 		must(t, yaml.Unmarshal([]byte(text), u))
 		all.add(u)
 	}
-	return dir, all, func(kind, name string) (map[string][]byte, error) {
+	return dir, all, func(kind, name string) map[string][]byte {
 		switch u := all[kind+" "+name]; {
 		case u == nil:
-			return nil, nil
+			return nil
 		case kind == "Secret":
-			return decode[corev1.Secret](t, u).Data, nil
+			return decode[corev1.Secret](t, u).Data
 		default:
-			return map[string][]byte{"settings": []byte(decode[corev1.ConfigMap](t, u).Data["settings"])}, nil
+			return map[string][]byte{"settings": []byte(decode[corev1.ConfigMap](t, u).Data["settings"])}
 		}
 	}
 }

@@ -6,14 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/holtapi"
@@ -39,10 +36,6 @@ func isNodePort(u object) bool {
 	return is(u, serviceKind) && field[string](u, "spec.type") == string(corev1.ServiceTypeNodePort)
 }
 
-func (r *run) public() []object {
-	return slices.DeleteFunc(r.objects(), func(u object) bool { return !isPublic(u) })
-}
-
 // hostsAndPorts returns the hosts or ports that an object holds, and that another object may therefore have to wait for.
 func hostsAndPorts(u object) (all []string) {
 	switch {
@@ -62,41 +55,9 @@ func hostsAndPorts(u object) (all []string) {
 	return all
 }
 
-// warnOfMovedPorts points out the Services of a Compose project that get another kind of address, or switch to another port of
-// their pods. Services are applied first, while the old pods still listen on the old port.
-func (r *run) warnOfMovedPorts() {
-	if r.project.compose == nil {
-		return
-	}
-	for _, u := range r.objects() {
-		live := r.live[keyOf(u)]
-		if live == nil || !is(u, serviceKind) {
-			continue
-		}
-		if isHeadless(live) != isHeadless(u) {
-			r.say("Warning: %s gains or loses its fixed address, so its name does not resolve for a moment, and some requests may fail.", apply.Name(u))
-		}
-		before := targetPorts(live)
-		after := targetPorts(u)
-		dropped := sets.List(before.Difference(after))
-		added := after.Difference(before)
-		if len(dropped) > 0 && len(added) > 0 {
-			r.say("Warning: %s stops forwarding to the port %s as soon as the deploy begins. Requests will fail until the new pods are ready, "+
-				"or until you roll back if the deploy fails.", apply.Name(u), strings.Join(dropped, ", "))
-		}
-	}
-}
-
-func targetPorts(service object) sets.Set[string] {
-	ports := sets.New[string]()
-	for _, port := range typed[corev1.Service](service.Object).Spec.Ports {
-		ports.Insert(port.TargetPort.String())
-	}
-	return ports
-}
-
-func (r *run) awaitAddresses(ctx context.Context) error {
-	pending, err := r.await(ctx, r.public(), r.observeAddress)
+func (e *executor) awaitAddresses(ctx context.Context) error {
+	public := slices.DeleteFunc(objectsOf(e.plan.steps()), func(u object) bool { return !isPublic(u) })
+	pending, err := e.watcher.await(ctx, public, e.observeAddress)
 	if err != nil {
 		return err
 	}
@@ -104,26 +65,25 @@ func (r *run) awaitAddresses(ctx context.Context) error {
 		return nil
 	}
 	for _, w := range pending {
-		fmt.Fprint(r.Out, "\n", display.Diagnosis(&w.last.why))
+		fmt.Fprint(e.Out, "\n", display.Diagnosis(&w.last.why))
 	}
-	// Some URLs may work already. printURLs prints its own errors.
-	r.printURLs(ctx)
+	// Some URLs may work already.
+	e.printURLs(ctx, public)
 	return fmt.Errorf("the new version is running, but may not be reachable through %s: fix the problem above and deploy again", names(pending))
 }
 
-func (r *run) observeAddress(ctx context.Context, u object) (observation, error) {
-	live, err := r.cluster.Get(ctx, u)
-	if err != nil {
-		return observation{}, err
-	}
+func (e *executor) observeAddress(ctx context.Context, present state, u object) (observation, error) {
+	live := present.get(u)
 	if live == nil {
 		return observation{}, errors.New("it was deleted during the deploy")
 	}
 	// A failed diagnosis is not an error. It leaves an Ingress or route unready, so the caller polls again.
-	o, diagnosed := r.diagnose(ctx, live)
+	o, diagnosed := e.diagnoses.of(ctx, live)
 	if o.faulty && !slices.ContainsFunc(o.why.Findings, stopsSite) {
 		o.faulty = false
-		o.steady = acmeOrderDelay
+		if slices.ContainsFunc(e.plan.steps(), func(s *step) bool { return s.object == u && s.action != leavesAlone }) {
+			o.steady = acmeOrderDelay
+		}
 	}
 	hasAddress := len(loadBalancerAddresses(live)) > 0
 	if is(live, serviceKind) { // a published port need not be in use

@@ -14,7 +14,7 @@ import (
 
 // linkBuilds reads the Dockerfiles. If one uses the image of another service, it moves that service's build to an earlier place,
 // and points the builder to its result. Otherwise the builder would take whatever old image has that name in the engine.
-func (r *run) linkBuilds(context.Context) error {
+func (r *builder) linkBuilds(context.Context) error {
 	if r.DryRun { // it has no consent to read the Dockerfiles
 		return nil
 	}
@@ -57,12 +57,12 @@ func (b *build) readDockerfile() error {
 }
 
 // produces reports whether image is a name of a build's result: one from the Compose file, or Holt's own.
-func (r *run) produces(b *build, image string) bool {
+func (r *builder) produces(b *build, image string) bool {
 	return b.Images.Contains(image) || compose.SameImage(r.project.imageOf(b.Build).String(), image)
 }
 
 // buildProducing returns the first build that produces an image, or nil.
-func (r *run) buildProducing(image string) *build {
+func (r *builder) buildProducing(image string) *build {
 	for _, b := range r.builds {
 		if r.produces(b, image) {
 			return b
@@ -72,7 +72,7 @@ func (r *run) buildProducing(image string) *build {
 }
 
 // findBases fills b.bases and b.replacedImages.
-func (r *run) findBases(b *build) error {
+func (r *builder) findBases(b *build) error {
 	b.replacedImages = map[engine.ImageUse]string{}
 	var replacedFlags []string
 	for _, use := range engine.ImagesUsed(b.text, b.Args) {
@@ -125,7 +125,7 @@ func (b *build) imageBehind(use engine.ImageUse) (image, flag string) {
 
 // warnOfInactiveBase prints a warning if the image belongs to a service that no profile selects. Such a service is not built,
 // because the user has not agreed to what its build needs.
-func (r *run) warnOfInactiveBase(b *build, image string) {
+func (r *builder) warnOfInactiveBase(b *build, image string) {
 	inactive := r.project.compose.InactiveImages
 	for _, service := range slices.Sorted(maps.Keys(inactive)) {
 		if inactive[service].Contains(image) {

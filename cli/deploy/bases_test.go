@@ -54,7 +54,7 @@ func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 		project, err := Load(t.Context(), Source{Path: dir, Allow: func([]string) error { return nil }})
 		testkit.Must(t, err)
 		var got strings.Builder
-		r := &run{Options: Options{Out: &got}, project: project}
+		r := &builder{Options: Options{Out: &got}, project: project}
 		for _, b := range project.compose.Builds {
 			r.builds = append(r.builds, &build{Build: b})
 		}
@@ -83,7 +83,7 @@ func TestDefaultImageNamesWorkInAnotherNamespace(t *testing.T) {
 	for name, images := range map[string][]string{"": {"my_shop-base", "staging-base"}, "other": {"other-base", "staging-base"}} {
 		project, err := Load(t.Context(), Source{Path: dir, Name: name, Namespace: "staging"})
 		testkit.Must(t, err)
-		r := &run{project: project, builds: []*build{{Build: project.compose.Builds[0]}}}
+		r := &builder{project: project, builds: []*build{{Build: project.compose.Builds[0]}}}
 		for _, image := range images {
 			if r.buildProducing(image) == nil || project.namespace != "staging" {
 				t.Errorf("with the name %q, %s is not built in staging", name, image)

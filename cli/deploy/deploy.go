@@ -10,15 +10,12 @@ import (
 	"strings"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"golang.org/x/sync/errgroup"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/cli/push"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/holtapi"
-	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/terminal"
 )
 
@@ -44,6 +41,8 @@ type Options struct {
 	Engine string
 	// DryRun builds nothing, and stops after the plan.
 	DryRun bool
+	// Details prints every object and field of the plan, instead of one line for each service.
+	Details bool
 	// Confirm, unless nil, is called after the plan. If it returns an error, the deploy stops.
 	Confirm func() error
 	// ConfirmDiscard is called if the deploy would delete data that a container keeps in its image's VOLUME. Nil rejects that.
@@ -62,93 +61,52 @@ type Options struct {
 	Out, Progress io.Writer
 }
 
-// run holds the state of one deploy.
-type run struct {
-	Options
-	project *Project
-	cluster *apply.Applier
-	pusher  *push.Pusher
-	record  *record
-	history *history
-
-	// selected has the names of the services to deploy. It is nil for the whole project.
-	selected sets.Set[string]
-	// target is the release that a rollback restores. It is nil for a deploy.
-	target *release
-	builds []*build
-	stages [][]object
-	// releaseSecrets have the values that convertReleases has taken out of the saved releases.
-	releaseSecrets map[key]object
-	// live has the objects as they were before the deploy, and stored has the workloads as this run last wrote them.
-	live, stored map[key]object
-	// tasks are the Deployments that may turn out to run only once, and finished marks those that have.
-	tasks    map[key]object
-	finished map[key]bool
-	// skippedBackOff marks the services whose crashed pods this run has recreated.
-	skippedBackOff map[key]bool
-	// rerunReasons says why an unchanged Job or task runs again.
-	rerunReasons map[key]string
-	// backends has compose.BackendsAnnotation for all objects in the files, including those that a partial deploy leaves out.
-	backends map[key]string
-	// claims has the PVCs of those objects, by name. plannedVolumes has the VOLUMEs that the plan has found in their images.
-	claims         map[string][]key
-	plannedVolumes map[string][]string
-	// changed has the objects that the plan creates or changes, as key.String formats them.
-	changed sets.Set[string]
-	// onlyStarts is set if the run starts what is deployed, and applies nothing.
-	onlyStarts bool
-	// hasBegun is set once the deploy may have changed the project's objects.
-	hasBegun bool
-	// created lists the objects that do not exist in the cluster yet.
-	created []object
-	// replaced holds the live objects that must be deleted before their new version can be applied.
-	replaced map[key]object
-	// skipped marks the existing Namespaces that the deploy leaves untouched.
-	skipped   map[key]bool
-	leftovers []leftover
-	// held names the workloads whose own spec keeps them from finishing their rollouts.
-	held []string
+// say prints one line, without any control characters that a terminal would act on.
+func (o Options) say(format string, args ...any) {
+	fmt.Fprintln(o.Out, terminal.Plain(fmt.Sprintf(format, args...)))
 }
 
-func newRun(p *Project, o Options) *run {
-	r := &run{
-		Options:  o,
-		project:  p,
-		cluster:  apply.New(o.API, manager),
-		pusher:   push.New(o.API, o.Progress),
-		live:     map[key]object{},
-		stored:   map[key]object{},
-		replaced: map[key]object{},
-		skipped:  map[key]bool{},
-		tasks:    map[key]object{},
-		finished: map[key]bool{},
+func (o Options) sayAll(lines []string) {
+	for _, line := range lines {
+		o.say("%s", line)
 	}
-	r.skippedBackOff = map[key]bool{}
-	r.rerunReasons = map[key]string{}
-	r.plannedVolumes = map[string][]string{}
-	r.releaseSecrets = map[key]object{}
-	r.cluster.Adopt = adoptedManagers
-	return r
+}
+
+// confirm follows a plan, and reports whether to carry it out.
+func (o Options) confirm() (bool, error) {
+	switch {
+	case o.DryRun:
+		o.say("Nothing was changed.")
+		return false, nil
+	case o.Confirm == nil:
+		return true, nil
+	}
+	err := o.Confirm()
+	return err == nil, err
 }
 
 // Run deploys the project.
-func Run(ctx context.Context, p *Project, o Options) error {
-	if p.preview && !o.DryRun {
+func Run(ctx context.Context, files *Project, o Options) error {
+	if files.source.Preview && !o.DryRun {
 		return errors.New("a project that was loaded as a preview cannot be deployed")
 	}
-	r := newRun(p, o)
+	if files.reader == nil {
+		files.reader = newReader(o.API)
+	}
+	d := newDeployed(files.name, files.reader, o)
+	r := &renderer{Options: o, deployed: d, files: files}
+	r.builder = &builder{Options: o, project: files, pusher: d.images.pusher}
 	// closeImages ignores errors, which at worst leave temporary files behind.
-	defer r.closeImages()
+	defer r.builder.closeImages()
 
-	// These steps do not change the cluster.
-	err := runSteps(ctx, r.selectServices, r.readKey, r.choosePlatforms, r.linkBuilds, r.buildImages, r.render, r.readRecord, r.readReleases,
-		r.inspectImages, r.pinImages)
+	v, err := r.render(ctx)
 	// The notes come only now, because they depend on the images. They may also explain an error.
-	for _, note := range p.Notes {
+	for _, note := range files.Notes {
 		fmt.Fprintln(o.Progress, "Note:", note)
 	}
+	var p *planner
 	if err == nil {
-		err = runSteps(ctx, r.convertReleases, r.compare, r.findLeftovers, r.warnOfUnknownNodes, r.showPlan, r.checkVolumes)
+		p, err = d.makePlan(ctx, v)
 	}
 	if err != nil && ctx.Err() != nil {
 		return errors.New("the deploy was interrupted before it changed anything")
@@ -156,66 +114,77 @@ func Run(ctx context.Context, p *Project, o Options) error {
 	if err != nil {
 		return err
 	}
-	return r.carryOut(ctx)
+	checkVolumes := func(ctx context.Context) error { return d.checkPlannedVolumes(ctx, v.objects(), r.plannedVolumes) }
+	return d.carryOut(ctx, p, extras{dir: files.dir, secrets: r.releaseSecrets, push: r.builder.pushImages, check: checkVolumes})
 }
 
-// carryOut asks for confirmation of the plan, and then changes the cluster.
-func (r *run) carryOut(ctx context.Context) error {
-	if r.DryRun {
-		r.say("Nothing was changed.")
-		return nil
-	}
-	if err := r.confirm(); err != nil {
+// extras are what a deploy has beyond its plan. A rollback has none.
+type extras struct {
+	// dir is where to look for the Git commit.
+	dir string
+	// secrets are those that the converted releases refer to.
+	secrets []object
+	// push runs before the first stage, and check before anything is pruned.
+	push, check func(context.Context) error
+}
+
+// carryOut asks for confirmation of a deploy's or a rollback's plan, and then changes the cluster.
+func (d *Deployed) carryOut(ctx context.Context, p *planner, x extras) error {
+	if proceed, err := d.confirm(); !proceed {
 		return err
 	}
-	changesNothing := r.changed.Len() == 0 && len(r.toPrune()) == 0
-	err := r.applyNamespaces(ctx)
+	e := d.newExecutor(&p.plan, "deploy again")
+	if p.rollback != nil {
+		e.next = "roll back again"
+	}
+	hasBegun := false
+	begin := func(ctx context.Context) error {
+		hasBegun = true
+		return d.begin(ctx, p, x.secrets)
+	}
+	finish := func(ctx context.Context) error { return d.saveRelease(ctx, p, x.dir, len(e.held) == 0) }
+	err := e.applyNamespaces(ctx)
 	if err == nil {
 		// Pruning comes last, so that a failed deploy leaves the objects of the old version in place.
-		err = r.whileLocked(ctx, r.begin, r.pushImages, r.applyStages, r.freeAddresses, r.awaitAddresses, r.verifyAll,
-			r.checkPlannedVolumes, r.prune, r.saveRelease)
+		err = d.whileLocked(ctx, &p.plan, begin, x.push, e.runStages, e.freeAddresses, e.awaitAddresses, e.verifyAll, x.check, e.prune, finish)
 	}
 	if err != nil && ctx.Err() != nil {
-		r.warnOfUnwatchedTasks()
-		return errors.New("the deploy was interrupted, but its rollouts continue: run the command again to finish it")
+		return errors.New("the command was interrupted, but its rollouts continue: run it again to finish")
 	}
 	if err != nil {
-		r.suggestRollback()
+		if hasBegun && p.rollback == nil && len(d.history.Releases) > 0 && len(d.history.Unfinished) > 0 {
+			d.say("To bring the whole project back to its last good deploy, run: %s", d.projectCommand("rollback"))
+		}
 		return err
 	}
-	r.printResult(changesNothing)
-	// printURLs prints its own errors, which do not fail the deploy.
-	r.printURLs(ctx)
-	r.warnOfBrokenPaths(ctx)
+	d.say("%s", p.result(e.held))
+	d.printURLs(ctx, p.objects())
 	return nil
 }
 
-func (r *run) confirm() error {
-	if r.Confirm == nil {
-		return nil
-	}
-	return r.Confirm()
-}
-
-func (r *run) printResult(changedNothing bool) {
+// result returns the last word on a plan that has been carried out. held names the workloads that have not fully rolled out.
+func (p *planner) result(held []string) string {
+	name := p.project.name
 	switch {
-	case len(r.held) > 0:
-		r.say("The project %s is applied, but not fully rolled out in %s.", r.project.name, strings.Join(r.held, ", "))
-	case r.target != nil && changedNothing:
-		r.say("No service has changed, because the project %s differed from that deploy only in what a rollback leaves alone, "+
-			"such as Jobs and PVCs. Another rollback goes back one more.", r.project.name)
-	case r.target != nil:
-		r.say("The project %s is rolled back. Your files are unchanged, so the next deploy applies them again.", r.project.name)
-	case r.selected != nil:
-		r.say("These services of the project %s are deployed: %s.", r.project.name, strings.Join(sets.List(r.selected), ", "))
-	default:
-		r.say("The project %s is deployed.", r.project.name)
+	case len(held) > 0:
+		return fmt.Sprintf("The project %s is applied, but not fully rolled out in %s.", name, strings.Join(held, ", "))
+	case p.rollback != nil && p.changesNothing():
+		return fmt.Sprintf("No service has changed, because the project %s differed from that release only in what a rollback leaves alone, "+
+			"such as variables, Jobs and PVCs. Another rollback goes back one more.", name)
+	case p.rollback != nil:
+		return fmt.Sprintf("The project %s is rolled back. Your files are unchanged, so the next deploy applies them again.", name)
+	case p.selection != nil:
+		return fmt.Sprintf("These services of the project %s are deployed: %s.", name, strings.Join(slices.Sorted(maps.Keys(p.selection)), ", "))
 	}
+	return fmt.Sprintf("The project %s is deployed.", name)
 }
 
-// runSteps runs the steps in order, and stops at the first error.
+// runSteps runs the steps that are not nil in order, and stops at the first error.
 func runSteps(ctx context.Context, steps ...func(context.Context) error) error {
 	for _, step := range steps {
+		if step == nil {
+			continue
+		}
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -223,130 +192,12 @@ func runSteps(ctx context.Context, steps ...func(context.Context) error) error {
 	return nil
 }
 
-// say prints one line, without any control characters that a terminal would act on.
-func (r *run) say(format string, args ...any) {
-	fmt.Fprintln(r.Out, terminal.Plain(fmt.Sprintf(format, args...)))
-}
-
-func (r *run) objects() []object { return slices.Concat(r.stages...) }
-
-// applyNamespaces comes first, because the lock, the images and all other objects need them.
-func (r *run) applyNamespaces(ctx context.Context) error {
-	for _, u := range r.objects() {
-		if kindOf(u) == apply.Namespace {
-			if err := r.applyObject(ctx, u); err != nil {
-				return err
-			}
-		}
+// together calls f for all items at once, and returns the first error when all calls have ended.
+func together[T any](items []T, f func(i int, item T) error) error {
+	var group errgroup.Group
+	group.SetLimit(apply.MaxParallel)
+	for i, item := range items {
+		group.Go(func() error { return f(i, item) })
 	}
-	return nil
-}
-
-// begin saves the record. It must list an object's kind and namespace before the object is applied, or a later deploy could not
-// find the object to prune it.
-func (r *run) begin(ctx context.Context) error {
-	for _, u := range slices.AppendSeq(r.objects(), maps.Values(r.releaseSecrets)) {
-		r.record.add(u)
-	}
-	if err := r.saveRecord(ctx); err != nil {
-		return err
-	}
-	// The Secrets must exist before markUnfinished saves the releases that refer to them, or an interruption would lose their values.
-	for _, secret := range r.releaseSecrets {
-		if err := r.cluster.Apply(ctx, secret); err != nil {
-			return err
-		}
-	}
-	r.hasBegun = true
-	return r.markUnfinished(ctx)
-}
-
-func (r *run) applyStages(ctx context.Context) error {
-	for _, stage := range r.stages {
-		for _, u := range stage {
-			if err := r.applyObject(ctx, u); err != nil {
-				return err
-			}
-		}
-		// Continue even if the wait fails, because other workloads may have become ready. Their proxies must find them, and the
-		// record notes their revisions.
-		waitErr := r.awaitWorkloads(ctx, stage)
-		proxyErr := r.refreshProxies(ctx, stage)
-		saveErr := r.saveRecord(ctx)
-		if err := errors.Join(waitErr, proxyErr, saveErr); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (r *run) applyObject(ctx context.Context, u object) error {
-	k := keyOf(u)
-	if r.skipped[k] {
-		return nil
-	}
-	if err := r.supersede(ctx, u); err != nil {
-		return err
-	}
-	if old := r.replaced[k]; old != nil {
-		if err := r.remove(ctx, old); err != nil {
-			return fmt.Errorf("%s cannot be replaced: %w", apply.Name(u), err)
-		}
-	}
-	// A task that is restored as finished must be stopped before it gets its old template, or it would run again.
-	if r.finished[k] && !hasFinished(r.live[k]) {
-		if err := r.markFinished(ctx, u); err != nil {
-			return err
-		}
-	}
-	stored, err := r.cluster.Store(ctx, r.withoutRerun(u))
-	if err == nil && r.startsComposeJob(u) {
-		return r.noteJobStart(ctx, u)
-	}
-	if err != nil || !isStoppable(u) {
-		return err
-	}
-	r.stored[k] = stored
-	if err := r.retryIfRejected(ctx, stored); err != nil {
-		return err
-	}
-	// The new template is stored by now, so the old version does not start again.
-	if patch := r.resumption(u); patch != nil {
-		return r.patch(ctx, u, patch)
-	}
-	return nil
-}
-
-// patch changes fields that the project's files do not set, in a way that later deploys leave alone.
-func (r *run) patch(ctx context.Context, u object, patch map[string]any) error {
-	stored, err := r.cluster.Merge(ctx, u, stateManager, patch)
-	if err == nil && r.stored[keyOf(u)] != nil {
-		r.stored[keyOf(u)] = stored
-	}
-	return err
-}
-
-// remove deletes an object and waits until it and its pods are gone, so that a Job never runs alongside its replacement.
-func (r *run) remove(ctx context.Context, old object) error {
-	if err := r.cluster.Delete(ctx, old, metav1.DeletePropagationForeground); err != nil {
-		return err
-	}
-	return r.awaitDeletion(ctx, old)
-}
-
-func (r *run) awaitDeletion(ctx context.Context, old object) error {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
-	defer cancel()
-	for {
-		live, err := r.cluster.Get(ctx, old)
-		if err != nil {
-			return err
-		}
-		if live == nil || live.GetUID() != old.GetUID() {
-			return nil
-		}
-		if !sleep.For(ctx, pollInterval) { // after the timeout, or an interruption
-			return errors.New("it is still being deleted: check its finalizers and its pods")
-		}
-	}
+	return group.Wait()
 }

@@ -9,40 +9,87 @@ import (
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
+	"github.com/holt-project/holt/cli/push"
+	"github.com/holt-project/holt/internal/shellword"
 )
 
+// project is what the cluster has recorded about a project.
+type project struct {
+	name    string
+	record  *record
+	history *history
+	// clusterFlags end each command that is suggested to the user.
+	clusterFlags string
+}
+
 // Deployed is a project in the cluster. It can be used for only one change.
-type Deployed struct{ run *run }
+type Deployed struct {
+	Options
+	project
+	*reader
+	images    *imageReader
+	diagnoses *diagnoser
+}
+
+func newDeployed(name string, r *reader, o Options) *Deployed {
+	d := &Deployed{Options: o, project: project{name: name}, reader: r, diagnoses: &diagnoser{Options: o}}
+	d.images = &imageReader{api: o.API, pusher: push.New(o.API, o.Progress)}
+	if o.Kubeconfig != "" {
+		d.clusterFlags += " --kubeconfig " + shellword.Quote(o.Kubeconfig)
+	}
+	if o.Context != "" {
+		d.clusterFlags += " --context " + shellword.Quote(o.Context)
+	}
+	return d
+}
 
 // Find finds the project that a deploy of the source would change. With s.Name it reads no files, and otherwise only as much as
 // the name depends on.
-func Find(ctx context.Context, s Source, o Options) (Deployed, error) {
+func Find(ctx context.Context, s Source, o Options) (*Deployed, error) {
 	name, namespaces, err := identify(s, o.Namespace)
 	if err != nil {
-		return Deployed{}, err
+		return nil, err
 	}
-	r := newRun(&Project{name: name, named: true}, o)
+	d := newDeployed(name, newReader(o.API), o)
 	var denied error
 	for _, namespace := range namespaces {
-		err := r.findRecord(ctx, []string{namespace})
+		d.record, err = d.findRecord(ctx, name, namespace)
 		switch {
 		case apierrors.IsForbidden(err):
 			denied = err
 		case err != nil:
-			return Deployed{}, err
-		case r.record.version != "":
-			r.project.namespace = namespace
-			return Deployed{r}, r.readReleases(ctx)
+			return nil, err
+		case d.record.stored != nil:
+			return d, d.open(ctx)
 		}
 	}
 	if denied != nil {
-		return Deployed{}, denied
+		return nil, denied
 	}
-	return Deployed{}, fmt.Errorf("there is no project %s in the namespace %s: change to the project's directory, or pass --name and -n",
-		name, strings.Join(slices.Compact(namespaces), " or "))
+	return nil, fmt.Errorf("there is no project %s in the namespace %s: change to the project's directory, or pass --name and -n",
+		name, strings.Join(sets.List(sets.New(namespaces...)), " or "))
+}
+
+// open reads the objects and the history of the project whose record has been found. A damaged history counts as empty, because it
+// must not keep anyone from deploying.
+func (d *Deployed) open(ctx context.Context) error {
+	if err := d.load(ctx, d.record); err != nil {
+		return err
+	}
+	d.history = &history{namespace: d.record.namespace, name: d.record.name + ".releases"}
+	live := d.state()
+	if live.forbidden[configMapKind] != nil {
+		return explainForbidden(live.forbidden[configMapKind])
+	}
+	if err := d.history.read(live); err != nil {
+		d.say("Warning: %s is damaged, so the earlier deploys cannot be restored: %v", keyOf(d.history.key()), err)
+	}
+	return nil
 }
 
 // identify returns a project's name, and the namespaces in which its record may be.
@@ -55,14 +102,16 @@ func identify(s Source, contextNamespace string) (name string, namespaces []stri
 	case s.Name != "":
 		name = s.Name
 		namespaces = []string{name, contextNamespace}
-	case at.compose != nil:
-		if _, name, err = compose.Identify(*at.compose); err != nil {
+	case at.isCompose:
+		id, err := compose.Identify(at.options)
+		if err != nil {
 			return "", nil, fmt.Errorf("%w; to do without the files, pass --name", err)
 		}
+		name = id.Namespace
 		namespaces = []string{name}
 	default:
 		name = nameOfPath(at.path)
-		namespaces = append([]string{contextNamespace}, namespacesOfManifests(s, at.path)...)
+		namespaces = slices.Concat([]string{contextNamespace}, namespacesOfManifests(s, at.path), []string{name})
 	}
 	if s.Namespace != "" {
 		namespaces = []string{s.Namespace}
@@ -72,8 +121,8 @@ func identify(s Source, contextNamespace string) (name string, namespaces []stri
 
 // namespacesOfManifests returns nothing for files that cannot be read, because the project may be found without them.
 func namespacesOfManifests(s Source, path string) []string {
-	p, err := loadManifests(s, path)
-	if err != nil {
+	p := &Project{source: s}
+	if p.loadManifests(path) != nil {
 		return nil
 	}
 	namespaces := sets.New[string]()
@@ -97,12 +146,8 @@ func stageOf(u object) int {
 }
 
 // workloads returns the live workloads of the named services, or all of them, in the order of their stages.
-func (r *run) workloads(ctx context.Context, services []string) ([]object, error) {
-	all, err := r.members(ctx)
-	if err != nil {
-		return nil, err
-	}
-	all = slices.DeleteFunc(all, func(u object) bool { return podSpec(u) == nil })
+func (p project) workloads(live state, services []string) ([]object, error) {
+	all := slices.DeleteFunc(live.members(p.record), func(u object) bool { return podSpec(u) == nil })
 	slices.SortFunc(all, func(a, b object) int {
 		return cmp.Or(cmp.Compare(stageOf(a), stageOf(b)), cmp.Compare(a.GetName(), b.GetName()))
 	})
@@ -117,20 +162,33 @@ func (r *run) workloads(ctx context.Context, services []string) ([]object, error
 			name = compose.WorkloadName(service)
 		}
 		if !known.Has(name) {
-			return nil, fmt.Errorf("the project %s has no deployed service %.80q: deploy it first, or choose one of %q", r.project.name, service, sets.List(known))
+			return nil, fmt.Errorf("the project %s has no deployed service %.80q: deploy it first, or choose one of %q", p.name, service, sets.List(known))
 		}
 		wanted.Insert(name)
 	}
 	return slices.DeleteFunc(all, func(u object) bool { return len(wanted) > 0 && !wanted.Has(serviceName(u)) }), nil
 }
 
-// byStage groups workloads that are in the order of their stages.
-func byStage(workloads []object) (stages [][]object) {
-	for i, u := range workloads {
-		if i == 0 || stageOf(u) != stageOf(workloads[i-1]) {
-			stages = append(stages, nil)
+// unlistedNotes names the project's kinds that the user may not list.
+func (p project) unlistedNotes(live state) (notes []string) {
+	for _, name := range sets.List(p.record.kinds) {
+		if kind := schema.ParseGroupKind(name); live.forbidden[kind] != nil && !slices.Contains(neverPruned, kind) {
+			notes = append(notes, "Note: you are not allowed to list "+kind.Kind+" objects, so any that belong to the project are neither shown nor pruned")
 		}
-		stages[len(stages)-1] = append(stages[len(stages)-1], u)
 	}
-	return stages
+	return notes
+}
+
+// command returns a kubectl-style command for a live object. Its name needs no quoting, because the API has validated it.
+func (p project) command(verb string, live object) string {
+	return fmt.Sprintf("holt %s %s -n %s%s", verb, apply.Name(live), live.GetNamespace(), p.clusterFlags)
+}
+
+// projectCommand returns a holt project command that works from any directory.
+func (p project) projectCommand(verb string) string {
+	line := "holt project " + verb + " --name " + p.name
+	if p.record.namespace != p.name {
+		line += " -n " + p.record.namespace
+	}
+	return line + p.clusterFlags
 }

@@ -3,6 +3,7 @@ package deploy
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
@@ -24,6 +25,14 @@ func parseWorkload(t *testing.T, kind, fields string) object {
 	u := new(unstructured.Unstructured)
 	testkit.Must(t, yaml.Unmarshal([]byte(text), &u.Object))
 	return u
+}
+
+// quietExecutor has no cluster, and finds no problem in any object.
+func quietExecutor(out io.Writer) *executor {
+	o := Options{Out: out, Diagnose: func(context.Context, *client.Client, string, string, string) (holtapi.Diagnosis, error) {
+		return holtapi.Diagnosis{}, nil
+	}}
+	return &executor{Deployed: &Deployed{Options: o, diagnoses: &diagnoser{Options: o}}}
 }
 
 func TestAHeldRolloutIsNotCalledDeployed(t *testing.T) {
@@ -55,16 +64,13 @@ func TestAHeldRolloutIsNotCalledDeployed(t *testing.T) {
 			"not fully rolled out in daemonset/web"},
 	} {
 		var out strings.Builder
-		diagnose := func(context.Context, *client.Client, string, string, string) (holtapi.Diagnosis, error) {
-			return holtapi.Diagnosis{}, nil
-		}
-		r := &run{Options: Options{Out: &out, Diagnose: diagnose}, project: &Project{name: "shop"}}
+		e := quietExecutor(&out)
 		live := parseWorkload(t, c.kind, c.live)
-		o := r.observe(t.Context(), parseWorkload(t, c.kind, c.inFiles), workload{live: live})
+		o := e.observe(t.Context(), &step{object: parseWorkload(t, c.kind, c.inFiles)}, workload{live: live})
 		switch {
 		case o.ready:
-			r.noteIfHeld(live)
-			r.printResult(false)
+			e.noteIfHeld(live)
+			out.WriteString((&planner{version: &version{}, project: project{name: "shop"}}).result(e.held))
 		case o.failed:
 			out.WriteString(o.why.Findings[0].Command)
 		default:

@@ -2,26 +2,27 @@ package deploy
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
-	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holt-project/holt/cli/apply"
 )
 
 const (
-	maxReleases = 5
+	maxReleases = 10
 	// maxHistoryBytes leaves room for the rest of a ConfigMap. maxUnpackedBytes bounds what a damaged one expands to.
 	maxHistoryBytes  = 900 << 10
 	maxUnpackedBytes = 32 << 20
@@ -41,13 +42,28 @@ type history struct {
 	Releases []release `json:"releases"`
 	// Unfinished names the services of the deploys that have begun since then, but have not succeeded.
 	Unfinished []string `json:"unfinished,omitempty"`
+	// Running is Releases[0] with the services that have been deployed alone since, while others were unfinished. It is usually nil.
+	Running *release `json:"running,omitempty"`
+	// RollingBackTo is the release of a rollback that has begun and not succeeded, so that another rollback has the same target.
+	RollingBackTo int `json:"rollingBackTo,omitempty"`
 
 	namespace, name string
-	version         string // as in record
+	// stored is the ConfigMap that was read, or nil. saved is the JSON that the cluster has.
+	stored object
+	saved  []byte
 }
 
-// release is a deploy that has succeeded.
+// release is a deploy or a rollback after which the whole project was good.
 type release struct {
+	Number int `json:"number,omitempty"`
+	// Restores is the number of the deploy that a rollback has restored.
+	Restores int      `json:"restores,omitempty"`
+	User     string   `json:"user,omitempty"`
+	Commit   string   `json:"commit,omitempty"`
+	Changes  []string `json:"changes,omitempty"`
+	// StableNames is set unless the release is from before Compose services had stable addresses.
+	StableNames bool `json:"stableNames,omitempty"`
+
 	Time    time.Time         `json:"time"`
 	Stages  [][]object        `json:"stages"`
 	Pins    map[string]string `json:"pins,omitempty"`
@@ -60,17 +76,25 @@ type release struct {
 
 func (h *history) key() object { return newObject(configMapKind, h.namespace, h.name) }
 
-// readReleases reads the history. A damaged one counts as empty, because it must not keep anyone from deploying.
-func (r *run) readReleases(ctx context.Context) error {
-	r.history = &history{namespace: r.record.namespace, name: r.record.name + ".releases"}
-	live, err := r.cluster.Get(ctx, r.history.key())
-	if err != nil || live == nil {
+func (r *release) objects() []object { return slices.Concat(r.Stages...) }
+
+// read fills the history from its ConfigMap. After an error it is empty.
+func (h *history) read(live state) error {
+	h.stored = live.get(h.key())
+	if h.stored == nil {
+		return nil
+	}
+	if err := h.unpack(dataOf(h.stored)[historyKey]); err != nil {
+		h.Releases = nil
+		h.Running = nil
 		return err
 	}
-	r.history.version = live.GetResourceVersion()
-	if err := r.history.unpack(typed[corev1.ConfigMap](live.Object).BinaryData[historyKey]); err != nil {
-		r.history.Releases = nil
-		r.say("Warning: %s is damaged, so the earlier deploys cannot be restored: %v", keyOf(live), err)
+	h.saved, _ = json.Marshal(h) // it was decoded from JSON
+	// A service can finish long after its deploy. It is still the release's version unless another deploy has begun.
+	for _, u := range h.running().objects() {
+		if len(h.Unfinished) == 0 && hasFinished(live.get(u)) && !slices.Contains(h.running().Finished, u.GetName()) {
+			h.running().Finished = append(h.running().Finished, u.GetName())
+		}
 	}
 	return nil
 }
@@ -83,8 +107,13 @@ func (h *history) unpack(packed []byte) error {
 	if err := json.NewDecoder(io.LimitReader(reader, maxUnpackedBytes)).Decode(h); err != nil {
 		return err
 	}
-	for _, earlier := range h.Releases {
-		for _, u := range slices.Concat(earlier.Stages...) {
+	last := 0
+	for i := range slices.Backward(h.Releases) { // v0.4.0 did not number them
+		last = cmp.Or(h.Releases[i].Number, last+1)
+		h.Releases[i].Number = last
+	}
+	for _, earlier := range h.all() {
+		for _, u := range earlier.objects() {
 			if u == nil || !h.mayRestore(u) {
 				return errors.New("it has an object that a rollback must not write")
 			}
@@ -99,139 +128,179 @@ func (h *history) mayRestore(u object) bool {
 	return u.GetNamespace() == h.namespace && is(u, restorableKinds...) && !isHolts
 }
 
-// saveHistory drops the oldest releases until the rest fits.
-func (r *run) saveHistory(ctx context.Context) error {
-	h := r.history
+// all returns the releases and Running.
+func (h *history) all() []release {
+	return append(slices.Clone(h.Releases), *cmp.Or(h.Running, &release{}))
+}
+
+// running returns the last good version of each service. It is empty if there is no release.
+func (h *history) running() *release {
+	if len(h.Releases) == 0 {
+		return &release{}
+	}
+	return cmp.Or(h.Running, &h.Releases[0])
+}
+
+// composeObjects returns the objects of all releases whose Secrets and ConfigMaps must be kept.
+func (h *history) composeObjects() (all []object) {
+	for _, earlier := range h.all() {
+		if earlier.Compose {
+			all = append(all, earlier.objects()...)
+		}
+	}
+	return all
+}
+
+// target returns the release with a number. For 0 it returns the last good one, or the one before if that is running.
+// The error continues a sentence about the project.
+func (h *history) target(number int) (*release, error) {
+	number = cmp.Or(number, h.RollingBackTo)
+	for i := range h.Releases {
+		r := &h.Releases[i]
+		isEarlier := r.Number < cmp.Or(h.Releases[0].Restores, h.Releases[0].Number)
+		if r.Number == number || number == 0 && (isEarlier || len(h.Unfinished) > 0) {
+			return r, nil
+		}
+	}
+	if number != 0 {
+		return nil, fmt.Errorf("has no saved release %d: choose one that holt project releases lists", number)
+	}
+	return nil, errors.New("has no earlier good deploy on record: deploy the earlier files")
+}
+
+// pack returns the ConfigMap to store, or nil if the cluster has it already. It drops the oldest releases until the rest fits.
+func (h *history) pack() (object, error) {
 	for {
 		plain, err := json.Marshal(h)
-		if err != nil {
-			return err
+		if err != nil || bytes.Equal(plain, h.saved) {
+			return nil, err
 		}
 		var packed bytes.Buffer
 		writer := gzip.NewWriter(&packed)
 		_, _ = writer.Write(plain) // writing to a buffer cannot fail
 		_ = writer.Close()
 		if packed.Len() <= maxHistoryBytes && len(plain) <= maxUnpackedBytes {
+			h.saved = plain
 			u := h.key()
 			u.Object["binaryData"] = map[string]any{historyKey: base64.StdEncoding.EncodeToString(packed.Bytes())}
-			return r.cluster.Apply(ctx, u)
-		}
-		if len(h.Releases) == 1 {
-			r.say("Warning: the project is too large to be saved for holt project rollback.")
+			return u, nil
 		}
 		h.Releases = h.Releases[:len(h.Releases)-1]
+		if len(h.Releases) == 0 {
+			h.Running = nil
+		}
 	}
 }
 
-// markUnfinished notes that the project may no longer be what its newest release says. A rollback also drops the releases that it
-// leaves behind, so that it has the same target if it must be repeated.
-func (r *run) markUnfinished(ctx context.Context) error {
-	h := r.history
+// begin notes that the project may no longer be what its newest release says.
+func (h *history) begin(p *planner) {
+	h.RollingBackTo = 0
+	if p.rollback != nil {
+		h.RollingBackTo = p.rollback.target.Number
+	}
 	begun := []string{wholeProject}
-	if r.selected != nil {
-		begun = sets.List(r.selected)
+	if p.selection != nil {
+		begun = slices.Collect(maps.Keys(p.selection))
 	}
-	if r.target != nil {
-		h.Releases = h.Releases[h.targetIndex():]
+	if !p.changesNothing() {
+		h.Unfinished = sets.List(sets.New(h.Unfinished...).Insert(begun...))
 	}
-	h.Unfinished = sets.List(sets.New(h.Unfinished...).Insert(begun...))
-	return r.saveHistory(ctx)
 }
 
-// targetIndex returns the index of the release that a rollback restores. It may be past the last one.
-func (h *history) targetIndex() int {
-	if len(h.Unfinished) > 0 {
-		return 0
-	}
-	return 1
-}
-
-// saveRelease records a deploy that has succeeded.
-func (r *run) saveRelease(ctx context.Context) error {
-	h := r.history
-	if len(r.held) > 0 {
+// finish records a plan that has succeeded. It returns the new release, or nil if the plan has made none.
+func (h *history) finish(p *planner, live state) *release {
+	h.RollingBackTo = 0
+	h.Unfinished = slices.DeleteFunc(h.Unfinished, p.selection.has)
+	if p.selection != nil && len(h.Releases) == 0 { // it knows too little about the project
 		return nil
 	}
-	h.Unfinished = slices.DeleteFunc(h.Unfinished, r.isSelected)
-	// Without an earlier release, a partial deploy knows too little about the project.
-	if r.target == nil && (r.selected == nil || len(h.Releases) > 0) {
-		r.addRelease(r.newRelease())
+	latest := h.newRelease(p, live)
+	if len(h.Unfinished) > 0 {
+		h.Running = &latest
+		return nil
 	}
-	if err := r.saveHistory(ctx); err != nil {
-		return fmt.Errorf("the new version is running, but could not be saved for a rollback: %w", err)
-	}
-	return nil
-}
-
-// addRelease leaves out a deploy that has changed nothing. One that has only run a new Job counts, or a rollback would undo the
-// deploy before it. Another run of the same Compose Job does not, because it is no new version.
-func (r *run) addRelease(latest release) {
-	h := r.history
-	saved := objectsByKey(latest.Stages)
-	changesOthers := slices.ContainsFunc(r.objects(), func(u object) bool {
-		isRerun := latest.Compose && is(u, jobKind) && r.replaced[keyOf(u)] != nil
-		isContent := latest.Compose && is(u, secretKind) // new content also changes the workloads that use it
-		return saved[keyOf(u)] == "" && r.changed.Has(keyOf(u).String()) && !isRerun && !isContent
-	})
-	if len(h.Releases) > 0 && !changesOthers && reflect.DeepEqual(objectsByKey(h.Releases[0].Stages), saved) {
-		return
+	h.Running = nil
+	previous := h.running()
+	latest.Number = previous.Number + 1
+	latest.Changes = h.changes(p, &latest)
+	goesBack := p.rollback != nil && p.rollback.target.Number != previous.Number
+	if len(latest.Changes) == 0 && len(h.Releases) > 0 && !goesBack {
+		return nil
 	}
 	h.Releases = slices.Insert(h.Releases, 0, latest)
 	h.Releases = h.Releases[:min(len(h.Releases), maxReleases)]
+	return &h.Releases[0]
 }
 
-func objectsByKey(stages [][]object) map[key]string {
-	all := map[key]string{}
-	for _, u := range slices.Concat(stages...) {
-		text, _ := u.MarshalJSON() // it was decoded from JSON
-		all[keyOf(u)] = string(text)
+// newRelease returns what a plan has applied, and the last good versions of the objects that it has left out.
+func (h *history) newRelease(p *planner, live state) release {
+	latest := release{Time: time.Now(), Pins: maps.Clone(p.project.record.pins), Compose: p.isCompose, StableNames: !p.lacksRules}
+	if p.rollback != nil {
+		target := p.rollback.target
+		latest.Restores = cmp.Or(target.Restores, target.Number)
+		latest.Commit = target.Commit
+		latest.Omitted = target.Omitted
+		latest.StableNames = h.running().StableNames
 	}
-	return all
-}
-
-// newRelease returns what this deploy has applied. A partial deploy adds the rest from the release before.
-func (r *run) newRelease() release {
-	latest := release{Time: time.Now(), Pins: maps.Clone(r.record.pins), Compose: r.project.compose != nil}
-	for _, stage := range r.stages {
-		var saved []object
+	carried := sets.New[key]()
+	for _, l := range p.leftovers {
+		if l.reason == keptForProfile {
+			carried.Insert(keyOf(l.live))
+		}
+	}
+	applied := byKey(p.objects())
+	latest.Stages = make([][]object, max(len(p.version.stages), len(h.running().Stages)))
+	for i, stage := range p.version.stages {
 		for _, u := range stage {
-			if r.finished[keyOf(u)] {
-				latest.Finished = append(latest.Finished, u.GetName())
-			}
-			switch {
-			case r.history.mayRestore(u):
-				saved = append(saved, u)
-			case !latest.Compose && !is(u, jobKind) && !is(u, neverPruned...):
+			if h.mayRestore(u) {
+				latest.Stages[i] = append(latest.Stages[i], u)
+			} else if !p.isCompose && !is(u, jobKind) && !is(u, neverPruned...) && u.GetName() != p.project.record.name {
 				latest.Omitted = append(latest.Omitted, keyOf(u).String())
 			}
 		}
-		latest.Stages = append(latest.Stages, saved)
 	}
-	if r.selected == nil {
-		return latest
-	}
-	applied := objectsByKey(r.stages)
-	for _, name := range r.history.Releases[0].Finished {
-		if applied[key{deploymentKind, r.record.namespace, name}] == "" {
-			latest.Finished = append(latest.Finished, name)
+	for i, stage := range h.running().Stages {
+		for _, u := range stage {
+			isLeftOut := p.selection != nil || carried.Has(keyOf(u)) || p.rollback != nil && hasFinished(live.get(u))
+			if applied[keyOf(u)] == nil && isLeftOut {
+				latest.Stages[i] = append(latest.Stages[i], u)
+			}
 		}
 	}
-	for i, stage := range r.history.Releases[0].Stages {
-		if i == len(latest.Stages) {
-			latest.Stages = append(latest.Stages, nil)
+	for _, u := range latest.objects() {
+		if hasFinished(live.get(u)) {
+			latest.Finished = append(latest.Finished, u.GetName())
 		}
-		others := slices.DeleteFunc(slices.Clone(stage), func(u object) bool { return applied[keyOf(u)] != "" })
-		latest.Stages[i] = append(latest.Stages[i], others...)
 	}
 	return latest
 }
 
-// composeWorkloads returns the objects of all releases whose Secrets and ConfigMaps must be kept.
-func (h *history) composeWorkloads() (all []object) {
-	for _, earlier := range h.Releases {
-		if earlier.Compose {
-			all = append(all, slices.Concat(earlier.Stages...)...)
+// changes says how a new release differs from the one before. A deploy that has only run a new Job counts, or a rollback would undo
+// the deploy before it. Another run of the same Compose Job does not, because it is no new version.
+func (h *history) changes(p *planner, latest *release) (texts []string) {
+	before := byKey(h.running().objects())
+	var steps []*step
+	for _, u := range latest.objects() {
+		s := &step{action: changes, object: u, live: before[keyOf(u)]}
+		if s.live == nil {
+			s.action = creates
+		} else if equality.Semantic.DeepEqual(s.live, u) {
+			s.action = leavesAlone
+		}
+		steps = append(steps, s)
+		delete(before, keyOf(u))
+	}
+	for _, u := range (state{objects: before}).where(func(object) bool { return true }) {
+		steps = append(steps, &step{action: prunes, object: u})
+	}
+	for _, s := range p.steps() {
+		isRerun := p.isCompose && s.action == replaces
+		if !h.mayRestore(s.object) && !isRerun && !is(s.object, apply.Namespace) {
+			steps = append(steps, s)
 		}
 	}
-	return all
+	for _, l := range summarize(steps, p.isCompose) {
+		texts = append(texts, string(l.action)+" "+l.String())
+	}
+	return texts
 }

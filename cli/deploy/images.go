@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/cli/engine"
 	"github.com/holt-project/holt/cli/push"
@@ -30,10 +32,19 @@ type build struct {
 	image  *push.Image // nil if the image of the last deploy is reused
 }
 
+// builder builds, pins and pushes the images of a project.
+type builder struct {
+	Options
+	project   *Project
+	pusher    *push.Pusher
+	selection selection
+	builds    []*build
+}
+
 // choosePlatforms gives each build one platform. The choice does not depend on this machine, so everyone who deploys
 // the project gets the same one.
-func (r *run) choosePlatforms(ctx context.Context) error {
-	if r.project.compose == nil || len(r.project.compose.Builds) == 0 {
+func (r *builder) choosePlatforms(ctx context.Context) error {
+	if len(r.project.compose.Builds) == 0 {
 		return nil
 	}
 	nodes, err := r.pusher.Platforms(ctx)
@@ -70,7 +81,7 @@ func architecture(platform string) string {
 	return name
 }
 
-func (r *run) buildImages(ctx context.Context) error {
+func (r *builder) buildImages(ctx context.Context) error {
 	needed := r.neededBuilds()
 	if err := r.assumeImages(ctx, needed); err != nil || len(needed) == 0 {
 		return err
@@ -97,7 +108,7 @@ func (r *run) buildImages(ctx context.Context) error {
 
 // confirmMounts asks for consent if the engine may let a Dockerfile's mounts reach outside the project. Checking the mounts
 // themselves would not do, because a link in a stage or an image can lead outside too.
-func (r *run) confirmMounts(ctx context.Context, e engine.Engine) error {
+func (r *builder) confirmMounts(ctx context.Context, e engine.Engine) error {
 	var requests []string
 	for _, b := range r.builds {
 		if e.MountsMayEscape(ctx, b.text) {
@@ -105,20 +116,17 @@ func (r *run) confirmMounts(ctx context.Context, e engine.Engine) error {
 				"unless %s is based on Buildah %s or later", b.Service, e.Name, engine.ConfinedMountsSince))
 		}
 	}
-	switch {
-	case len(requests) == 0:
+	if len(requests) == 0 {
 		return nil
-	case r.project.allow == nil:
-		return errors.New(requests[0])
 	}
-	return r.project.allow(requests)
+	return r.project.source.allow(requests)
 }
 
 // buildImage builds one image under the given name, and opens it as b.image. Run closes the image.
 //
 // The name may still belong to an older image, or another deploy may take it, so the image is read through a second tag that
 // only this build has. The name remains, which keeps the image and its layers in the engine's cache.
-func (r *run) buildImage(ctx context.Context, e engine.Engine, b *build, name images.Reference) error {
+func (r *builder) buildImage(ctx context.Context, e engine.Engine, b *build, name images.Reference) error {
 	unique := name
 	unique.Tag = "build-" + strings.ToLower(rand.Text())
 	tag := unique.String()
@@ -157,7 +165,7 @@ func (r *run) buildImage(ctx context.Context, e engine.Engine, b *build, name im
 }
 
 // assumeImages reuses the images of the last deploy for the builds that are not needed.
-func (r *run) assumeImages(ctx context.Context, needed []*build) error {
+func (r *builder) assumeImages(ctx context.Context, needed []*build) error {
 	for _, b := range r.builds {
 		if slices.Contains(needed, b) {
 			continue
@@ -171,14 +179,14 @@ func (r *run) assumeImages(ctx context.Context, needed []*build) error {
 			return err
 		}
 		b.pinned = name.String()
-		if r.DryRun && r.isSelected(b.Service) {
+		if r.DryRun && r.selection.has(b.Service) {
 			r.say("Note: a dry run does not build %s, so the plan does not show changes to its code.", b.Service)
 		}
 	}
 	return nil
 }
 
-func (r *run) pushImages(ctx context.Context) error {
+func (r *builder) pushImages(ctx context.Context) error {
 	for _, b := range r.builds {
 		if b.image == nil {
 			continue
@@ -192,10 +200,29 @@ func (r *run) pushImages(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) closeImages() {
+func (r *builder) closeImages() {
 	for _, b := range r.builds {
 		if b.image != nil {
 			b.image.Close()
 		}
 	}
+}
+
+// neededBuilds returns the builds of the selected services and of their base images, each after its bases.
+func (r *builder) neededBuilds() []*build {
+	if r.DryRun || len(r.builds) == 0 {
+		return nil
+	}
+	needed := sets.New[string]()
+	for _, s := range r.selection.services(r.project.compose) {
+		needed.Insert(s.Builders...)
+	}
+	for _, b := range slices.Backward(r.builds) {
+		for _, base := range b.bases {
+			if needed.Has(b.Service) {
+				needed.Insert(base.Service)
+			}
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(r.builds), func(b *build) bool { return !needed.Has(b.Service) })
 }

@@ -3,55 +3,35 @@ package deploy
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"net/http"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/compose"
-	"github.com/holt-project/holt/cli/push"
-	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
-// maxLookups is how many images are looked up at once.
-const maxLookups = 4
-
 // inspectImages reads the settings of a Compose project's images, pins them for an update, and translates the project again.
-func (r *run) inspectImages(ctx context.Context) error {
-	if r.project.compose == nil {
-		return nil
-	}
+func (r *renderer) inspectImages(ctx context.Context) error {
 	r.dropOutdatedPins()
-	services := r.selectedServices()
-	pods, err := r.activePods(ctx, r.project.namespace, compose.ServiceLabel)
-	if err != nil {
-		return err
-	}
+	services := r.version.selection.services(r.files.compose)
+	live := r.deployed.state()
 	found := make([]holtapi.ImageSettings, len(services))
 	failures := make([]error, len(services))
-	var group errgroup.Group
-	group.SetLimit(maxLookups)
-	for i, s := range services {
-		group.Go(func() error {
-			found[i], failures[i] = r.settingsOf(ctx, s, pods[s.Workload])
-			return nil
-		})
-	}
-	_ = group.Wait() // the errors are in failures
+	_ = together(services, func(i int, s compose.Service) error {
+		found[i], failures[i] = r.settingsOf(ctx, s, live.activePods(live.service(r.files.namespace, s.Workload)))
+		return nil
+	})
 	if err := r.reportLookups(services, failures); err != nil {
 		return err
 	}
 	settings := map[string]holtapi.ImageSettings{}
+	r.plannedVolumes = map[string][]string{}
 	for i, s := range services {
 		settings[s.Name] = found[i]
 		r.plannedVolumes[s.Workload] = found[i].Volumes
@@ -59,46 +39,46 @@ func (r *run) inspectImages(ctx context.Context) error {
 			r.pinTag(s, found[i].Digest)
 		}
 	}
-	translated, err := r.project.compose.WithImages(ctx, settings)
+	translated, err := r.files.compose.WithImages(ctx, settings)
 	if err != nil {
 		return err
 	}
-	r.project.compose = translated
-	r.project.Notes = translated.Notes
-	return r.render(ctx)
+	r.files.compose = translated
+	r.files.Notes = slices.Concat(r.files.recalled, translated.Notes)
+	return nil
 }
 
 // dropOutdatedPins forgets the digest of each service whose image has changed in the files. A pin cannot name any other image.
-func (r *run) dropOutdatedPins() {
+func (r *renderer) dropOutdatedPins() {
 	current := map[string]string{}
-	for _, s := range r.project.compose.Services() {
+	for _, s := range r.files.compose.Services() {
 		current[s.Name] = s.Image
 	}
-	maps.DeleteFunc(r.record.pins, func(service, pinned string) bool {
+	maps.DeleteFunc(r.deployed.record.pins, func(service, pinned string) bool {
 		image, isActive := current[service]
 		return isActive && !strings.HasPrefix(pinned, image+"@sha256:")
 	})
 }
 
 // updates reports whether the deploy looks for a newer image of a service. Pushed images are pinned by every deploy.
-func (r *run) updates(s compose.Service) bool {
+func (r *renderer) updates(s compose.Service) bool {
 	_, isPushed := images.Parse(s.Image)
 	return r.Update && s.BuiltBy == "" && !isPushed && !strings.Contains(s.Image, "@")
 }
 
-func (r *run) pinTag(s compose.Service, digest string) {
+func (r *renderer) pinTag(s compose.Service, digest string) {
 	pinned := s.Image + "@" + digest
-	if r.record.pins[s.Name] == pinned {
+	if r.deployed.record.pins[s.Name] == pinned {
 		r.say("%s is up to date: %s", s.Name, pinned)
 	} else {
 		r.say("%s will run %s", s.Name, pinned)
 	}
-	r.record.pins[s.Name] = pinned
+	r.deployed.record.pins[s.Name] = pinned
 }
 
 // settingsOf returns the settings of the image that a service is going to run. pods are its present pods.
-func (r *run) settingsOf(ctx context.Context, s compose.Service, pods []*corev1.Pod) (holtapi.ImageSettings, error) {
-	for _, b := range r.builds {
+func (r *renderer) settingsOf(ctx context.Context, s compose.Service, pods []*corev1.Pod) (holtapi.ImageSettings, error) {
+	for _, b := range r.builder.builds {
 		switch {
 		case b.Service != s.BuiltBy:
 		case b.image != nil:
@@ -106,45 +86,26 @@ func (r *run) settingsOf(ctx context.Context, s compose.Service, pods []*corev1.
 		case !strings.Contains(b.pinned, "@"): // it has never been built, as the note of a dry run says
 			return holtapi.ImageSettings{}, nil
 		default:
-			return r.lookUpImage(ctx, imageQuery{image: b.pinned})
+			return r.deployed.images.settings(ctx, r.files.namespace, imageQuery{image: b.pinned})
 		}
 	}
 	if r.updates(s) {
-		return r.lookUpImage(ctx, imageQuery{image: s.Image, latest: true})
+		return r.deployed.images.settings(ctx, r.files.namespace, imageQuery{image: s.Image, latest: true})
 	}
-	q := imageQuery{image: cmp.Or(r.record.pins[s.Name], s.Image), node: s.Node, latest: s.AlwaysPulls}
+	q := imageQuery{image: cmp.Or(r.deployed.record.pins[s.Name], s.Image), node: s.Node, latest: s.AlwaysPulls}
 	if q.node == "" && len(pods) > 0 {
 		q.node = pods[0].Spec.NodeName
 	}
-	settings, err := r.lookUpImage(ctx, q)
+	settings, err := r.deployed.images.settings(ctx, r.files.namespace, q)
 	// Pods on other nodes may have other versions of the tag. If those cannot be read, checkPlannedVolumes gets another chance.
 	sameTag := slices.DeleteFunc(slices.Clone(pods), func(pod *corev1.Pod) bool { return pod.Spec.Containers[0].Image != q.image })
-	running, _ := r.volumesOf(ctx, sameTag)
+	running, _ := r.deployed.images.volumesOf(ctx, sameTag)
 	settings.Volumes = sets.List(sets.New(settings.Volumes...).Insert(running...))
 	return settings, err
 }
 
-// imageQuery has the parameters of holtapi.PathImageSettings.
-type imageQuery struct {
-	image, node string
-	latest      bool
-}
-
-// lookUpImage asks the cluster about an image. It may be called concurrently.
-func (r *run) lookUpImage(ctx context.Context, q imageQuery) (settings holtapi.ImageSettings, err error) {
-	if name, isPushed := images.Parse(q.image); isPushed && name.Namespace == r.project.namespace {
-		settings, err := r.pusher.Settings(ctx, name)
-		if !errors.Is(err, push.ErrNotFound) { // otherwise it may have been imported on the nodes
-			return settings, err
-		}
-	}
-	query := url.Values{"namespace": {r.project.namespace}, "image": {q.image}, "node": {q.node}, "latest": {strconv.FormatBool(q.latest)}}
-	err = r.API.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathImageSettings, Query: query.Encode()}, &settings)
-	return settings, err
-}
-
 // reportLookups warns about the images that could not be read. It fails if the deploy cannot do without them.
-func (r *run) reportLookups(services []compose.Service, failures []error) error {
+func (r *renderer) reportLookups(services []compose.Service, failures []error) error {
 	var unread []string
 	var firstErr error
 	for i, s := range services {

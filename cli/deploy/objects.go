@@ -1,6 +1,8 @@
 package deploy
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -144,4 +146,70 @@ func annotationPatch(annotations map[string]any) map[string]any {
 
 func overlap[T comparable](a, b []T) bool {
 	return slices.ContainsFunc(a, func(item T) bool { return slices.Contains(b, item) })
+}
+
+// podTemplate returns the pod template of a workload without copying it.
+func podTemplate(u object) map[string]any {
+	if is(u, cronJobKind) {
+		return field[map[string]any](u, "spec.jobTemplate.spec.template")
+	}
+	return field[map[string]any](u, "spec.template")
+}
+
+func templateOf(u object) *corev1.PodTemplateSpec {
+	return typed[corev1.PodTemplateSpec](podTemplate(u))
+}
+
+// setTemplate replaces the pod template of a workload that has one.
+func setTemplate(u object, template *corev1.PodTemplateSpec) error {
+	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(template)
+	if err != nil {
+		return fmt.Errorf("encoding the pod template of %s: %w", keyOf(u), err)
+	}
+	stored := podTemplate(u)
+	clear(stored)
+	maps.Copy(stored, content)
+	return nil
+}
+
+// podObject returns just enough of a pod to name, patch or delete it.
+func podObject(pod *corev1.Pod) object {
+	u := newObject(podKind, pod.Namespace, pod.Name)
+	u.SetUID(pod.UID)
+	u.SetResourceVersion(pod.ResourceVersion)
+	return u
+}
+
+func isHeadless(service object) bool {
+	return field[string](service, "spec.clusterIP") == corev1.ClusterIPNone
+}
+
+// aliasTarget returns the name of the Service to which a Compose service's name leads, or "" if the Service is no alias.
+func aliasTarget(service object) string {
+	name, _, _ := strings.Cut(field[string](service, "spec.externalName"), ".")
+	return name
+}
+
+// dataOf returns the content of a Secret or a ConfigMap.
+func dataOf(u object) map[string][]byte {
+	binary := typed[corev1.ConfigMap](u.Object).BinaryData
+	texts := field[map[string]any](u, "data")
+	if is(u, secretKind) {
+		binary = typed[corev1.Secret](u.Object).Data
+		texts = field[map[string]any](u, "stringData")
+	}
+	data := map[string][]byte{}
+	maps.Copy(data, binary)
+	for name, text := range texts {
+		data[name] = fmt.Append(nil, text)
+	}
+	return data
+}
+
+func byKey(objects []object) map[key]object {
+	all := map[key]object{}
+	for _, u := range objects {
+		all[keyOf(u)] = u
+	}
+	return all
 }

@@ -12,7 +12,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
@@ -33,49 +32,43 @@ type Command struct {
 
 // RunOnce calls start with a pod that runs a command in a service's image and environment. start must create the pod and wait for
 // it. RunOnce then deletes it.
-func (d Deployed) RunOnce(ctx context.Context, c Command, start func(*corev1.Pod) error) (err error) {
-	r := d.run
-	workloads, err := r.workloads(ctx, []string{c.Service})
+func (d *Deployed) RunOnce(ctx context.Context, c Command, start func(*corev1.Pod) error) (err error) {
+	live := d.state()
+	workloads, err := d.workloads(live, []string{c.Service})
 	if err != nil {
 		return err
 	}
 	newest := slices.MaxFunc(workloads, func(a, b object) int { return a.GetCreationTimestamp().Compare(b.GetCreationTimestamp().Time) })
-	serving, err := r.servingVersion(ctx, newest)
-	if err != nil {
-		return err
-	}
-	pod := r.oneOffPod(serving, c)
+	pod := d.oneOffPod(servingVersion(live.workload(newest)), c)
 	defer func() {
 		cleaning, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		err = errors.Join(err, r.deleteOneOff(cleaning, pod))
+		err = errors.Join(err, d.deleteOneOff(cleaning, pod))
 	}()
-	if err := r.isolateLikeService(ctx, pod, serviceName(newest)); err != nil {
+	if err := d.isolateLikeService(ctx, pod, serviceName(newest)); err != nil {
 		return err
 	}
 	return start(pod)
 }
 
 // servingVersion returns a workload with the template of its old pods, for as long as a guard holds the new one back.
-func (r *run) servingVersion(ctx context.Context, live object) (object, error) {
-	if conditionStatus(live, string(guard.Condition)) == nil {
-		return live, nil
+func servingVersion(w workload) object {
+	at := slices.IndexFunc(w.revisions, func(u object) bool { return !guard.StateOf(u.GetAnnotations()).IsUnproven() })
+	if at < 0 || conditionStatus(w.live, string(guard.Condition)) == nil {
+		return w.live
 	}
-	w, err := r.readWorkload(ctx, live)
-	if at := slices.IndexFunc(w.revisions, func(u object) bool { return !guard.StateOf(u.GetAnnotations()).IsUnproven() }); at >= 0 {
-		live = live.DeepCopy()
-		field[map[string]any](live, "spec")["template"] = podTemplate(w.revisions[at])
-	}
-	return live, err
+	serving := w.live.DeepCopy()
+	field[map[string]any](serving, "spec")["template"] = podTemplate(w.revisions[at])
+	return serving
 }
 
 // oneOffPod returns a pod without the service's labels, so that no Service sends it traffic.
-func (r *run) oneOffPod(workload object, c Command) *corev1.Pod {
+func (d *Deployed) oneOffPod(workload object, c Command) *corev1.Pod {
 	pod := &corev1.Pod{Spec: *typed[corev1.PodSpec](podSpec(workload))}
 	pod.Namespace = workload.GetNamespace()
 	pod.Name = compose.ServiceName(serviceName(workload), "run-"+strings.ToLower(rand.Text()[:5]))
-	pod.Labels = map[string]string{oneOffLabel: r.project.name, "run": pod.Name}
-	template := typed[corev1.PodTemplateSpec](podTemplate(workload))
+	pod.Labels = map[string]string{oneOffLabel: d.name, "run": pod.Name}
+	template := templateOf(workload)
 	pod.Annotations = template.Annotations
 	delete(pod.Annotations, composepod.MayFinishAnnotation)
 	if group := template.Labels[compose.VolumesLabel]; group != "" { // its affinity needs that if no other pod is running
@@ -112,39 +105,36 @@ func (r *run) oneOffPod(workload object, c Command) *corev1.Pod {
 }
 
 // isolateLikeService keeps the pod from reaching the outside if the service must not.
-func (r *run) isolateLikeService(ctx context.Context, pod *corev1.Pod, service string) error {
-	live, err := r.cluster.Get(ctx, newObject(policyKind, pod.Namespace, "service-"+service))
-	if err != nil || live == nil {
-		return err
+func (d *Deployed) isolateLikeService(ctx context.Context, pod *corev1.Pod, service string) error {
+	present := d.state()
+	live := present.objects[key{policyKind, pod.Namespace, "service-" + service}]
+	if live == nil {
+		return present.forbidden[policyKind]
 	}
 	if !slices.Contains(typed[networkingv1.NetworkPolicy](live.Object).Spec.PolicyTypes, networkingv1.PolicyTypeEgress) {
 		return nil
 	}
 	policy := newObject(policyKind, pod.Namespace, pod.Name)
-	policy.SetLabels(map[string]string{oneOffLabel: r.project.name})
+	policy.SetLabels(map[string]string{oneOffLabel: d.name})
 	policy.Object["spec"] = map[string]any{
 		"podSelector": map[string]any{"matchLabels": map[string]any{"run": pod.Name}},
 		"policyTypes": []any{string(networkingv1.PolicyTypeEgress)},
 		"egress":      field[[]any](live, "spec.egress"),
 	}
-	return r.cluster.Apply(ctx, policy)
+	return d.cluster.Apply(ctx, policy)
 }
 
-func (r *run) deleteOneOff(ctx context.Context, pod *corev1.Pod) error {
-	all, err := r.oneOffs(ctx)
-	for _, live := range all {
+func (d *Deployed) deleteOneOff(ctx context.Context, pod *corev1.Pod) error {
+	err := d.fetch(ctx, podObject(pod), newObject(policyKind, pod.Namespace, pod.Name))
+	for _, live := range d.oneOffs(d.state()) {
 		if live.GetName() == pod.Name {
-			err = errors.Join(err, r.cluster.Delete(ctx, live, metav1.DeletePropagationBackground))
+			err = errors.Join(err, d.cluster.Delete(ctx, live, metav1.DeletePropagationBackground))
 		}
 	}
 	return err
 }
 
 // oneOffs returns the objects of the one-off commands that are running, or whose holt was killed.
-func (r *run) oneOffs(ctx context.Context) ([]object, error) {
-	selector := oneOffLabel + "=" + r.project.name
-	namespaces := sets.List(r.record.namespaces)
-	pods, podsErr := r.cluster.List(ctx, podKind, selector, namespaces...)
-	policies, policiesErr := r.cluster.List(ctx, policyKind, selector, namespaces...)
-	return append(pods, policies...), errors.Join(podsErr, policiesErr)
+func (p project) oneOffs(live state) []object {
+	return live.where(func(u object) bool { return is(u, podKind, policyKind) && u.GetLabels()[oneOffLabel] == p.name })
 }

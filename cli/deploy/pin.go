@@ -15,8 +15,8 @@ import (
 )
 
 // pinImages adds the digest to each built or pushed image, in containers and in image volumes.
-func (r *run) pinImages(ctx context.Context) error {
-	for _, u := range r.objects() {
+func (r *builder) pinImages(ctx context.Context, objects []object) error {
+	for _, u := range objects {
 		for _, f := range imageFields(u) {
 			if err := r.pinField(ctx, u, f); err != nil {
 				return fmt.Errorf("%s: %w", apply.Name(u), err)
@@ -27,7 +27,7 @@ func (r *run) pinImages(ctx context.Context) error {
 }
 
 // pinField pins one image of an object. It also restricts the pods of a built image to the nodes that can run it.
-func (r *run) pinField(ctx context.Context, u object, f imageField) (err error) {
+func (r *builder) pinField(ctx context.Context, u object, f imageField) (err error) {
 	image, _ := f.parent[f.name].(string)
 	// A build comes first, because the cluster still has the previous build under the same name.
 	if b := r.buildUsedAs(image); b != nil {
@@ -42,7 +42,7 @@ func (r *run) pinField(ctx context.Context, u object, f imageField) (err error) 
 }
 
 // buildUsedAs returns the build whose result an object refers to, with or without its digest, or nil.
-func (r *run) buildUsedAs(image string) *build {
+func (r *builder) buildUsedAs(image string) *build {
 	at := slices.IndexFunc(r.builds, func(b *build) bool { return b.pinned == image })
 	if at < 0 {
 		return r.buildProducing(image)
@@ -50,7 +50,7 @@ func (r *run) buildUsedAs(image string) *build {
 	return r.builds[at]
 }
 
-func (r *run) requirePlatform(u object, b *build) error {
+func (r *builder) requirePlatform(u object, b *build) error {
 	if !b.mixedPlatforms {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (r *run) requirePlatform(u object, b *build) error {
 
 // pin returns the image's name with its digest. If the servers do not have the image, pin returns the name unchanged,
 // because holt image import may have loaded it directly onto the nodes.
-func (r *run) pin(ctx context.Context, u object, name images.Reference) (string, error) {
+func (r *builder) pin(ctx context.Context, u object, name images.Reference) (string, error) {
 	err := push.ErrNotFound // a pod can pull only from its own namespace
 	if name.Namespace == u.GetNamespace() {
 		name.Digest, err = r.pusher.Resolve(ctx, name)

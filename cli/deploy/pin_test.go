@@ -15,12 +15,11 @@ func TestEveryUseOfABuiltImageGetsTheNewDigest(t *testing.T) {
 		initContainers: [{image: holt.local/shop/base}],
 		containers: [{image: "holt.local/shop/base:latest"}, {image: debian}],
 		volumes: [{image: {reference: "holt.local/shop/base:latest"}}, {emptyDir: {}}]}}}`)
-	r := &run{
+	r := &builder{
 		project: &Project{namespace: "shop"},
 		builds:  []*build{{Build: compose.Build{Name: "base"}, pinned: pinned}},
-		stages:  [][]object{{workload}},
 	}
-	testkit.Must(t, r.pinImages(t.Context()))
+	testkit.Must(t, r.pinImages(t.Context(), []object{workload}))
 	got := fmt.Sprint(workload.Object)
 	if strings.Count(got, pinned) != 3 || !strings.Contains(got, "image:debian") {
 		t.Errorf("want %s three times, and debian unchanged, in %s", pinned, got)

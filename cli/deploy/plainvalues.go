@@ -1,16 +1,11 @@
 package deploy
 
 import (
-	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
@@ -28,163 +23,98 @@ func mayHavePlainValues(u object) bool {
 	return u != nil && is(u, deploymentKind, daemonSetKind) && isComposeService(u) && !hasValuesInSecrets(u)
 }
 
-// hidePlainValues removes them from the plan, which often ends up in the log of a CI job.
-func (r *run) hidePlainValues(planned []holtapi.PlannedObject) {
-	for _, u := range r.objects() {
-		at := slices.IndexFunc(planned, func(o holtapi.PlannedObject) bool {
-			return o.Kind == u.GetKind() && o.Namespace == u.GetNamespace() && o.Name == u.GetName()
-		})
-		if at < 0 {
+// hidePlainValues removes them from the details of a plan, which often end up in the log of a CI job.
+func (s *step) hidePlainValues(fields []holtapi.ChangedField) {
+	for i := range fields {
+		f := &fields[i]
+		if !composepod.MayHoldVariable(f.Path) {
 			continue
 		}
-		for i := range planned[at].Fields {
-			f := &planned[at].Fields[i]
-			if !composepod.MayHoldVariable(f.Path) {
-				continue
-			}
-			if mayHavePlainValues(r.live[keyOf(u)]) {
-				f.From = holtapi.HideValue(f.From)
-			}
-			if r.target != nil && mayHavePlainValues(u) {
-				f.To = holtapi.HideValue(f.To)
-			}
+		if mayHavePlainValues(s.live) {
+			f.From = holtapi.HideValue(f.From)
+		}
+		if mayHavePlainValues(s.object) {
+			f.To = holtapi.HideValue(f.To)
 		}
 	}
 }
 
-// convertReleases moves the plain values of the saved releases into r.releaseSecrets. It changes nothing in the cluster.
-func (r *run) convertReleases(ctx context.Context) error {
-	if r.project.compose == nil {
-		return nil
-	}
-	read := r.storedData(ctx)
-	for _, u := range r.history.composeWorkloads() {
-		if !mayHavePlainValues(u) {
+// convertReleases moves the plain values of the saved releases into Secrets, which it returns. It changes nothing in the cluster.
+func (p project) convertReleases(files *compose.Project, live state) (secrets []object, err error) {
+	for _, u := range p.history.composeObjects() {
+		template := templateOf(u)
+		isDamaged := len(template.Spec.Containers) == 0 // that must not keep anyone from deploying
+		if !mayHavePlainValues(u) || isDamaged {
 			continue
 		}
-		if err := r.convertWorkload(u, read); err != nil {
-			return fmt.Errorf("moving the values of the saved %s into Secrets: %w", keyOf(u), err)
+		needed, err := files.MoveValuesToSecrets(u.GetName(), template, live.storedData(p.record))
+		if err != nil {
+			return nil, fmt.Errorf("moving the values of the saved %s into Secrets: %w", keyOf(u), err)
 		}
-	}
-	return nil
-}
-
-func (r *run) convertWorkload(u object, read compose.StoredData) error {
-	template := typed[corev1.PodTemplateSpec](podTemplate(u))
-	if len(template.Spec.Containers) == 0 { // someone has damaged the release, which must not keep anyone from deploying
-		return nil
-	}
-	secrets, err := r.project.compose.MoveValuesToSecrets(u.GetName(), template, read)
-	if err != nil {
-		return err
-	}
-	converted, err := runtime.DefaultUnstructuredConverter.ToUnstructured(template)
-	if err != nil {
-		return err
-	}
-	field[map[string]any](u, "spec")["template"] = converted
-	annotations := r.project.compose.PublicAnnotations(u.GetName(), u.GetAnnotations())
-	annotations[compose.ValuesInSecretsAnnotation] = "true"
-	u.SetAnnotations(annotations)
-	for _, secret := range secrets {
-		secret.SetLabels(map[string]string{partOfLabel: r.record.id()})
-		r.releaseSecrets[keyOf(secret)] = secret
-	}
-	return nil
-}
-
-// storedData returns a function that reads each of the project's Secrets and ConfigMaps only once.
-func (r *run) storedData(ctx context.Context) compose.StoredData {
-	known := map[key]map[string][]byte{}
-	return func(kind, name string) (map[string][]byte, error) {
-		k := key{schema.GroupKind{Kind: kind}, r.record.namespace, name}
-		if data, ok := known[k]; ok || name == "" {
-			return data, nil
-		}
-		live, err := r.cluster.Get(ctx, newObject(k.kind, k.namespace, k.name))
-		if err != nil || live == nil || live.GetLabels()[partOfLabel] != r.record.id() {
+		if err := setTemplate(u, template); err != nil {
 			return nil, err
 		}
-		known[k] = dataOf(live)
-		return known[k], nil
+		annotations := files.PublicAnnotations(u.GetName(), u.GetAnnotations())
+		annotations[compose.ValuesInSecretsAnnotation] = "true"
+		u.SetAnnotations(annotations)
+		for _, secret := range needed {
+			secret.SetLabels(map[string]string{partOfLabel: p.record.id()})
+		}
+		secrets = append(secrets, needed...)
 	}
-}
-
-func dataOf(live object) map[string][]byte {
-	if is(live, secretKind) {
-		return typed[corev1.Secret](live.Object).Data
-	}
-	configMap := typed[corev1.ConfigMap](live.Object)
-	data := map[string][]byte{}
-	maps.Copy(data, configMap.BinaryData)
-	for name, text := range configMap.Data {
-		data[name] = []byte(text)
-	}
-	return data
+	return secrets, nil
 }
 
 // findPlainRevisions adds the revisions that may show values to the leftovers. The ConfigMaps that only they use go with them.
-func (r *run) findPlainRevisions(ctx context.Context) error {
-	if r.project.compose == nil {
-		return nil
-	}
-	for _, kind := range []schema.GroupKind{replicaSetKind, revisionKind} {
-		revisions, err := r.cluster.List(ctx, kind, compose.ServiceLabel, r.record.namespace)
-		if err != nil && !apierrors.IsForbidden(err) { // a user who may not list a kind cannot prune it either
-			return err
+func (p *planner) findPlainRevisions() {
+	const reason = "this revision may show the values of variables or mounted files to everyone who can view it"
+	for _, s := range p.steps() {
+		if p.files == nil || s.live == nil {
+			continue
 		}
-		for _, revision := range slices.DeleteFunc(revisions, hasValuesInSecrets) {
-			for _, live := range r.live {
-				if metav1.IsControlledBy(revision, live) && r.project.compose.MayShowValues(live.GetName(), templateOfRevision(revision)) {
-					r.leftovers = append(r.leftovers, leftover{live: revision})
-				}
+		for _, child := range p.live.children[s.live.GetUID()] {
+			isOld := is(child, replicaSetKind, revisionKind) && !hasValuesInSecrets(child)
+			if isOld && p.files.MayShowValues(s.live.GetName(), templateOfRevision(child)) {
+				p.leftovers = append(p.leftovers, &step{action: prunes, object: child, live: child, reason: reason})
 			}
 		}
 	}
-	return nil
 }
 
 func templateOfRevision(revision object) *corev1.PodTemplateSpec {
 	if is(revision, revisionKind) {
 		return typed[corev1.PodTemplateSpec](field[map[string]any](revision, "data.spec.template"))
 	}
-	return typed[corev1.PodTemplateSpec](podTemplate(revision))
+	return templateOf(revision)
 }
 
 // keepCurrentRevisions protects a leftover revision whose pods are still wanted. That happens if what it has beyond the files was added
 // by someone else, so that the deploy has not changed the pod template.
-func (r *run) keepCurrentRevisions(ctx context.Context) error {
-	for _, stored := range r.stored {
-		isItsRevision := func(l leftover) bool { return metav1.IsControlledBy(l.live, stored) }
-		if !slices.ContainsFunc(r.leftovers, isItsRevision) {
+func (p *plan) keepCurrentRevisions(live state) {
+	for _, l := range p.leftovers {
+		owner := metav1.GetControllerOf(l.live)
+		if owner == nil || !is(l.live, replicaSetKind, revisionKind) {
 			continue
 		}
-		revisions, err := r.revisions(ctx, stored, selectorOf(stored))
-		if err != nil {
-			return err
+		workload := live.service(l.live.GetNamespace(), owner.Name)
+		if workload == nil {
+			continue
 		}
-		for i, l := range r.leftovers {
-			if len(revisions) > 0 && l.live.GetUID() == revisions[0].GetUID() {
-				r.leftovers[i].keepReason = "it is the current revision"
-			}
+		if all := live.workload(workload).revisions; len(all) == 0 || all[0].GetUID() == l.live.GetUID() {
+			l.keepIf("it is the current revision")
 		}
 	}
-	return nil
 }
 
-// withoutPlainWorkloads leaves out the live workloads with plain values that this deploy is about to change, and the pods that they
+// withoutPlainWorkloads leaves out the live workloads with plain values that the plan is about to change, and the pods that they
 // own directly. They would otherwise keep their ConfigMaps until the deploy after this one.
-func (r *run) withoutPlainWorkloads(neighbors []object) []object {
-	if r.project.compose == nil {
-		return neighbors
-	}
-	for _, u := range slices.Clone(neighbors) {
-		if !mayHavePlainValues(u) || r.live[keyOf(u)] == nil {
-			continue
+func (p *plan) withoutPlainWorkloads(neighbors []object) []object {
+	for _, s := range p.steps() {
+		if mayHavePlainValues(s.live) && hasValuesInSecrets(s.object) {
+			neighbors = slices.DeleteFunc(neighbors, func(other object) bool {
+				return other.GetUID() == s.live.GetUID() || is(other, podKind) && metav1.IsControlledBy(other, s.live)
+			})
 		}
-		neighbors = slices.DeleteFunc(neighbors, func(other object) bool {
-			return other == u || is(other, podKind) && metav1.IsControlledBy(other, u)
-		})
 	}
 	return neighbors
 }

@@ -22,21 +22,20 @@ func TestThePlanHidesTheCommandsOfV040(t *testing.T) {
 	present := version(compose.StageAnnotation, compose.ValuesInSecretsAnnotation)
 	for name, c := range map[string]struct {
 		live, next object
-		target     *release
 		want       string
 	}{
-		"the first deploy": {old, present, nil, "(hidden) b, (hidden) <nil>, 1 2"},
-		"a rollback":       {old, old, &release{}, "(hidden) (hidden), (hidden) <nil>, 1 2"},
-		"a later deploy":   {present, present, nil, "a b, a <nil>, 1 2"},
-		"manifests":        {version(), version(), nil, "a b, a <nil>, 1 2"},
+		"the first deploy": {old, present, "(hidden) b, (hidden) <nil>, 1 2"},
+		"a rollback":       {old, old, "(hidden) (hidden), (hidden) <nil>, 1 2"},
+		"a later deploy":   {present, present, "a b, a <nil>, 1 2"},
+		"manifests":        {version(), version(), "a b, a <nil>, 1 2"},
 	} {
-		r := &run{stages: [][]object{{c.next}}, live: map[key]object{keyOf(c.live): c.live}, target: c.target}
+		s := &step{object: c.next, live: c.live}
 		f := []holtapi.ChangedField{
 			{Path: "spec.template.spec.containers[db].readinessProbe.exec.command", From: "a", To: "b"},
 			{Path: `spec.template.metadata.annotations["traefik.users"]`, From: "a"},
 			{Path: "spec.template.spec.containers[db].image", From: "1", To: "2"},
 		}
-		r.hidePlainValues([]holtapi.PlannedObject{{Kind: "Deployment", Namespace: "shop", Name: "db", Fields: f}})
+		s.hidePlainValues(f)
 		if got := fmt.Sprintf("%v %v, %v %v, %v %v", f[0].From, f[0].To, f[1].From, f[1].To, f[2].From, f[2].To); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}

@@ -2,228 +2,252 @@ package deploy
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/cli/display"
-	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/workloads/composepod"
+	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
-// compare labels the objects, and compares them with their live versions to find those to create, replace or skip.
-func (r *run) compare(ctx context.Context) error {
-	for _, u := range r.objects() {
-		live, err := r.cluster.Get(ctx, u)
-		if err != nil {
-			return fmt.Errorf("%s: %w", apply.Name(u), err)
-		}
-		if err := r.label(u, live); err != nil {
-			return err
-		}
-		if err := r.noteIfTask(ctx, u, live); err != nil {
-			return err
-		}
-		if live == nil {
-			r.created = append(r.created, u)
-			continue
-		}
-		r.live[keyOf(u)] = live
-		// mustReplace and skipsNamespace may send a dry run. After an unexpected error they return false, and the plan
-		// checks the object again.
-		k := keyOf(u)
-		reruns := false
-		if is(u, jobKind) && rolledOut(live) {
-			if reruns, err = r.decideRerun(ctx, live); err != nil {
-				return err
-			}
-		}
-		switch {
-		case reruns || r.mustReplace(ctx, u, live):
-			r.replaced[k] = live
-			if isSuperseded(live) {
-				r.rerunReasons[k] = "another version has run since"
-			}
-		case live.GetDeletionTimestamp() != nil:
-			return fmt.Errorf("%s is being deleted: deploy again when it is gone", k)
-		case is(u, apply.Namespace):
-			r.skipped[k] = r.skipsNamespace(ctx, u, live)
-		case r.record.ready[k.String()] == "" && isWorkload(live) && rolledOut(live):
-			// The workload is ready, but the record does not say so, because kubectl or an interrupted deploy applied it.
-			w, err := r.readWorkload(ctx, live)
-			if err != nil {
-				return err
-			}
-			r.rememberReady(w)
+// action is what a step does to its object, as the plan prints it.
+type action string
+
+const (
+	creates  action = "create"
+	changes  action = "change"
+	replaces action = "replace"
+	restarts action = "restart"
+	starts   action = "start"
+	stops    action = "stop"
+	deletes  action = "delete"
+	prunes   action = "prune"
+	keeps    action = "keep"
+	// leavesAlone is the action for an object that is already as it should be, or that the command must not touch.
+	leavesAlone action = "unchanged"
+)
+
+// step is what a command does with one object. Its writes happen in the order of their fields.
+type step struct {
+	action action
+	// object is as the files or the release have it, or else as it is in the cluster. live is nil if it does not exist yet.
+	object, live object
+	// reason explains the action, unless that is obvious.
+	reason string
+
+	before []patch
+	// removes are deleted, and must be gone with their pods before the step goes on.
+	removes []object
+	applies object
+	after   []patch
+	// run is set if the step starts a Compose Job or a service that may finish.
+	run *taskRun
+	// evicts are broken pods that would hold the workload up. They are deleted once its controller has seen the writes.
+	evicts []object
+
+	// replacesPods is set if the step ends the object's present pods, and expectsPods if it must not end up scaled to 0.
+	replacesPods, expectsPods bool
+	// outcome replaces "is ready" for a task that the step does not run.
+	outcome string
+}
+
+// patch is a merge patch of fields that the project's files do not set. Later deploys leave those alone.
+type patch struct {
+	target  object
+	content map[string]any
+}
+
+// plan is everything that a command does to a project. Nothing that makes a plan talks to the cluster.
+type plan struct {
+	// stages are carried out in order, and the steps of each together.
+	stages [][]*step
+	// leftovers are the project's objects that the command does not want. They are pruned at the very end, or kept.
+	leftovers []*step
+	// notes are the warnings and notes for the user, as whole lines.
+	notes []string
+}
+
+func (p *plan) steps() []*step { return slices.Concat(p.stages...) }
+
+func (p *plan) note(format string, args ...any) {
+	p.notes = append(p.notes, fmt.Sprintf(format, args...))
+}
+
+// objectsOf returns the objects of the steps that have one of the actions, or of all steps if there is none.
+func objectsOf(steps []*step, actions ...action) (all []object) {
+	for _, s := range steps {
+		if len(actions) == 0 || slices.Contains(actions, s.action) {
+			all = append(all, s.object)
 		}
 	}
-	return nil
+	return all
+}
+
+func (p *plan) toPrune() []object { return objectsOf(p.leftovers, prunes) }
+
+// changesNothing reports whether the plan only waits for what is there.
+func (p *plan) changesNothing() bool {
+	return len(objectsOf(p.steps(), leavesAlone)) == len(p.steps()) && len(p.toPrune()) == 0
+}
+
+// version is what a deploy or a rollback wants a project to be.
+type version struct {
+	stages    [][]object
+	isCompose bool
+	// files is the translation of the Compose files. It is nil for manifests and for a rollback.
+	files     *compose.Project
+	selection selection
+	// claims has the PVCs of each Compose workload, including those that a partial deploy leaves out.
+	claims map[string][]key
+	// reruns names the Jobs and finished services that the user wants to run again.
+	reruns []string
+	// isNamed is set if the user has chosen the project's name.
+	isNamed bool
+	// lacksRules is as in compose.Cluster.
+	lacksRules bool
+	// rollback is nil for a deploy.
+	rollback *restoration
+	// immutable has the objects that cannot be changed in place, and protected has the error for each Namespace that the user may
+	// not change.
+	immutable sets.Set[key]
+	protected map[key]error
+}
+
+func (v *version) objects() []object { return slices.Concat(v.stages...) }
+
+// planner makes the plan that takes a project from its live objects to a version. draft comes first. The cluster then says what
+// applying the draft's objects would change, and settle completes the plan with that.
+type planner struct {
+	plan
+	*version
+	project project
+	live    state
+}
+
+func (p *planner) draft() error {
+	for _, objects := range p.version.stages {
+		var stage []*step
+		for _, u := range objects {
+			s := &step{action: changes, object: u, live: p.live.get(u), applies: u}
+			if err := p.label(s); err != nil {
+				return err
+			}
+			if err := p.draftStep(s); err != nil {
+				return err
+			}
+			stage = append(stage, s)
+		}
+		p.plan.stages = append(p.plan.stages, stage)
+	}
+	if err := p.findLeftovers(); err != nil {
+		return err
+	}
+	return p.checkData()
 }
 
 // label makes an object part of the project. Projects may share only Namespaces and CRDs, which keep the label of the
 // first project that applied them.
-func (r *run) label(u, live object) error {
-	id := r.record.id()
-	if live != nil {
-		id = cmp.Or(live.GetLabels()[partOfLabel], id)
+func (p *planner) label(s *step) error {
+	id := p.project.record.id()
+	if s.live != nil {
+		id = cmp.Or(s.live.GetLabels()[partOfLabel], id)
 	}
-	if id != r.record.id() && !is(u, apply.Namespace, apply.Definition) {
+	if id != p.project.record.id() && !is(s.object, apply.Namespace, apply.Definition) {
 		return fmt.Errorf("%s belongs to another project, not to %s: choose another namespace with -n, set --name to the other project's name, "+
-			"or remove the object's label %s", keyOf(u), r.project.name, partOfLabel)
+			"or remove the object's label %s", keyOf(s.object), p.project.name, partOfLabel)
 	}
-	u.SetLabels(labels.Merge(u.GetLabels(), labels.Set{partOfLabel: id}))
+	s.object.SetLabels(labels.Merge(s.object.GetLabels(), labels.Set{partOfLabel: id}))
 	return nil
 }
 
-// skipsNamespace reports whether an existing Namespace is left untouched. A manifest that gives nothing but the name must
-// not remove the labels that an administrator has set.
-func (r *run) skipsNamespace(ctx context.Context, u, live object) bool {
-	onlyName := len(u.GetLabels()) == 1 && len(u.GetAnnotations()) == 0 // the one label is partOfLabel
-	isOurs := live.GetLabels()[partOfLabel] == r.record.id()
-	if r.project.compose != nil || (onlyName && !isOurs) {
-		return true
+func (p *planner) draftStep(s *step) error {
+	u := s.object
+	s.expectsPods = !isScaledToZero(u) && (hasReplicas(u) || s.live == nil || !isScaledToZero(s.live) || isStopped(s.live))
+	switch {
+	case s.live == nil:
+		s.action = creates
+	case p.mustReplace(s):
+		s.action = replaces
+		s.removes = []object{s.live}
+	case s.live.GetDeletionTimestamp() != nil:
+		return fmt.Errorf("%s is being deleted: deploy again when it is gone", keyOf(u))
+	case is(u, apply.Namespace) && p.leavesNamespace(s):
+		s.action = leavesAlone
+		s.applies = nil
+	case p.staysFinished(s):
+		park(s)
+	case isStoppable(s.live) && isStopped(s.live):
+		s.after = append(s.after, resumption(s))
 	}
-	// Only Forbidden matters here. After any other error the Namespace is not skipped, so the plan checks it again.
-	_, err := r.cluster.DryRun(ctx, u)
-	if apierrors.IsForbidden(err) {
-		r.say("Note: %s stays as it is: %v", keyOf(u), err)
+	if p.files != nil && is(u, jobKind) && s.action != changes {
+		p.supersede(s)
 	}
-	return apierrors.IsForbidden(err)
+	return nil
 }
 
-// mustReplace reports whether the live object has to be deleted and created again. That applies only to Jobs and Services,
-// which have immutable fields and hold no data.
-// If the dry run fails for any reason other than Invalid, the Job is not replaced.
-func (r *run) mustReplace(ctx context.Context, u, live object) bool {
-	switch kindOf(u) {
-	case jobKind:
-		if hasFailed(live) || isSuperseded(live) || live.GetDeletionTimestamp() != nil {
+// mustReplace reports whether the live object has to be deleted and created again.
+func (p *planner) mustReplace(s *step) bool {
+	if is(s.object, jobKind) {
+		s.reason = p.rerunReason(s.live)
+		if s.reason != "" || hasFailed(s.live) || s.live.GetDeletionTimestamp() != nil {
 			return true
 		}
-		_, err := r.cluster.DryRun(ctx, u)
-		return apierrors.IsInvalid(err)
-	case serviceKind:
-		return isHeadless(u) != isHeadless(live)
 	}
-	return false
+	return p.immutable.Has(keyOf(s.object))
 }
 
-func (r *run) showPlan(ctx context.Context) error {
-	report, err := r.fetchPlan(ctx)
+// leavesNamespace reports whether an existing Namespace is left untouched. A manifest that gives nothing but the name must
+// not remove the labels that an administrator has set.
+func (p *planner) leavesNamespace(s *step) bool {
+	onlyName := len(s.object.GetLabels()) == 1 && len(s.object.GetAnnotations()) == 0 // the one label is partOfLabel
+	isOurs := s.live.GetLabels()[partOfLabel] == p.project.record.id()
+	if p.isCompose || (onlyName && !isOurs) {
+		return true
+	}
+	err := p.protected[keyOf(s.object)]
 	if err != nil {
-		return err
+		p.note("Note: %s stays as it is: %v", keyOf(s.object), err)
 	}
-	if err := r.checkNodes(report); err != nil {
-		return err
-	}
-	r.hidePlainValues(report.Objects)
-	r.changed = sets.New[string]()
-	for i, o := range report.Objects {
-		if o.Action != holtapi.ActionUnchanged {
-			r.changed.Insert(key{schema.GroupKind{Kind: o.Kind}, o.Namespace, o.Name}.String())
-		}
-		for k := range r.replaced {
-			if o.Action == holtapi.ActionCreate && o.Kind == k.kind.Kind && o.Namespace == k.namespace && o.Name == k.name {
-				report.Objects[i].Action = "replace"
-			}
-		}
-	}
-	hasConflicts := r.dropPrunedConflicts(report.Objects)
-	report.Objects = append(report.Objects, r.plannedLeftovers()...)
-	r.say("The plan for the project %s:", r.project.name)
-	if err := display.Plan(r.Out, &report); err != nil {
-		return err
-	}
-	r.warnOfMovedPorts()
-	if err := runSteps(ctx, r.announceRestarts, r.announceReruns, r.announcePostponedReruns, r.announceStoppedJobs); err != nil {
-		return err
-	}
-	// A pod that stays pending in the plan fails only a dry run. In the real cluster it may still get a node, because
-	// Jobs finish and drivers create volumes there.
-	rejected := slices.ContainsFunc(report.Objects, func(o holtapi.PlannedObject) bool { return o.Action == holtapi.ActionRefused })
-	dryRunFails := r.DryRun && !report.Succeeds()
-	if rejected || hasConflicts || len(report.Blocked) > 0 || dryRunFails {
-		return errors.New("the deploy would not succeed: see the reasons above")
-	}
-	return r.checkOutage(report.Pods)
+	return err != nil
 }
 
-// checkNodes fails if a pod could land on a node that would run its health check or its hooks without the values of their variables.
-func (r *run) checkNodes(report holtapi.PlanReport) error {
-	for _, u := range r.objects() {
-		if !report.SecretArguments && composepod.HasSecretArguments(typed[corev1.PodTemplateSpec](podTemplate(u)).Annotations) {
-			return fmt.Errorf("the health check or a hook of %s uses a variable, and some servers or nodes are too old to read it from a Secret: "+
-				"run holt upgrade --to FILE or wait until it has finished, and delete the Nodes of machines that are gone", serviceName(u))
+// settle drops the writes that would change nothing, and adds those that depend on whether a workload gets new pods.
+func (p *planner) settle(previewed []holtapi.PlannedObject) {
+	results := map[string]holtapi.PlannedObject{}
+	for _, o := range previewed {
+		results[plannedName(o)] = o
+	}
+	for _, s := range p.steps() {
+		if s.action != changes {
+			continue
+		}
+		result := results[keyOf(s.object).String()]
+		s.replacesPods = slices.ContainsFunc(result.Fields, func(f holtapi.ChangedField) bool { return strings.HasPrefix(f.Path, "spec.template") })
+		if result.Action == holtapi.ActionUnchanged && len(s.before)+len(s.after) == 0 {
+			s.action = leavesAlone
+		}
+		// An apply that changes no value still takes over the fields of others.
+		if s.action == leavesAlone && wasApplied(s.live) && !slices.ContainsFunc(s.live.GetManagedFields(), isAdoptable) {
+			s.applies = nil
 		}
 	}
-	return nil
+	for _, s := range p.steps() {
+		p.settleTask(s)
+		p.retryIfRejected(s)
+	}
+	p.restartAddressHolders()
+	evictBrokenPods(p.steps(), p.live)
+	if p.rollback != nil {
+		p.notes = append(p.notes, p.rollback.notes...)
+	}
 }
 
-// dropPrunedConflicts removes the warnings about hosts and ports whose holders the deploy prunes, and reports whether other
-// conflicts remain.
-func (r *run) dropPrunedConflicts(planned []holtapi.PlannedObject) (remain bool) {
-	for i := range planned {
-		o := &planned[i]
-		for _, conflict := range o.Conflicts {
-			if slices.ContainsFunc(r.toPrune(), func(old object) bool { return keyOf(old).String() == conflict.Holder }) {
-				o.Warnings = slices.DeleteFunc(o.Warnings, func(warning string) bool { return warning == conflict.Message })
-			} else {
-				remain = true
-			}
-		}
-	}
-	return remain
-}
-
-// checkOutage fails if the plan stops the pods of a Recreate Deployment, but finds no node for any of its new pods.
-func (r *run) checkOutage(pods []holtapi.PlannedPod) error {
-	for _, u := range r.objects() {
-		would := func(action holtapi.PlanAction) bool {
-			return slices.ContainsFunc(pods, func(p holtapi.PlannedPod) bool {
-				// The pods of a Deployment are called NAME-HASH-RANDOM.
-				suffix, ok := strings.CutPrefix(p.Name, u.GetName()+"-")
-				return ok && strings.Count(suffix, "-") == 1 && p.Namespace == u.GetNamespace() && p.Action == action
-			})
-		}
-		if isRecreated(u) && would(holtapi.ActionEnd) && would(holtapi.ActionWait) && !would(holtapi.ActionCreate) {
-			return fmt.Errorf("this deploy would take %s down, because no node can run its new pod: fix the problem above, or scale the workload to 0 first", apply.Name(u))
-		}
-	}
-	return nil
-}
-
-func (r *run) fetchPlan(ctx context.Context) (report holtapi.PlanReport, err error) {
-	request := holtapi.PlanRequest{ServerSide: true, ForceConflicts: true, FieldManager: manager, Adopt: adoptedManagers}
-	for _, u := range append(r.objects(), r.record.object()) {
-		raw, err := r.asItWillRun(u).MarshalJSON()
-		if err != nil {
-			return report, err
-		}
-		if !r.skipped[keyOf(u)] {
-			request.Objects = append(request.Objects, raw)
-		}
-	}
-	for _, old := range r.replaced {
-		request.Replace = append(request.Replace, old.GetUID())
-	}
-	err = r.cluster.Do(ctx, client.Request{Method: http.MethodPost, Path: holtapi.PathPlan, Body: request, Idempotent: true}, &report)
-	if err != nil {
-		return holtapi.PlanReport{}, err
-	}
-	// Hide the project's record.
-	report.Objects = slices.DeleteFunc(report.Objects, func(o holtapi.PlannedObject) bool {
-		return o.Kind == configMapKind.Kind && o.Name == r.record.name && o.Action != holtapi.ActionRefused
-	})
-	return report, nil
+// plannedName formats an object of the cluster's preview as key.String does.
+func plannedName(o holtapi.PlannedObject) string {
+	return key{schema.GroupKind{Kind: o.Kind}, o.Namespace, o.Name}.String()
 }

@@ -34,6 +34,12 @@ type Source struct {
 	Files, EnvFiles, Profiles []string
 	// Allow decides on what a Compose project needs from outside its directory, as in compose.Options. Nil allows nothing.
 	Allow func(requests []string) error
+	// IsData is as in compose.Options.
+	IsData func(question string) (bool, error)
+	// Confirm asks a person at a terminal, and is nil if there is none. It decides what --yes must not.
+	Confirm func(question string) error
+	// Switch makes a Compose project forget the files, profiles and host paths that it remembers, and use those of this Source.
+	Switch bool
 	// Preview loads the project only for Print or a dry run, which need less consent.
 	Preview bool
 	// HostPaths are the directories of nodes that a Compose project may mount, as in compose.Options.
@@ -42,18 +48,29 @@ type Source struct {
 	API *client.Client
 }
 
+func (s Source) allow(requests []string) error {
+	if s.Allow == nil {
+		return errors.New(requests[0])
+	}
+	return s.Allow(requests)
+}
+
 // Project is the content of a project's files. It can be passed to Run only once.
 type Project struct {
 	// Notes describe where a Compose file behaves differently in a cluster than in Docker, or which file was not read.
 	Notes []string
 
-	name string
-	// named is set if the user has chosen the name.
-	named bool
-	// preview is set if the user was not asked about builds.
-	preview bool
-	// allow is Source.Allow, for the requests that depend on the engine.
-	allow func(requests []string) error
+	name   string
+	source Source
+	// dir is the directory of the first Compose file, or the path of the manifests.
+	dir string
+	// recalled has the note about what was taken from the record, if anything.
+	recalled []string
+	// sources is nil for manifests.
+	sources *sources
+	// reader has what loading has read from the cluster, and record the project's record. Both may be nil.
+	reader *reader
+	record *record
 	// namespace is empty if the manifests and the context decide.
 	namespace string
 	compose   *compose.Project // nil for manifests
@@ -62,30 +79,66 @@ type Project struct {
 
 // location is the result of looking at a Source's path.
 type location struct {
-	path string
-	// compose is nil for manifests. notes say why a file was not checked for COMPOSE_FILE.
-	compose *compose.Options
-	notes   []string
+	path      string
+	isCompose bool
+	options   compose.Options
+	// notes say why a file was not checked for COMPOSE_FILE.
+	notes []string
 }
 
-// Load reads a project. It needs no cluster and no engine.
+// Load reads a project. It needs no engine, and no cluster either. With s.API, it uses the files that the project remembers.
 func Load(ctx context.Context, s Source) (*Project, error) {
 	at, err := locate(s)
 	if err != nil {
 		return nil, err
 	}
-	if at.compose != nil {
-		return loadCompose(ctx, s, *at.compose)
+	p := &Project{source: s}
+	if s.API != nil {
+		p.reader = newReader(s.API)
+		if err := p.recall(ctx, &at); err != nil {
+			return nil, err
+		}
+	}
+	if at.isCompose {
+		return p, p.loadCompose(ctx, at.options)
 	}
 	if len(s.EnvFiles)+len(s.Profiles)+len(s.HostPaths) > 0 {
 		return nil, errors.New("--env-file, --profile and --host-path need a Compose file: pass it with -f")
 	}
-	p, err := loadManifests(s, at.path)
-	if err != nil {
-		return nil, err
-	}
 	p.Notes = at.notes
-	return p, nil
+	return p, p.loadManifests(at.path)
+}
+
+// recall completes a location from the record of the Compose project that it leads to. If there is no such record, or it cannot be
+// found, loading or deploying reports what matters.
+func (p *Project) recall(ctx context.Context, at *location) error {
+	name := cmp.Or(p.source.Name, nameOfPath(at.path))
+	if at.isCompose && p.source.Name == "" {
+		id, _ := compose.Identify(at.options)
+		name = id.Namespace
+	}
+	if name == "" || p.source.Switch {
+		return nil
+	}
+	p.record, _ = p.reader.findRecord(ctx, name, cmp.Or(p.source.Namespace, name))
+	if p.record == nil || p.record.sources == nil {
+		return nil
+	}
+	remembered := p.record.sources
+	if !at.isCompose { // its Compose file may have an unusual name
+		if len(remembered.Files) == 0 {
+			return nil
+		}
+		if _, err := os.Stat(filepath.Join(at.path, filepath.Base(remembered.Files[0]))); err != nil {
+			return nil
+		}
+		at.isCompose = true
+	}
+	note, err := remembered.recall(&at.options, p.source)
+	if note != "" {
+		p.recalled = []string{note}
+	}
+	return err
 }
 
 // locate checks the source, and finds out whether it is a Compose project.
@@ -104,7 +157,8 @@ func locate(s Source) (at location, err error) {
 	if at.path, err = filepath.Abs(s.Path); err != nil {
 		return at, err
 	}
-	o := compose.Options{Dir: at.path, Files: s.Files, Profiles: s.Profiles, Env: os.Environ(), Preview: s.Preview, HostPaths: s.HostPaths}
+	o := compose.Options{Dir: at.path, Files: s.Files, Profiles: slices.Clone(s.Profiles), Env: os.Environ(), Preview: s.Preview,
+		HostPaths: slices.Clone(s.HostPaths)}
 	for _, file := range s.EnvFiles {
 		absolute, err := filepath.Abs(file)
 		if err != nil {
@@ -116,43 +170,50 @@ func locate(s Source) (at location, err error) {
 	if err != nil {
 		return at, fmt.Errorf("%w: specify a compose.yaml, its directory, or a directory of manifests", err)
 	}
-	isCompose := false
 	if info.IsDir() {
 		// A Compose file that cannot be examined counts as present, so loadCompose reports the problem.
-		isCompose, at.notes = compose.Selected(o)
+		at.isCompose, at.notes = compose.Selected(o)
 	} else if strings.Contains(info.Name(), "compose") {
-		isCompose = true
+		at.isCompose = true
 		o.Files = []string{at.path}
 		o.Dir = filepath.Dir(at.path)
 	}
-	if isCompose {
-		at.compose = &o
-	}
+	at.options = o
 	return at, nil
 }
 
-func loadCompose(ctx context.Context, s Source, o compose.Options) (*Project, error) {
-	name := s.Name
+func (p *Project) loadCompose(ctx context.Context, o compose.Options) (err error) {
+	s := p.source
+	p.name = s.Name
 	o.ExtraImagePrefix = s.Name
 	if s.Name == "" && s.Namespace != "" {
 		// If the project were named after the namespace, two projects in one namespace would count as the same project and
 		// prune each other. The files may also refer to built images by the project's own name.
-		var err error
-		if o.ExtraImagePrefix, name, err = compose.Identify(o); err != nil {
-			return nil, fmt.Errorf("%w; give the project a name with --name", err)
+		id, err := compose.Identify(o)
+		if err != nil {
+			return fmt.Errorf("%w; give the project a name with --name", err)
 		}
+		o.ExtraImagePrefix = id.Name
+		p.name = id.Namespace
 	}
 	o.Name = cmp.Or(s.Namespace, s.Name)
 	o.Allow = s.Allow
-	if s.API != nil {
-		o.Cluster = func(namespace string) (compose.Cluster, error) { return readCluster(ctx, s.API, namespace) }
+	o.IsData = s.IsData
+	if p.reader != nil {
+		o.Cluster = func(namespace string) (compose.Cluster, error) {
+			return p.reader.composeCluster(ctx, newRecord(namespace, cmp.Or(p.name, namespace)))
+		}
 	}
-	c, err := compose.Load(ctx, o)
-	if err != nil {
-		return nil, err
+	if p.compose, err = compose.Load(ctx, o); err != nil {
+		return err
 	}
-	return &Project{Notes: c.Notes, name: cmp.Or(name, c.Namespace), named: s.Name != "", preview: s.Preview, allow: s.Allow,
-		namespace: c.Namespace, compose: c}, nil
+	p.Notes = slices.Concat(p.recalled, p.compose.Notes)
+	p.name = cmp.Or(p.name, p.compose.Namespace)
+	p.namespace = p.compose.Namespace
+	id := compose.Identity{Name: cmp.Or(o.ExtraImagePrefix, p.compose.Name), Files: p.compose.Files, EnvFiles: p.compose.EnvFiles}
+	p.dir = filepath.Dir(id.Files[0])
+	p.sources = sourcesOf(o, id, s)
+	return nil
 }
 
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
@@ -161,23 +222,23 @@ func nameOfPath(path string) string {
 	return strings.Trim(notInName.ReplaceAllString(strings.ToLower(filepath.Base(path)), "-"), "-")
 }
 
-func loadManifests(s Source, path string) (*Project, error) {
-	name := cmp.Or(s.Name, nameOfPath(path))
-	if len(validation.IsDNS1123Label(name)) > 0 {
-		return nil, fmt.Errorf("cannot derive a project name from %q: choose one with --name", filepath.Base(path))
+func (p *Project) loadManifests(path string) error {
+	p.name = cmp.Or(p.source.Name, nameOfPath(path))
+	if len(validation.IsDNS1123Label(p.name)) > 0 {
+		return fmt.Errorf("cannot derive a project name from %q: choose one with --name", filepath.Base(path))
 	}
 	raw, err := manifests.ReadTree(path, holtapi.MaxPlanRequest)
 	if err != nil {
-		return nil, fmt.Errorf("reading manifests, because there is no compose.yaml: %w", err)
+		return fmt.Errorf("reading manifests, because there is no compose.yaml: %w", err)
 	}
 	if len(raw) == 0 {
-		return nil, fmt.Errorf("%s has no compose.yaml, and no objects in .yaml, .yml or .json files: specify another directory", path)
+		return fmt.Errorf("%s has no compose.yaml, and no objects in .yaml, .yml or .json files: specify another directory", path)
 	}
 	objects, err := apply.Decode(raw)
-	if err != nil {
-		return nil, err
-	}
-	return &Project{name: name, named: s.Name != "", namespace: s.Namespace, manifests: apply.Sorted(objects)}, nil
+	p.manifests = apply.Sorted(objects)
+	p.namespace = p.source.Namespace
+	p.dir = path
+	return err
 }
 
 // imageOf returns the name that a built image has, both in the engine and in the cluster.

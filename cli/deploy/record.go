@@ -7,6 +7,8 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -24,16 +26,16 @@ const (
 	namespacesAnnotation = "applyset.kubernetes.io/additional-namespaces"
 )
 
-// record is the ConfigMap that says where a project's objects are. It is the parent of an ApplySet.
+// record is the ConfigMap that says where a project's objects are, and how it was made. It is the parent of an ApplySet.
 type record struct {
 	namespace, name   string
 	kinds, namespaces sets.Set[string]
-	// ready maps each workload to the name of its last ReplicaSet or ControllerRevision that became ready.
-	ready map[string]string
 	// pins has the images that an update has pinned, as NAME:TAG@DIGEST by service.
 	pins map[string]string
-	// version is the resource version that was read. It is empty if there was no record.
-	version string
+	// sources is nil for manifests, and for a project that only v0.4.0 has deployed.
+	sources *sources
+	// stored is the ConfigMap that was read, or nil.
+	stored object
 }
 
 func newRecord(namespace, project string) *record {
@@ -42,7 +44,6 @@ func newRecord(namespace, project string) *record {
 		name:       manager + "-" + project,
 		kinds:      sets.New[string](),
 		namespaces: sets.New(namespace),
-		ready:      map[string]string{},
 		pins:       map[string]string{},
 	}
 }
@@ -67,59 +68,44 @@ func (c *record) object() object {
 		kindsAnnotation:      strings.Join(sets.List(c.kinds), ","),
 		namespacesAnnotation: strings.Join(sets.List(otherNamespaces), ","),
 	})
-	ready, _ := json.Marshal(c.ready) // cannot fail for a map of strings
-	data := map[string]any{"ready": string(ready)}
-	if len(c.pins) > 0 {
-		pins, _ := json.Marshal(c.pins)
-		data["pins"] = string(pins)
-	}
-	u.Object["data"] = data
+	pins, _ := json.Marshal(c.pins) // strings always encode
+	remembered, _ := json.Marshal(c.sources)
+	// The command of v0.4.0 rejects a record without the key ready.
+	u.Object["data"] = map[string]any{"ready": "{}", "pins": string(pins), "sources": string(remembered)}
 	return u
 }
 
 func (c *record) read(u object) error {
-	readyErr := json.Unmarshal([]byte(field[string](u, "data.ready")), &c.ready)
+	sourcesErr := json.Unmarshal([]byte(cmp.Or(field[string](u, "data.sources"), "null")), &c.sources)
 	pinsErr := json.Unmarshal([]byte(cmp.Or(field[string](u, "data.pins"), "{}")), &c.pins)
-	if u.GetLabels()[idLabel] != c.id() || readyErr != nil || pinsErr != nil || c.ready == nil || c.pins == nil {
+	if u.GetLabels()[idLabel] != c.id() || sourcesErr != nil || pinsErr != nil || c.pins == nil {
 		return fmt.Errorf("%s is not a valid holt deploy record: delete it, or choose another name with --name", keyOf(u))
 	}
-	c.version = u.GetResourceVersion()
+	c.stored = u
 	c.kinds.Insert(strings.Split(u.GetAnnotations()[kindsAnnotation], ",")...).Delete("")
 	c.namespaces.Insert(strings.Split(u.GetAnnotations()[namespacesAnnotation], ",")...).Delete("")
 	return nil
 }
 
-// readRecord finds the project's record, or starts an empty one. It searches every namespace that the files use, so that
-// adding a namespace to the files does not start a new project.
-func (r *run) readRecord(ctx context.Context) error {
-	used := sets.New[string]()
-	for _, u := range r.objects() {
-		used.Insert(u.GetNamespace())
-	}
-	searchNamespaces := sets.List(used.Delete(""))
-	if r.project.namespace != "" {
-		searchNamespaces = []string{r.project.namespace}
-	} else if len(searchNamespaces) == 0 || used.Has(r.Namespace) {
-		searchNamespaces = slices.Insert(searchNamespaces, 0, r.Namespace)
-	}
-	return r.findRecord(ctx, searchNamespaces)
-}
-
-// findRecord reads the first record that the namespaces have, or starts an empty one in the first namespace.
-func (r *run) findRecord(ctx context.Context, searchNamespaces []string) error {
-	for _, namespace := range searchNamespaces {
-		r.record = newRecord(namespace, r.project.name)
-		// Get returns nil without an error if there is no record, and the search then moves on to the next namespace.
-		live, err := r.cluster.Get(ctx, r.record.object())
-		switch {
-		case live != nil:
-			return r.record.read(live)
-		case err != nil:
-			return explainForbidden(err)
+// findRecord returns the first record that the namespaces have, or an empty one in the first namespace.
+func (r *reader) findRecord(ctx context.Context, project string, namespaces ...string) (*record, error) {
+	for _, namespace := range namespaces {
+		c := newRecord(namespace, project)
+		live, err := r.cluster.Get(ctx, c.object())
+		if err != nil {
+			return nil, explainForbidden(err)
+		}
+		if live != nil {
+			return c, c.read(live)
 		}
 	}
-	r.record = newRecord(searchNamespaces[0], r.project.name)
-	return nil
+	return newRecord(namespaces[0], project), nil
+}
+
+// isSaved reports whether the cluster has the record as it is now.
+func (c *record) isSaved() bool {
+	u := c.object()
+	return c.stored != nil && maps.Equal(u.GetAnnotations(), c.stored.GetAnnotations()) && reflect.DeepEqual(dataOf(u), dataOf(c.stored))
 }
 
 func explainForbidden(err error) error {
@@ -128,8 +114,6 @@ func explainForbidden(err error) error {
 	}
 	return err
 }
-
-func (r *run) saveRecord(ctx context.Context) error { return r.cluster.Apply(ctx, r.record.object()) }
 
 // wasApplied reports whether holt deploy applied the object. The label is not proof enough, because controllers copy
 // labels to the objects that they create.

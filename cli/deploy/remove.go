@@ -2,119 +2,85 @@ package deploy
 
 import (
 	"context"
-	"fmt"
 	"slices"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/cli/apply"
 )
 
 // Remove deletes the project's objects. It keeps those that hold data, except for its PVCs if withVolumes is set.
-func (d Deployed) Remove(ctx context.Context, withVolumes bool) error {
-	r := d.run
-	oneOffs, err := r.oneOffs(ctx)
+func (d *Deployed) Remove(ctx context.Context, withVolumes bool) error {
+	live := d.state()
+	p, err := d.planRemoval(live, withVolumes)
 	if err != nil {
 		return err
 	}
-	members, err := r.members(ctx)
-	if err != nil {
-		return err
-	}
-	for _, live := range slices.Concat(oneOffs, members) {
-		r.leftovers = append(r.leftovers, leftover{live: live})
-	}
-	r.history.Releases = nil
-	if err := r.protectLeftovers(ctx); err != nil {
-		return err
-	}
-	r.say("The plan for the project %s:", r.project.name)
-	for i := range r.leftovers {
-		l := &r.leftovers[i]
-		if withVolumes && is(l.live, claimKind, statefulSetKind) {
-			l.keepReason = ""
-		}
-		r.printRemoval(*l)
-	}
+	d.printPlan(p, slices.ContainsFunc(objectsOf(p.steps()), isComposeService), nil)
 	if !withVolumes {
-		if err := r.confirmDiscard(ctx, withoutSuccessors(r.toPrune())); err != nil {
+		if err := d.confirmDiscard(ctx, p, live); err != nil {
 			return err
 		}
 	}
-	if r.DryRun {
-		r.say("Nothing was changed.")
+	if proceed, err := d.confirm(); !proceed {
+		return err
+	}
+	if err := d.whileLocked(ctx, p, d.newExecutor(p, "remove the project again").runStages); err != nil {
+		return err
+	}
+	if p.keepsData() {
+		d.say("The project %s is removed, except for the objects above that are kept. The next deploy uses them again.", d.name)
 		return nil
 	}
-	if err := r.confirm(); err != nil {
-		return err
-	}
-	if err := r.whileLocked(ctx, r.deleteAll, r.deleteRecords); err != nil {
-		return err
-	}
-	r.printRemoved()
+	d.say("The project %s is removed. Its namespace stays, with any pushed images and any PVCs that a StatefulSet has created.", d.name)
 	return nil
 }
 
-func (r *run) printRemoval(l leftover) {
-	switch {
-	case l.keepReason == "" && is(l.live, claimKind):
-		r.say("delete    %s, with all its data", keyOf(l.live))
-	case l.keepReason == "":
-		r.say("delete    %s", keyOf(l.live))
-	case is(l.live, claimKind):
-		r.say("keep      %s, because --volumes is not set", keyOf(l.live))
-	default:
-		r.say("keep      %s, because %s", keyOf(l.live), l.keepReason)
+// planRemoval deletes the workloads first, because their pods need their Services and policies until they have stopped.
+func (p project) planRemoval(live state, withVolumes bool) (*plan, error) {
+	result := &plan{notes: p.unlistedNotes(live)}
+	for _, u := range slices.Concat(p.oneOffs(live), live.members(p.record)) {
+		result.leftovers = append(result.leftovers, &step{action: prunes, object: u, live: u})
 	}
-}
-
-// deleteAll deletes the workloads first, and waits for their pods, which need their Services and policies until they have stopped.
-func (r *run) deleteAll(ctx context.Context) error {
-	workloads := slices.DeleteFunc(r.toPrune(), func(u object) bool { return podSpec(u) == nil })
-	slices.SortStableFunc(workloads, func(a, b object) int { return stageOf(b) - stageOf(a) })
-	others := slices.DeleteFunc(r.toPrune(), func(u object) bool { return podSpec(u) != nil })
-	for _, group := range append(byStage(workloads), others) {
-		for _, live := range group {
-			if err := r.cluster.Delete(ctx, live, metav1.DeletePropagationForeground); err != nil {
-				return fmt.Errorf("cannot delete %s: %w", apply.Name(live), err)
-			}
-		}
-		for _, live := range group {
-			if err := r.awaitDeletion(ctx, live); err != nil {
-				return fmt.Errorf("%s: %w", apply.Name(live), err)
-			}
-		}
+	if err := result.protectLeftovers(live, &history{}); err != nil {
+		return nil, err
 	}
-	return nil
-}
-
-// keptData returns the objects that stay, apart from Namespaces.
-func (r *run) keptData() []leftover {
-	return slices.DeleteFunc(slices.Clone(r.leftovers), func(l leftover) bool { return l.keepReason == "" || is(l.live, apply.Namespace) })
-}
-
-// deleteRecords deletes the history. The record stays for as long as it leads to objects.
-func (r *run) deleteRecords(ctx context.Context) error {
-	records := []object{r.history.key()}
-	if len(r.keptData()) == 0 {
-		records = append(records, r.record.object())
-	}
-	for _, u := range records {
-		live, err := r.cluster.Get(ctx, u)
-		if live != nil {
-			err = r.cluster.Delete(ctx, live, metav1.DeletePropagationBackground)
+	var workloads, others, kept []*step
+	for _, s := range result.leftovers {
+		switch {
+		case withVolumes && is(s.live, claimKind, statefulSetKind):
+			s.reason = "with all its data"
+		case is(s.live, claimKind):
+			s.reason = "--volumes is not set"
+			fallthrough
+		case s.action == keeps:
+			kept = append(kept, s)
+			continue
 		}
-		if err != nil {
-			return err
+		s.action = deletes
+		s.removes = []object{s.live}
+		s.replacesPods = true
+		s.before = skipPauses(live, s.live)
+		if podSpec(s.live) != nil {
+			workloads = append(workloads, s)
+		} else {
+			others = append(others, s)
 		}
 	}
-	return nil
+	result.leftovers = kept
+	result.stages = byStage(workloads)
+	slices.Reverse(result.stages)
+
+	// The record stays for as long as it leads to objects.
+	records := &step{action: leavesAlone, object: p.record.object()}
+	for _, u := range []object{live.get(p.history.key()), live.get(records.object)} {
+		if u != nil && (u.GetName() == p.history.name || !result.keepsData()) {
+			records.removes = append(records.removes, u)
+		}
+	}
+	result.stages = append(result.stages, others, []*step{records})
+	return result, nil
 }
 
-func (r *run) printRemoved() {
-	if len(r.keptData()) > 0 {
-		r.say("The project %s is removed, except for the objects above that are kept. The next deploy uses them again.", r.project.name)
-		return
-	}
-	r.say("The project %s is removed. Its namespace stays, with any pushed images and any PVCs that a StatefulSet has created.", r.project.name)
+// keepsData reports whether a removal leaves other objects than Namespaces.
+func (p *plan) keepsData() bool {
+	return slices.ContainsFunc(p.leftovers, func(l *step) bool { return !is(l.live, apply.Namespace) })
 }

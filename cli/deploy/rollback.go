@@ -8,82 +8,176 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/cli/compose"
 )
 
-// Rollback restores the last good deploy. If the latest deploy has succeeded, that is the one before.
-func (d Deployed) Rollback(ctx context.Context) error {
-	r := d.run
-	err := runSteps(ctx, r.chooseTarget, r.settleTasks, r.compare, r.checkRestorable, r.findLeftovers, r.showPlan, r.checkVolumes,
-		r.warnOfUnfinishedJobs)
+// RollbackOptions choose what a rollback restores.
+type RollbackOptions struct {
+	// To is the number of a release. With 0 it is the last good one, or the one before if that is running.
+	To int
+	// RestoresVariables also gives a Compose project's variables and secrets the values that they had then.
+	RestoresVariables bool
+}
+
+// restoration is what sets the version of a rollback apart from that of a deploy.
+type restoration struct {
+	target *release
+	notes  []string
+}
+
+// Rollback restores a release.
+func (d *Deployed) Rollback(ctx context.Context, o RollbackOptions) error {
+	v, err := d.restoredVersion(d.state(), o)
 	if err != nil {
 		return err
 	}
-	r.say("This restores the deploy of %s. It runs no Job or finished task, and keeps all PVCs.", r.target.Time.Local().Format(time.DateTime))
-	if len(r.target.Omitted) > 0 {
-		r.say("Warning: these objects stay as they are: %s.", strings.Join(r.target.Omitted, ", "))
+	clear(d.record.pins)
+	maps.Copy(d.record.pins, v.rollback.target.Pins)
+	p, err := d.makePlan(ctx, v)
+	if err != nil {
+		return err
 	}
-	r.say("Warning: data that a newer version has migrated stays migrated, and the older version may not be able to use it.")
-	return r.carryOut(ctx)
+	return d.carryOut(ctx, p, extras{})
 }
 
-func (r *run) chooseTarget(context.Context) error {
-	at := r.history.targetIndex()
-	if at >= len(r.history.Releases) {
-		return fmt.Errorf("no earlier good deploy of the project %s is recorded: deploy the earlier files, or use holt rollout undo for one workload",
-			r.project.name)
+// restoredVersion returns a release as a rollback applies it.
+func (p project) restoredVersion(live state, o RollbackOptions) (*version, error) {
+	target, err := p.history.target(o.To)
+	if err != nil {
+		return nil, fmt.Errorf("the project %s %w", p.name, err)
 	}
-	r.target = &r.history.Releases[at]
-	for _, stage := range r.target.Stages {
-		r.stages = append(r.stages, slices.Clone(stage))
+	r := &restoration{target: target}
+	v := &version{isCompose: target.Compose, isNamed: true, rollback: r}
+	running := byKey(p.history.running().objects())
+	for _, stage := range target.Stages {
+		var restored []object
+		for _, u := range stage {
+			if !r.skips(u, live.get(u)) {
+				restored = append(restored, u.DeepCopy())
+			}
+		}
+		v.stages = append(v.stages, restored)
 	}
-	r.noteBackends()
-	clear(r.record.pins)
-	maps.Copy(r.record.pins, r.target.Pins)
+	if !target.Compose {
+		// A release does not include the Secrets, so those stay as they are.
+		secrets := slices.DeleteFunc(live.members(p.record), func(u object) bool { return !is(u, secretKind) })
+		stampConfiguration(append(v.objects(), secrets...), p.record)
+	}
+	if target.Compose && !target.StableNames {
+		keepStableNames(v, running)
+	}
+	if target.Compose {
+		if err := p.keepVariables(v, running, live, o.RestoresVariables); err != nil {
+			return nil, err
+		}
+	}
+	if len(target.Omitted) > 0 {
+		r.notes = append(r.notes, fmt.Sprintf("Warning: these objects stay as they are: %s.", strings.Join(target.Omitted, ", ")))
+	}
+	for _, job := range slices.DeleteFunc(live.members(p.record), func(u object) bool { return !isUnfinishedJob(u) }) {
+		r.notes = append(r.notes, fmt.Sprintf("Warning: %s is still running, and the rollback does not stop it. To stop it, run: %s",
+			apply.Name(job), p.command("delete", job)))
+	}
+	r.notes = append(r.notes,
+		fmt.Sprintf("This restores release %d of %s. It runs no Job or finished service, and keeps all PVCs.",
+			target.Number, target.Time.Local().Format(time.DateTime)),
+		"Warning: data that a newer version has migrated stays migrated, and the older version may not be able to use it.")
+	return v, checkRestorable(v, live)
+}
+
+// skips reports whether a rollback leaves a task alone. A service that has finished only since is restored, because it may be a
+// broken version of a worker.
+func (r *restoration) skips(saved, live object) bool {
+	hadFinished := is(saved, deploymentKind) && slices.Contains(r.target.Finished, saved.GetName())
+	return hadFinished && (live == nil || hasFinished(live))
+}
+
+// keepStableNames keeps a release from before the stable addresses from taking them away again, which would cut off the proxies.
+func keepStableNames(v *version, running map[key]object) {
+	for i, stage := range v.stages {
+		wanted := byKey(stage)
+		for _, u := range stage {
+			alias := running[keyOf(u)]
+			if !is(u, serviceKind) || alias == nil || serviceOf(alias) != serviceOf(u) {
+				continue
+			}
+			if address := running[key{serviceKind, u.GetNamespace(), aliasTarget(alias)}]; address != nil {
+				wanted[keyOf(alias)] = alias.DeepCopy()
+				wanted[keyOf(address)] = address.DeepCopy()
+			}
+		}
+		v.stages[i] = state{objects: wanted}.where(func(object) bool { return true })
+	}
+}
+
+// keepVariables gives the restored workloads the variables of their last good versions, and names those that differ. The Secrets
+// that they then need go into the first stage.
+func (p project) keepVariables(v *version, running map[key]object, live state, restores bool) error {
+	namer := &compose.Project{Namespace: p.record.namespace, Key: live.storedData(p.record)(secretKind.Kind, compose.KeySecret)[compose.KeyField]}
+	for _, u := range v.objects() {
+		saved := variablesOf(u)
+		if running[keyOf(u)] == nil || len(saved.Template.Spec.Containers) == 0 {
+			continue
+		}
+		present := variablesOf(running[keyOf(u)])
+		if len(present.Template.Spec.Containers) == 0 {
+			continue
+		}
+		difference, secrets, err := namer.KeepVariables(saved, present, live.storedData(p.record))
+		if err != nil {
+			return err
+		}
+		v.rollback.noteVariables(u.GetName(), difference, restores)
+		if restores || len(difference.Changed) == 0 {
+			continue
+		}
+		if err := setTemplate(u, saved.Template); err != nil {
+			return err
+		}
+		v.stages[0] = append(v.stages[0], secrets...)
+	}
 	return nil
 }
 
-// settleTasks keeps the rollback from running a task. One that had finished in the restored release and has been changed since
-// is restored as finished, so that a deploy of the earlier files does not run it either.
-func (r *run) settleTasks(ctx context.Context) error {
-	members, err := r.members(ctx)
-	live := map[key]object{}
-	for _, u := range members {
-		live[keyOf(u)] = u
-	}
-	for i, stage := range r.stages {
-		r.stages[i] = nil
-		for _, u := range stage {
-			k := keyOf(u)
-			hadFinished := is(u, deploymentKind) && slices.Contains(r.target.Finished, u.GetName())
-			if hasFinished(live[k]) || hadFinished && live[k] == nil {
-				continue
-			}
-			r.finished[k] = hadFinished
-			r.stages[i] = append(r.stages[i], u)
+func variablesOf(u object) compose.Variables {
+	return compose.Variables{Workload: u.GetName(), Template: templateOf(u), SecretTargets: u.GetAnnotations()[compose.SecretTargetsAnnotation]}
+}
+
+func (r *restoration) noteVariables(service string, d compose.Difference, restores bool) {
+	note := func(format string, names []string) {
+		if len(names) > 0 {
+			r.notes = append(r.notes, fmt.Sprintf(format, service, strings.Join(names, ", ")))
 		}
 	}
-	return err
+	if restores {
+		note("Warning: these variables of %s go back to what they were then: %s.", d.Changed)
+	} else {
+		note("Note: these variables of %s have changed since, and keep their present values unless you add --restore-variables: %s.", d.Changed)
+	}
+	note("Note: these variables of %s have been removed since, and come back: %s.", d.Removed)
+	if d.InOtherCommand {
+		r.notes = append(r.notes, "Warning: a command of "+service+" has changed since, so the variables in it get the values that they had then.")
+	}
 }
 
 // checkRestorable fails if the old version lacks a PVC, Secret or ConfigMap, or if restoring it would delete PVCs.
-func (r *run) checkRestorable(ctx context.Context) error {
-	for _, u := range r.objects() {
-		live := r.live[keyOf(u)]
-		shrinks := live != nil && hasReplicas(u) && field[int64](u, "spec.replicas") < field[int64](live, "spec.replicas")
+func checkRestorable(v *version, live state) error {
+	wanted := byKey(v.objects())
+	for _, u := range v.objects() {
+		present := live.get(u)
+		shrinks := present != nil && hasReplicas(u) && field[int64](u, "spec.replicas") < field[int64](present, "spec.replicas")
 		if shrinks && deletesClaimsWhenScaled(u) {
 			return fmt.Errorf("the rollback would scale %s down, which deletes its PVCs: deploy the earlier files if you want that", apply.Name(u))
 		}
 		needed := mountedClaims(u)
-		if r.target.Compose {
-			needed = slices.AppendSeq(needed, maps.Keys(uses([]object{u})))
+		if v.isCompose {
+			needed = slices.AppendSeq(needed, maps.Keys(uses([]object{withoutOptionalVolumes(u)})))
 		}
 		for _, k := range needed {
-			stored, err := r.cluster.Get(ctx, newObject(k.kind, k.namespace, k.name))
-			if err != nil {
-				return err
-			}
-			if stored == nil {
+			if live.objects[k] == nil && wanted[k] == nil {
 				return fmt.Errorf("the earlier version of %s needs the %s, which has been deleted: deploy the earlier files instead", apply.Name(u), k)
 			}
 		}
@@ -98,17 +192,22 @@ func deletesClaimsWhenScaled(u object) bool {
 // rollbackMayPrune reports whether a rollback deletes an object that the restored release does not have. It keeps tasks and their
 // content, so that the next deploy does not run them again. A failed Job would run again anyway, and would be reported as a
 // problem until then.
-func (r *run) rollbackMayPrune(live object) bool {
+func (p *planner) rollbackMayPrune(live object) bool {
 	if is(live, jobKind) {
-		return hasFailed(live) && live.GetNamespace() == r.history.namespace
+		return hasFailed(live) && live.GetNamespace() == p.project.record.namespace
 	}
-	isContent := r.target.Compose && is(live, configMapKind)
-	return r.history.mayRestore(live) && !isContent && !hasFinished(live)
+	isContent := p.isCompose && is(live, configMapKind)
+	return p.project.history.mayRestore(live) && !isContent && !hasFinished(live)
 }
 
-// suggestRollback follows a failed deploy, which may have left some services at the new version and others at the old one.
-func (r *run) suggestRollback() {
-	if r.hasBegun && r.target == nil && len(r.history.Releases) > 0 {
-		r.say("To bring the whole project back to its last good deploy, run: %s", r.projectCommand("rollback"))
+// withoutOptionalVolumes leaves out the Secrets that have filled a volume, and are not needed again.
+func withoutOptionalVolumes(u object) object {
+	u = u.DeepCopy()
+	if volumes, ok := podSpec(u)["volumes"].([]any); ok {
+		podSpec(u)["volumes"] = slices.DeleteFunc(volumes, func(volume any) bool {
+			content, _ := volume.(map[string]any)
+			return field[bool](&unstructured.Unstructured{Object: content}, "secret.optional")
+		})
 	}
+	return u
 }

@@ -2,39 +2,62 @@ package deploy
 
 import (
 	"context"
-	"fmt"
+	"errors"
+	"net/http"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/cli/compose"
-	"github.com/holt-project/holt/internal/podrules/podutil"
+	"github.com/holt-project/holt/cli/push"
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
-// A node pulls a tag only once, so the same tag can be a different image on each node. Only a pod's status says which one it runs.
+// imageReader reads the settings of images from the cluster, each only once. Any goroutine may use it.
+type imageReader struct {
+	api    *client.Client
+	pusher *push.Pusher
+	// lookups has a func() (holtapi.ImageSettings, error) for each imageQuery.
+	lookups sync.Map
+}
 
-// activePods returns the selected pods of Compose services that have neither finished nor been deleted, by workload.
-func (r *run) activePods(ctx context.Context, namespace, selector string) (map[string][]*corev1.Pod, error) {
-	all, err := r.cluster.List(ctx, podKind, selector, namespace)
-	if err != nil && !apierrors.IsForbidden(err) {
-		return nil, err
+// imageQuery has the parameters of holtapi.PathImageSettings.
+type imageQuery struct {
+	image, node string
+	latest      bool
+}
+
+func (r *imageReader) settings(ctx context.Context, namespace string, q imageQuery) (holtapi.ImageSettings, error) {
+	once := sync.OnceValues(func() (holtapi.ImageSettings, error) { return r.lookUp(ctx, namespace, q) })
+	lookup, _ := r.lookups.LoadOrStore(q, once)
+	settings, err := lookup.(func() (holtapi.ImageSettings, error))()
+	if err != nil { // the image may be there by the next time
+		r.lookups.Delete(q)
 	}
-	pods := map[string][]*corev1.Pod{}
-	for _, u := range all {
-		if pod := typed[corev1.Pod](u.Object); podutil.Active(pod) {
-			workload := pod.Labels[compose.ServiceLabel]
-			pods[workload] = append(pods[workload], pod)
+	return settings, err
+}
+
+func (r *imageReader) lookUp(ctx context.Context, namespace string, q imageQuery) (settings holtapi.ImageSettings, err error) {
+	if name, isPushed := images.Parse(q.image); isPushed && name.Namespace == namespace {
+		settings, err := r.pusher.Settings(ctx, name)
+		if !errors.Is(err, push.ErrNotFound) { // otherwise it may have been imported on the nodes
+			return settings, err
 		}
 	}
-	return pods, nil
+	query := url.Values{"namespace": {namespace}, "image": {q.image}, "node": {q.node}, "latest": {strconv.FormatBool(q.latest)}}
+	err = r.api.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathImageSettings, Query: query.Encode()}, &settings)
+	return settings, err
 }
 
 // volumesOf returns the VOLUMEs of the images that the pods run. With an error, it still returns those that it could read.
-func (r *run) volumesOf(ctx context.Context, pods []*corev1.Pod) ([]string, error) {
+// A node pulls a tag only once, so the same tag can be a different image on each node. Only a pod's status says which one it runs.
+func (r *imageReader) volumesOf(ctx context.Context, pods []*corev1.Pod) ([]string, error) {
 	volumes := sets.New[string]()
 	asked := sets.New[string]()
 	var firstErr error
@@ -50,43 +73,11 @@ func (r *run) volumesOf(ctx context.Context, pods []*corev1.Pod) ([]string, erro
 		if !strings.Contains(main.Image, "@") && strings.Contains(id, "@") {
 			q.image = id
 		}
-		settings, err := r.lookUpImage(ctx, q)
+		settings, err := r.settings(ctx, pod.Namespace, q)
 		volumes.Insert(settings.Volumes...)
 		if firstErr == nil {
 			firstErr = err
 		}
 	}
 	return sets.List(volumes), firstErr
-}
-
-func (r *run) warnOfUnreadImage(live object, err error) {
-	r.say("Warning: Holt cannot tell whether %s has data in a VOLUME without a PVC, because its image cannot be read: %v", apply.Name(live), err)
-}
-
-// checkPlannedVolumes fails if a service runs an image with a VOLUME that the plan did not know, and that therefore has no PVC.
-func (r *run) checkPlannedVolumes(ctx context.Context) error {
-	for _, u := range r.objects() {
-		planned, isPlanned := r.plannedVolumes[u.GetName()]
-		if !isPlanned || !is(u, deploymentKind, daemonSetKind) {
-			continue
-		}
-		live, err := r.cluster.Get(ctx, u)
-		if err != nil {
-			return err
-		}
-		if live == nil {
-			continue
-		}
-		unkept, err := r.unkeptVolumes(ctx, replacement{live: live})
-		if err != nil {
-			r.warnOfUnreadImage(live, err)
-		}
-		for _, dir := range unkept {
-			if !slices.Contains(planned, dir) {
-				return fmt.Errorf("%s is running, but would lose the data in %s, because its node's version of the image has a VOLUME there "+
-					"that the plan did not see: deploy again with --discard-image-volumes before you use it", apply.Name(u), dir)
-			}
-		}
-	}
-	return nil
 }

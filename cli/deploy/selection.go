@@ -1,9 +1,8 @@
 package deploy
 
 import (
-	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,138 +14,101 @@ import (
 	"github.com/holt-project/holt/cli/compose"
 )
 
-// selectServices decides which services a partial deploy covers: those that the user has named, the Jobs that they depend on, and
-// their other dependencies unless those are running.
-func (r *run) selectServices(ctx context.Context) error {
-	if r.project.compose == nil && (r.Update || len(r.Services) > 0) {
-		return errors.New("this directory has no Compose file: for manifests, change the files and run holt deploy")
+// selection has the names of the Compose services that a partial deploy covers. It is nil for the whole project.
+type selection map[string]bool
+
+func (s selection) has(service string) bool { return s == nil || s[service] }
+
+func (s selection) services(files *compose.Project) []compose.Service {
+	return slices.DeleteFunc(files.Services(), func(service compose.Service) bool { return !s.has(service.Name) })
+}
+
+func (s selection) workloads(files *compose.Project) sets.Set[string] {
+	names := sets.New[string]()
+	for _, service := range s.services(files) {
+		names.Insert(service.Workload)
 	}
-	if len(r.Services) == 0 {
-		return nil
+	return names
+}
+
+// selectServices selects the named services, the Jobs that they depend on, and their other dependencies unless those are running.
+func selectServices(files *compose.Project, names []string, live state) (selection, error) {
+	if len(names) == 0 {
+		return nil, nil
 	}
-	all := r.project.compose.Services()
-	r.selected = sets.New[string]()
-	for _, name := range r.Services {
+	all := files.Services()
+	selected := selection{}
+	for _, name := range names {
 		at := slices.IndexFunc(all, func(s compose.Service) bool { return s.Name == name || s.Workload == name })
 		if at < 0 {
-			return fmt.Errorf("the files have no active service %.80q: correct the name, or select its profile with --profile", name)
+			return nil, fmt.Errorf("the files have no active service %.80q: correct the name, or select its profile with --profile", name)
 		}
-		r.selected.Insert(all[at].Name)
+		selected[all[at].Name] = true
 	}
 	needed := sets.New[string]()
 	for _, s := range slices.Backward(all) {
-		if needed.Has(s.Name) {
-			isRunning, err := r.isRunning(ctx, s)
-			if err != nil {
-				return err
-			}
-			if !isRunning {
-				r.selected.Insert(s.Name)
-			}
+		present := live.service(files.Namespace, s.Workload)
+		isRunning := !s.IsJob && present != nil && !isStopped(present) && !hasFinished(present)
+		if needed.Has(s.Name) && !isRunning {
+			selected[s.Name] = true
 		}
-		if r.selected.Has(s.Name) {
+		if selected[s.Name] {
 			needed.Insert(s.DependsOn...)
 		}
 	}
-	return nil
+	return selected, nil
 }
 
-func (r *run) isRunning(ctx context.Context, s compose.Service) (bool, error) {
-	if s.IsJob {
-		return false, nil
-	}
-	for _, u := range []object{newObject(deploymentKind, r.project.namespace, s.Workload), newObject(daemonSetKind, r.project.namespace, s.Workload)} {
-		live, err := r.cluster.Get(ctx, u)
-		if err != nil {
-			return false, explainForbidden(err)
-		}
-		if live != nil {
-			return !isStopped(live), nil
-		}
-	}
-	return false, nil
-}
-
-func (r *run) isSelected(service string) bool { return r.selected == nil || r.selected.Has(service) }
-
-func (r *run) selectedServices() []compose.Service {
-	return slices.DeleteFunc(r.project.compose.Services(), func(s compose.Service) bool { return !r.isSelected(s.Name) })
-}
-
-// neededBuilds returns the builds of the selected services and of their base images, each after its bases.
-func (r *run) neededBuilds() []*build {
-	if r.DryRun || len(r.builds) == 0 {
-		return nil
-	}
-	needed := sets.New[string]()
-	for _, s := range r.selectedServices() {
-		needed.Insert(s.Builders...)
-	}
-	for _, b := range slices.Backward(r.builds) {
-		for _, base := range b.bases {
-			if needed.Has(b.Service) {
-				needed.Insert(base.Service)
-			}
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(r.builds), func(b *build) bool { return !needed.Has(b.Service) })
-}
-
-// keepSelected removes the objects that only other services need from r.stages.
-func (r *run) keepSelected() {
-	if r.selected == nil {
+// filter removes the objects that only other services need from the stages.
+func (s selection) filter(files *compose.Project, stages [][]object) {
+	if s == nil {
 		return
 	}
-	workloads := sets.New[string]()
-	for _, s := range r.selectedServices() {
-		workloads.Insert(s.Workload)
-	}
-	kept := sets.New(key{secretKind, r.project.namespace, compose.KeySecret})
-	for _, u := range r.objects() {
-		if !is(u, apply.Namespace) && !servesAny(u, workloads) {
-			continue
-		}
-		kept.Insert(keyOf(u))
-		kept.Insert(mountedClaims(u)...)
-		for used := range uses([]object{u}) {
-			kept.Insert(used)
+	workloads := s.workloads(files)
+	kept := sets.New(key{secretKind, files.Namespace, compose.KeySecret})
+	for _, u := range slices.Concat(stages...) {
+		isShared := is(u, apply.Namespace, policyKind) && serviceOf(u) == ""
+		if isShared || servesAny(u, workloads) {
+			kept.Insert(keyOf(u))
+			kept.Insert(mountedClaims(u)...)
+			kept.Insert(slices.Collect(maps.Keys(uses([]object{u})))...)
 		}
 	}
-	for i, stage := range r.stages {
-		r.stages[i] = slices.DeleteFunc(stage, func(u object) bool { return !kept.Has(keyOf(u)) })
+	for i, stage := range stages {
+		stages[i] = slices.DeleteFunc(stage, func(u object) bool { return !kept.Has(keyOf(u)) })
 	}
 }
 
-// servesAny reports whether a translated object is one of the workloads, or leads traffic to one. The policy of a network serves
-// all its members.
-func servesAny(u object, workloads sets.Set[string]) bool {
-	isServiceOf := func(name, suffix string) bool {
-		return slices.ContainsFunc(workloads.UnsortedList(), func(workload string) bool { return name == compose.ServiceName(workload, suffix) })
-	}
+// serviceOf returns the workload name of the Compose service to which a translated object belongs. It returns "" for the objects
+// that services can share.
+func serviceOf(u object) string {
 	switch {
-	case isWorkload(u):
-		return workloads.Has(u.GetLabels()[compose.ServiceLabel])
+	case is(u, serviceKind) && aliasTarget(u) != "":
+		return strings.TrimSuffix(aliasTarget(u), "-vip")
 	case is(u, serviceKind):
-		spec := typed[corev1.Service](u.Object).Spec
-		alias, _, _ := strings.Cut(spec.ExternalName, ".")
-		return workloads.Has(spec.Selector[compose.ServiceLabel]) || isServiceOf(alias, "vip")
+		return typed[corev1.Service](u.Object).Spec.Selector[compose.ServiceLabel]
 	case is(u, policyKind):
-		own := typed[networkingv1.NetworkPolicy](u.Object).Spec.PodSelector.MatchLabels[compose.ServiceLabel]
-		return own == "" || workloads.Has(own)
-	case is(u, ingressKind):
-		return slices.ContainsFunc(typed[networkingv1.Ingress](u.Object).Spec.Rules, func(rule networkingv1.IngressRule) bool {
-			return rule.HTTP != nil && slices.ContainsFunc(rule.HTTP.Paths, func(p networkingv1.HTTPIngressPath) bool {
-				return p.Backend.Service != nil && isServiceOf(p.Backend.Service.Name, "site")
-			})
-		})
+		return typed[networkingv1.NetworkPolicy](u.Object).Spec.PodSelector.MatchLabels[compose.ServiceLabel]
+	case podSpec(u) != nil:
+		return u.GetLabels()[compose.ServiceLabel]
 	}
-	return false
+	return ""
 }
 
-// removedServices returns the live workloads that the files no longer have.
-func (r *run) removedServices(members []object) []object {
-	services := r.project.compose.Services()
-	return slices.DeleteFunc(members, func(live object) bool {
-		return !isWorkload(live) || slices.ContainsFunc(services, func(s compose.Service) bool { return s.Workload == live.GetLabels()[compose.ServiceLabel] })
-	})
+// servesAny reports whether a translated object is one of the workloads, or leads traffic to one.
+func servesAny(u object, workloads sets.Set[string]) bool {
+	for workload := range workloads {
+		isItsSite := func(rule networkingv1.IngressRule) bool {
+			return rule.HTTP != nil && slices.ContainsFunc(rule.HTTP.Paths, func(p networkingv1.HTTPIngressPath) bool {
+				return p.Backend.Service != nil && p.Backend.Service.Name == compose.ServiceName(workload, "site")
+			})
+		}
+		if is(u, ingressKind) && slices.ContainsFunc(typed[networkingv1.Ingress](u.Object).Spec.Rules, isItsSite) {
+			return true
+		}
+		if aliasTarget(u) == compose.ServiceName(workload, "vip") { // a long name has been shortened
+			return true
+		}
+	}
+	return workloads.Has(serviceOf(u))
 }

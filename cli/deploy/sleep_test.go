@@ -1,15 +1,12 @@
 package deploy
 
 import (
-	"context"
+	"io"
 	"strings"
 	"testing"
 
-	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/holtapi"
-	"github.com/holt-project/holt/internal/testkit"
 )
 
 const asleep = `{type: holt.dev/Asleep, status: "True", reason: Asleep}`
@@ -34,15 +31,9 @@ func TestADeployOfASleepingApp(t *testing.T) {
 		current := newObject(replicaSetKind, "shop", "web-2")
 		current.SetAnnotations(map[string]string{guard.StateAnnotation: string(c.verdict)})
 		w := workload{live: live, revisions: []object{current, newObject(replicaSetKind, "shop", "web-1")}}
-		diagnose := func(context.Context, *client.Client, string, string, string) (holtapi.Diagnosis, error) {
-			return holtapi.Diagnosis{}, nil
-		}
-		r := &run{Options: Options{Diagnose: diagnose}, record: &record{ready: map[string]string{}}}
-		o := r.observe(t.Context(), live, w)
-		r.rememberReady(w)
-		isRemembered := len(r.record.ready) > 0
-		if o.state != c.want || o.ready != (c.want != "") || isRemembered != o.ready {
-			t.Errorf("%s: got %+v, and the record has %v", name, o, r.record.ready)
+		o := quietExecutor(io.Discard).observe(t.Context(), &step{object: live}, w)
+		if o.state != c.want || o.ready != (c.want != "") {
+			t.Errorf("%s: got %+v", name, o)
 		}
 	}
 }
@@ -51,21 +42,8 @@ func TestARejectedAppThatSleepsNeedsNoRollback(t *testing.T) {
 	live := parseWorkload(t, "Deployment", "spec: {replicas: 1}, status: {conditions: ["+asleep+"]}")
 	revisions := []object{newObject(replicaSetKind, "shop", "web-2"), newObject(replicaSetKind, "shop", "web-1")}
 	var out strings.Builder
-	r := &run{Options: Options{Out: &out}, record: &record{ready: map[string]string{keyOf(live).String(): "web-1"}}}
-	r.printRollback(workload{live: live, revisions: revisions}, nil)
-	if got := out.String(); !strings.Contains(got, "is asleep, and has not been replaced") || strings.Contains(got, "rollout undo") {
+	Options{Out: &out}.explain(t.Context(), workload{live: live, revisions: revisions}, holtapi.Diagnosis{})
+	if got := out.String(); !strings.Contains(got, "is asleep, and has not been replaced") || strings.Contains(got, "have stopped") {
 		t.Error(got)
-	}
-}
-
-func TestASleepingServiceIsNoTask(t *testing.T) {
-	const spec = `spec: {replicas: 1, template: {metadata: {annotations: {` + composepod.MayFinishAnnotation + `: "true"}}}}`
-	for conditions, want := range map[string]int{"": 1, asleep: 0} {
-		r := &run{tasks: map[key]object{}}
-		live := parseWorkload(t, "Deployment", spec+", status: {conditions: ["+conditions+"]}")
-		testkit.Must(t, r.noteIfTask(t.Context(), live, live))
-		if len(r.tasks) != want {
-			t.Errorf("with the conditions [%s], there are %d tasks", conditions, len(r.tasks))
-		}
 	}
 }

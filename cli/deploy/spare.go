@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,50 +23,41 @@ var neverPruned = []schema.GroupKind{apply.Namespace, apply.Definition, claimKin
 // follows owner references in a single pass.
 var neighborKinds = []schema.GroupKind{deploymentKind, statefulSetKind, daemonSetKind, cronJobKind, jobKind, replicaSetKind, revisionKind, podKind, claimKind}
 
-// protectLeftovers marks the leftovers that must be kept, because they hold data or are still in use. It never removes a
-// mark, so a second call cannot cause an object to be pruned that the plan promised to keep.
-func (r *run) protectLeftovers(ctx context.Context) error {
-	neighbors, err := r.neighbors(ctx)
-	if err != nil {
-		return fmt.Errorf("checking whether the objects to prune are still in use: %w", err)
+// protectLeftovers keeps the leftovers that hold data or are still in use, also by a release in the history. It never takes that
+// back, so a second call cannot cause an object to be pruned that the plan promised to keep.
+func (p *plan) protectLeftovers(live state, h *history) error {
+	var neighbors []object
+	for _, kind := range neighborKinds {
+		if err := live.forbidden[kind]; err != nil && len(p.toPrune()) > 0 {
+			return fmt.Errorf("checking whether the objects to prune are still in use: %w", err)
+		}
+		neighbors = append(neighbors, live.ofKind(kind)...)
 	}
-	for i, l := range r.leftovers {
-		r.leftovers[i].keepReason = cmp.Or(l.keepReason, holdsData(l.live, neighbors))
+	for _, l := range p.leftovers {
+		l.keepIf(holdsData(l.live, neighbors))
 	}
 
 	// Keep the Secrets and ConfigMaps that any object still needs after the prune. This comes second, because a workload
 	// that was kept above counts as such an object.
-	deleted := cascade(neighbors, r.toPrune()...)
+	deleted := cascade(neighbors, p.toPrune()...)
 	remaining := slices.DeleteFunc(neighbors, func(u object) bool { return deleted.Has(u.GetUID()) })
-	used := uses(append(r.withoutPlainWorkloads(remaining), r.objects()...))
-	usedEarlier := uses(r.history.composeWorkloads())
-	for i, l := range r.leftovers {
-		r.leftovers[i].keepReason = cmp.Or(l.keepReason, used[keyOf(l.live)])
-		if r.leftovers[i].keepReason == "" && usedEarlier[keyOf(l.live)] != "" {
-			r.leftovers[i].keepReason = "a rollback would need it"
+	used := uses(append(p.withoutPlainWorkloads(remaining), objectsOf(p.steps())...))
+	usedEarlier := uses(h.composeObjects())
+	for _, l := range p.leftovers {
+		l.keepIf(used[keyOf(l.live)])
+		if usedEarlier[keyOf(l.live)] != "" {
+			l.keepIf("a rollback would need it")
 		}
 	}
 	return nil
 }
 
-// neighbors lists the objects of neighborKinds in every namespace that the prune affects.
-func (r *run) neighbors(ctx context.Context) (all []object, err error) {
-	namespaces := sets.New[string]()
-	for _, old := range r.toPrune() {
-		namespaces.Insert(old.GetNamespace())
+// keepIf keeps a leftover if there is a reason.
+func (s *step) keepIf(reason string) {
+	if s.action == prunes && reason != "" {
+		s.action = keeps
+		s.reason = reason
 	}
-	searchNamespaces := sets.List(namespaces)
-	if namespaces.Has("") { // a cluster-scoped object can own a claim in any namespace
-		searchNamespaces = []string{""}
-	}
-	for _, kind := range neighborKinds {
-		list, err := r.cluster.List(ctx, kind, "", searchNamespaces...)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, list...)
-	}
-	return all, nil
 }
 
 // holdsData says how the deletion of an object would lose data. It returns "" if it would not.

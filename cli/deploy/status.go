@@ -57,49 +57,50 @@ type Problem struct {
 }
 
 // Status examines the project.
-func (d Deployed) Status(ctx context.Context) (Status, error) {
-	r := d.run
-	s := Status{Name: r.project.name, Namespace: r.record.namespace, Unfinished: len(r.history.Unfinished) > 0,
+func (d *Deployed) Status(ctx context.Context) (Status, error) {
+	s := Status{Name: d.name, Namespace: d.record.namespace, Unfinished: len(d.history.Unfinished) > 0,
 		Services: []ServiceStatus{}, Volumes: []string{}, URLs: []string{}, Problems: []Problem{}}
-	if len(r.history.Releases) > 0 {
-		s.LastGoodDeploy = r.history.Releases[0].Time
+	if len(d.history.Releases) > 0 {
+		s.LastGoodDeploy = d.history.Releases[0].Time
 	}
-	members, err := r.members(ctx)
-	if err != nil {
-		return s, err
-	}
-	slices.SortFunc(members, func(a, b object) int { return strings.Compare(a.GetName(), b.GetName()) })
+	live := d.state()
+	d.sayAll(d.unlistedNotes(live))
+	members := live.members(d.record)
+	slices.SortStableFunc(members, func(a, b object) int { return strings.Compare(a.GetName(), b.GetName()) })
 	isRunning := slices.ContainsFunc(members, func(u object) bool { return isStoppable(u) && !isStopped(u) })
 	stopped := sets.New[string]()
-	for _, live := range members {
-		if isRunning && isComposeService(live) && isStopped(live) {
-			stopped.Insert(live.GetName())
+	diagnoses := make([]holtapi.Diagnosis, len(members))
+	for _, u := range members {
+		if isRunning && isComposeService(u) && isStopped(u) {
+			stopped.Insert(u.GetName())
 		}
 	}
-	for _, live := range members {
+	_ = together(members, func(i int, u object) error {
+		if podSpec(u) != nil || isPublic(u) {
+			o, _ := d.diagnoses.of(ctx, u)
+			diagnoses[i] = o.why
+		}
+		return nil
+	})
+	for i, u := range members {
 		switch {
-		case is(live, jobKind) && slices.ContainsFunc(members, func(other object) bool { return isLaterRun(other, live) }):
-		case podSpec(live) != nil:
-			s.Services = append(s.Services, r.serviceStatus(ctx, live, &s))
-		case is(live, claimKind):
-			s.Volumes = append(s.Volumes, live.GetName())
-		case isNodePort(live):
-			s.URLs = append(s.URLs, r.urlsOf(ctx, live)...)
-		case isPublic(live):
-			s.URLs = append(s.URLs, r.urlsOf(ctx, live)...)
-			if servesAny(live, stopped) {
-				s.Problems = append(s.Problems, Problem{Object: apply.Name(live), Reason: "a service behind it is stopped", Next: "run holt project start"})
+		case is(u, jobKind) && slices.ContainsFunc(members, func(other object) bool { return isLaterRun(other, u) }):
+		case podSpec(u) != nil:
+			s.addService(live, u, diagnoses[i])
+		case is(u, claimKind):
+			s.Volumes = append(s.Volumes, u.GetName())
+		case isNodePort(u):
+			s.URLs = append(s.URLs, d.urlsOf(ctx, u)...)
+		case isPublic(u):
+			s.URLs = append(s.URLs, d.urlsOf(ctx, u)...)
+			if servesAny(u, stopped) {
+				s.Problems = append(s.Problems, Problem{Object: apply.Name(u), Reason: "a service behind it is stopped", Next: "run holt project start"})
 			} else if isRunning {
-				r.examineFor(ctx, live, &s)
+				s.addProblem(u, diagnoses[i])
 			}
 		}
 	}
-	outdated, err := r.outdatedProxies(ctx)
-	for _, proxy := range outdated {
-		s.Problems = append(s.Problems, Problem{Object: apply.Name(proxy.live), Next: "run holt project start, which restarts it",
-			Reason: "one of its backends has a newer pod or a changed Service, so it may still be using an old address"})
-	}
-	return s, err
+	return s, ctx.Err()
 }
 
 // isLaterRun reports whether u is a newer Job of the same service.
@@ -107,32 +108,43 @@ func isLaterRun(u, job object) bool {
 	return is(u, jobKind) && serviceName(u) == serviceName(job) && u.GetCreationTimestamp().After(job.GetCreationTimestamp().Time)
 }
 
-func (r *run) serviceStatus(ctx context.Context, live object, project *Status) ServiceStatus {
-	image, digest, _ := strings.Cut(r.servingImage(ctx, live), "@")
-	s := ServiceStatus{Name: serviceName(live), Object: apply.Name(live), Image: image, Digest: digest}
+func (s *Status) addService(live state, u object, d holtapi.Diagnosis) {
+	image, digest, _ := strings.Cut(servingImage(live.workload(u)), "@")
+	service := ServiceStatus{Name: serviceName(u), Object: apply.Name(u), Image: image, Digest: digest}
 	switch {
-	case hasFinished(live), is(live, jobKind) && rolledOut(live):
-		s.State = "finished"
-	case isStoppable(live) && isStopped(live):
-		s.State = r.stoppedState(ctx, live)
+	case isDone(u):
+		service.State = "finished"
+	case isStoppable(u) && isStopped(u) && live.remainingPod(u) != nil:
+		service.State = "stopping"
+	case isStoppable(u) && isStopped(u):
+		service.State = "stopped"
 	default:
-		d := r.examineFor(ctx, live, project)
-		s.State = cmp.Or(string(d.Level), "unknown")
-		s.Detail = d.State
+		service.State = cmp.Or(string(d.Level), "unknown")
+		service.Detail = d.State
+		s.addProblem(u, d)
 	}
-	return s
+	s.Services = append(s.Services, service)
+}
+
+// addProblem adds an object's main problem, if it has one.
+func (s *Status) addProblem(live object, d holtapi.Diagnosis) {
+	at := slices.IndexFunc(d.Findings, func(f holtapi.Finding) bool { return f.NeedsAttention() && (!isPublic(live) || stopsSite(f)) })
+	if at < 0 {
+		return
+	}
+	f := d.Findings[at]
+	if is(live, jobKind) && hasFailed(live) {
+		f.Next = nextAfterFailedJob
+	}
+	s.Problems = append(s.Problems, Problem{Object: apply.Name(live), Reason: f.Reason(), Next: f.Next})
 }
 
 // servingImage returns the image of a workload's first container. While only pods of an earlier revision are ready, as after a
 // failed rollout, it returns theirs.
-func (r *run) servingImage(ctx context.Context, live object) string {
-	container := typed[corev1.PodSpec](podSpec(live)).Containers[0]
-	if !is(live, deploymentKind, statefulSetKind, daemonSetKind) || rolledOut(live) {
-		return container.Image
-	}
-	w, err := r.readWorkload(ctx, live)
+func servingImage(w workload) string {
+	container := typed[corev1.PodSpec](podSpec(w.live)).Containers[0]
 	oldReady := slices.IndexFunc(w.oldPods, podutil.Ready)
-	if err != nil || oldReady < 0 || slices.ContainsFunc(w.pods, podutil.Ready) {
+	if oldReady < 0 || slices.ContainsFunc(w.pods, podutil.Ready) {
 		return container.Image
 	}
 	for _, old := range w.oldPods[oldReady].Spec.Containers {
@@ -141,34 +153,6 @@ func (r *run) servingImage(ctx context.Context, live object) string {
 		}
 	}
 	return container.Image
-}
-
-func (r *run) stoppedState(ctx context.Context, live object) string {
-	if is(live, cronJobKind) {
-		return "stopped"
-	}
-	pod, err := r.remainingPod(ctx, live)
-	switch {
-	case err != nil:
-		return "unknown"
-	case pod != nil:
-		return "stopping"
-	}
-	return "stopped"
-}
-
-// examineFor diagnoses an object, and adds its main problem to the status.
-func (r *run) examineFor(ctx context.Context, live object, s *Status) holtapi.Diagnosis {
-	o, _ := r.diagnose(ctx, live)
-	at := slices.IndexFunc(o.why.Findings, func(f holtapi.Finding) bool { return f.NeedsAttention() && (!isPublic(live) || stopsSite(f)) })
-	if at >= 0 {
-		f := o.why.Findings[at]
-		if is(live, jobKind) && hasFailed(live) {
-			f.Next = nextAfterFailedJob
-		}
-		s.Problems = append(s.Problems, Problem{Object: apply.Name(live), Reason: f.Reason(), Next: f.Next})
-	}
-	return o.why
 }
 
 // Print writes the status for people.
@@ -213,8 +197,8 @@ type LogSource struct {
 }
 
 // Logs finds the logs of the named services, or of all of them.
-func (d Deployed) Logs(ctx context.Context, services []string) (LogSource, error) {
-	workloads, err := d.run.workloads(ctx, services)
+func (d *Deployed) Logs(services []string) (LogSource, error) {
+	workloads, err := d.workloads(d.state(), services)
 	if err != nil {
 		return LogSource{}, err
 	}
@@ -237,7 +221,7 @@ func (d Deployed) Logs(ctx context.Context, services []string) (LogSource, error
 	for _, label := range []string{compose.ServiceLabel, "app"} {
 		var values []string
 		for _, u := range workloads {
-			value := typed[corev1.PodTemplateSpec](podTemplate(u)).Labels[label]
+			value := templateOf(u).Labels[label]
 			if value != "" && u.GetNamespace() == source.Namespace {
 				values = append(values, value)
 			}

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/holt-project/holt/cli/compose"
@@ -52,14 +53,14 @@ func stopPatch(live object) map[string]any {
 	case is(live, daemonSetKind):
 		patch["spec"] = nodeSelectorPatch("true")
 	default:
-		patch["spec"] = map[string]any{"replicas": 0}
+		patch["spec"] = map[string]any{"replicas": int64(0)}
 	}
 	return patch
 }
 
 // startPatch returns the merge patch that starts a stopped workload or a finished task again.
 func startPatch(live object) map[string]any {
-	patch := annotationPatch(map[string]any{stoppedAnnotation: nil, finishedAnnotation: nil})
+	patch := annotationPatch(map[string]any{stoppedAnnotation: nil, parkedAnnotation: nil})
 	switch {
 	case is(live, cronJobKind):
 		patch["spec"] = map[string]any{"suspend": false}
@@ -76,27 +77,22 @@ func nodeSelectorPatch(value any) map[string]any {
 	return map[string]any{"template": map[string]any{"spec": map[string]any{"nodeSelector": map[string]any{stoppedAnnotation: value}}}}
 }
 
-// resumption returns the patch that a stopped workload needs after it has been applied, or nil. What the files say wins.
-func (r *run) resumption(u object) map[string]any {
-	live := r.live[keyOf(u)]
-	if live == nil || !isStoppable(live) || !isStopped(live) || r.finished[keyOf(u)] {
-		return nil
+// resumption returns the patch that a stopped workload needs after it has been applied. What the files say wins.
+func resumption(s *step) patch {
+	content := startPatch(s.live)
+	if hasReplicas(s.object) || isPaused(s.object) {
+		delete(content, "spec")
 	}
-	patch := startPatch(live)
-	if hasReplicas(u) || isPaused(u) {
-		delete(patch, "spec")
-	}
-	return patch
+	return patch{s.object, content}
 }
 
-// asItWillRun returns an object for the plan, with the replicas that it has once it is started again.
-func (r *run) asItWillRun(u object) object {
-	spec, _ := r.resumption(u)["spec"].(map[string]any)
-	if replicas, isScaled := spec["replicas"]; isScaled {
-		return withReplicas(u, replicas)
+// asItWillRun returns the object of a step with the replicas that the step's patches give it.
+func (s *step) asItWillRun() object {
+	for _, p := range slices.Concat(s.before, s.after) {
+		spec, _ := p.content["spec"].(map[string]any)
+		if replicas, isScaled := spec["replicas"]; isScaled {
+			return withReplicas(s.applies, replicas)
+		}
 	}
-	if r.finished[keyOf(u)] {
-		return withReplicas(u, 0)
-	}
-	return u
+	return s.applies
 }

@@ -4,163 +4,132 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/podrules"
-	"github.com/holt-project/holt/internal/sleep"
 )
 
 // Stop stops the named services, or all of them, each before the services that it depends on. It returns once their pods are gone.
-func (d Deployed) Stop(ctx context.Context, services []string) error {
-	r := d.run
-	return r.whileLocked(ctx, func(ctx context.Context) error {
-		workloads, err := r.workloads(ctx, services)
-		if err != nil {
-			return err
-		}
-		if at := slices.IndexFunc(workloads, deletesClaimsWhenScaled); at >= 0 {
-			return fmt.Errorf("stopping %s would delete its PVCs, so nothing was stopped: set its whenScaled to Retain, or name the other services",
-				apply.Name(workloads[at]))
-		}
-		if err := r.confirmDiscard(ctx, withoutSuccessors(workloads)); err != nil {
-			return err
-		}
-		for _, stage := range slices.Backward(byStage(workloads)) {
-			if err := r.stopStage(ctx, stage); err != nil {
-				return err
-			}
-		}
-		return r.mentionOneOffs(ctx)
-	})
-}
-
-// mentionOneOffs names the one-off commands that are running, because they may still be using the volumes.
-func (r *run) mentionOneOffs(ctx context.Context) error {
-	all, err := r.oneOffs(ctx)
-	for _, live := range all {
-		if is(live, podKind) && !podrules.HasEnded(typed[corev1.Pod](live.Object)) {
-			r.say("Warning: a one-off command keeps running. To end it, run: %s", r.command("delete", live))
-		}
+func (d *Deployed) Stop(ctx context.Context, services []string) error {
+	live := d.state()
+	p, err := d.planStop(live, services)
+	if err != nil {
+		return err
 	}
-	return err
+	if err := d.confirmDiscard(ctx, p, live); err != nil {
+		return err
+	}
+	return d.executeStages(ctx, p)
 }
 
-func (r *run) stopStage(ctx context.Context, stage []object) error {
-	for _, live := range stage {
-		needsPatch := isStoppable(live) && !isStopped(live) && !isScaledToZero(live) && !field[bool](live, "spec.suspend")
-		if !needsPatch {
+func (p project) planStop(live state, services []string) (*plan, error) {
+	workloads, err := p.workloads(live, services)
+	if err != nil {
+		return nil, err
+	}
+	if at := slices.IndexFunc(workloads, deletesClaimsWhenScaled); at >= 0 {
+		return nil, fmt.Errorf("stopping %s would delete its PVCs, so nothing was stopped: set its whenScaled to Retain, or name the other services",
+			apply.Name(workloads[at]))
+	}
+	result := &plan{}
+	var steps []*step
+	for _, u := range workloads {
+		s := &step{action: stops, object: u, live: u, replacesPods: true}
+		switch {
+		case isDone(u):
 			continue
-		}
-		if err := r.patch(ctx, live, stopPatch(live)); err != nil {
-			return err
-		}
-	}
-	for _, live := range stage {
-		switch {
-		case is(live, cronJobKind):
-			r.say("%s is suspended", apply.Name(live))
-		case isStoppable(live):
-			if err := r.awaitNoPods(ctx, live); err != nil {
-				return err
+		case !isStoppable(u):
+			if !is(u, jobKind) || statusCount(u, "active") > 0 {
+				result.note("Warning: %s keeps running, because it could not be started again. To end it, delete it.", apply.Name(u))
 			}
-			r.say("%s is stopped", apply.Name(live))
-		case !is(live, jobKind) || statusCount(live, "active") > 0:
-			r.say("Warning: %s keeps running, because it could not be started again. To end it, delete it.", apply.Name(live))
+			continue
+		case !isStopped(u) && !isScaledToZero(u) && !field[bool](u, "spec.suspend"):
+			s.before = skipPauses(live, u)
+			s.after = []patch{{u, stopPatch(u)}}
+		}
+		steps = append(steps, s)
+	}
+	for _, u := range p.oneOffs(live) { // they may still be using the volumes
+		if is(u, podKind) && !podrules.HasEnded(typed[corev1.Pod](u.Object)) {
+			result.note("Warning: a one-off command keeps running. To end it, run: %s", p.command("delete", u))
 		}
 	}
-	return nil
+	result.stages = byStage(steps)
+	slices.Reverse(result.stages)
+	return result, nil
 }
 
-func selectorOf(live object) string {
-	return metav1.FormatLabelSelector(typed[metav1.LabelSelector](field[map[string]any](live, "spec.selector")))
-}
-
-// remainingPod returns a pod of a stopped workload that has not exited yet, or nil.
-func (r *run) remainingPod(ctx context.Context, live object) (object, error) {
-	pods, err := r.cluster.List(ctx, podKind, selectorOf(live), live.GetNamespace())
-	for _, u := range pods {
-		owner := metav1.GetControllerOf(u)
-		isOwn := owner != nil && owner.Kind != jobKind.Kind && strings.HasPrefix(owner.Name+"-", live.GetName()+"-")
-		if isOwn && !podrules.HasEnded(typed[corev1.Pod](u.Object)) {
-			return u, nil
+// skipPauses tells the pods of a Compose service that no other pod takes over, so their clients need no time to move.
+func skipPauses(live state, workload object) (all []patch) {
+	for _, pod := range live.activePods(workload) {
+		if isComposeService(workload) {
+			all = append(all, patch{podObject(pod), annotationPatch(map[string]any{composepod.SkipPauseAnnotation: "true"})})
 		}
 	}
-	return nil, err
-}
-
-func (r *run) awaitNoPods(ctx context.Context, live object) error {
-	began := time.Now()
-	announced := false
-	for {
-		pod, err := r.remainingPod(ctx, live)
-		if pod != nil && !announced && time.Since(began) >= quietWait {
-			announced = true
-			r.say("%s is waiting for %s to exit. To see why, run: %s", apply.Name(live), apply.Name(pod), r.command("why", pod))
-		}
-		switch {
-		case pod == nil:
-			return err
-		case time.Since(began) > r.Timeout:
-			return fmt.Errorf("%s has not stopped within the --timeout: run %s", apply.Name(live), r.command("why", pod))
-		case !sleep.For(ctx, pollInterval):
-			return ctx.Err()
-		}
-	}
+	return all
 }
 
 // Start starts the named services, or all of them, each after the services that it depends on. It runs no task again.
-func (d Deployed) Start(ctx context.Context, services []string) error {
-	r := d.run
-	r.onlyStarts = true
-	return r.whileLocked(ctx, func(ctx context.Context) error {
-		workloads, err := r.workloads(ctx, services)
-		if err != nil {
-			return err
-		}
-		workloads = slices.DeleteFunc(workloads, func(u object) bool { return !isStoppable(u) || hasFinished(u) })
-		if len(workloads) == 0 {
-			return errors.New("there is nothing to start: to create the services or run a task, deploy the project")
-		}
-		for _, stage := range byStage(workloads) {
-			if err := r.startStage(ctx, stage); err != nil {
-				return errors.Join(err, r.mentionStopped(ctx))
-			}
-		}
-		return r.mentionStopped(ctx)
-	})
-}
-
-// mentionStopped names the services that are still stopped, because those that have been started may need them.
-func (r *run) mentionStopped(ctx context.Context) error {
-	all, err := r.workloads(ctx, nil)
-	for _, live := range all {
-		if isStoppable(live) && isStopped(live) && !hasFinished(live) {
-			r.say("Note: %s is still stopped.", apply.Name(live))
-		}
-	}
-	return err
-}
-
-func (r *run) startStage(ctx context.Context, stage []object) error {
-	for _, live := range stage {
-		if !isStopped(live) {
-			continue
-		}
-		if err := r.patch(ctx, live, startPatch(live)); err != nil {
-			return err
-		}
-		if is(live, cronJobKind) {
-			r.say("%s is resumed", apply.Name(live))
-		}
-	}
-	if err := r.awaitWorkloads(ctx, stage); err != nil {
+func (d *Deployed) Start(ctx context.Context, services []string) error {
+	p, err := d.planStart(d.state(), services)
+	if err != nil {
 		return err
 	}
-	return r.refreshProxies(ctx, stage)
+	return d.executeStages(ctx, p)
+}
+
+func (p project) planStart(live state, services []string) (*plan, error) {
+	workloads, err := p.workloads(live, services)
+	if err != nil {
+		return nil, err
+	}
+	var steps []*step
+	for _, u := range workloads {
+		if !isStoppable(u) || hasFinished(u) {
+			continue
+		}
+		s := &step{action: leavesAlone, object: u, live: u}
+		if isStopped(u) {
+			s.action = starts
+			s.after = []patch{{u, startPatch(u)}}
+		}
+		steps = append(steps, s)
+	}
+	if len(steps) == 0 {
+		return nil, errors.New("there is nothing to start: to create the services or run a task, deploy the project")
+	}
+	evictBrokenPods(steps, live)
+	result := &plan{stages: byStage(steps)}
+	for _, u := range live.members(p.record) { // the others may need it
+		if isStoppable(u) && isStopped(u) && !hasFinished(u) && !slices.Contains(workloads, u) {
+			result.note("Note: %s is still stopped.", apply.Name(u))
+		}
+	}
+	return result, nil
+}
+
+// byStage groups the steps of workloads in the order of depends_on.
+func byStage(steps []*step) (stages [][]*step) {
+	numbered := map[int][]*step{}
+	for _, s := range steps {
+		numbered[stageOf(s.object)] = append(numbered[stageOf(s.object)], s)
+	}
+	for _, number := range slices.Sorted(maps.Keys(numbered)) {
+		stages = append(stages, numbered[number])
+	}
+	return stages
+}
+
+// executeStages carries out a plan that needs no confirmation, and leaves the releases alone.
+func (d *Deployed) executeStages(ctx context.Context, p *plan) error {
+	e := d.newExecutor(p, "start the project again")
+	e.acceptsOldVersion = true
+	err := d.whileLocked(ctx, p, e.runStages, e.verifyAll)
+	d.sayAll(p.notes)
+	return err
 }

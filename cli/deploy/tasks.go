@@ -1,25 +1,75 @@
 package deploy
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"slices"
-	"time"
+	"strings"
 
-	corev1 "k8s.io/api/core/v1"
+	appsv1 "k8s.io/api/apps/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 )
 
-// finishedAnnotation marks the Deployment of a Compose service that turned out to be a task, and has been scaled to 0 after its run.
-// Its value is a hash of the pod template in the files.
-const finishedAnnotation = "holt.dev/finished"
+// The cluster decides when a Compose Job or service has finished. This file decides whether it runs again.
 
-// maxTaskTime tells a task's run from that of a server, which also exits with 0 when its node shuts down.
-const maxTaskTime = 5 * time.Minute
+const (
+	// parkedAnnotation marks a Deployment at 0 replicas that counts as finished, although its present template has not run. v0.4.0
+	// marked every finished service like that.
+	parkedAnnotation = "holt.dev/finished"
+	// seenClaimsAnnotation is on a Job, or a service that may finish. It has the hash of the pod template, followed by the UIDs of the
+	// PVCs that the service and its dependencies had during the runs of that version. The entries are separated by commas.
+	seenClaimsAnnotation = "holt.dev/seen-claims"
+	// supersededAnnotation marks a Job after which another version has started. Its results may have been overwritten, so it must run
+	// again if the files go back to it.
+	supersededAnnotation = "holt.dev/superseded"
+
+	nextAfterFailedJob = "fix the cause; the next deploy runs the Job again"
+)
+
+// taskRun says what seenClaimsAnnotation must have once a task has started. The UIDs of new PVCs are not known before that.
+type taskRun struct {
+	seen   []string
+	claims []key
+}
+
+// annotation returns the value of seenClaimsAnnotation.
+func (r *taskRun) annotation(live state) string {
+	entries := slices.Clone(r.seen)
+	for _, k := range r.claims {
+		if claim := live.objects[k]; claim != nil && !slices.Contains(entries, string(claim.GetUID())) {
+			entries = append(entries, string(claim.GetUID()))
+		}
+	}
+	return strings.Join(entries, ",")
+}
+
+func isParked(live object) bool {
+	return live.GetAnnotations()[parkedAnnotation] != "" && isScaledToZero(live)
+}
+
+// hasFinished reports whether a Deployment has run to its end. live may be nil.
+func hasFinished(live object) bool {
+	if live == nil || !is(live, deploymentKind) {
+		return false
+	}
+	return isParked(live) || composepod.HasFinished(typed[appsv1.Deployment](live.Object))
+}
+
+func isSuperseded(job object) bool { return job.GetAnnotations()[supersededAnnotation] != "" }
+
+func isUnfinishedJob(u object) bool { return is(u, jobKind) && !rolledOut(u) && !hasFailed(u) }
+
+func isDone(live object) bool { return hasFinished(live) || is(live, jobKind) && rolledOut(live) }
+
+// seenClaims returns the entries of seenClaimsAnnotation, or nil.
+func seenClaims(live object) []string {
+	return strings.FieldsFunc(live.GetAnnotations()[seenClaimsAnnotation], func(r rune) bool { return r == ',' })
+}
 
 func templateHash(u object) string {
 	template, _ := json.Marshal(podTemplate(u)) // it was decoded from JSON
@@ -27,105 +77,141 @@ func templateHash(u object) string {
 	return fmt.Sprintf("%x", sum[:8])
 }
 
-func hasFinished(live object) bool {
-	return live != nil && live.GetAnnotations()[finishedAnnotation] != "" && isScaledToZero(live)
-}
-
-// noteIfTask records whether a service has already run to its end, or may do so during this deploy. One that has been serving is no
-// task, so if its new version exits with 0, the deploy fails instead of stopping it.
-func (r *run) noteIfTask(ctx context.Context, u, live object) error {
+// rerunReason says why a Job or a finished service must run again even if it is unchanged. It returns "" if it need not.
+func (p *planner) rerunReason(live object) string {
 	switch {
-	case !is(u, deploymentKind) || !composepod.MayFinish(typed[corev1.PodTemplateSpec](podTemplate(u)).Annotations):
-	case hasFinished(live) && live.GetAnnotations()[finishedAnnotation] == templateHash(u):
-		reruns, err := r.decideRerun(ctx, live)
-		if reruns {
-			r.tasks[keyOf(u)] = u
-		}
-		r.finished[keyOf(u)] = !reruns
-		return err
-	case live != nil && isAsleep(live): // it was serving when it fell asleep
-	case live == nil || statusCount(live, "availableReplicas") == 0:
-		r.tasks[keyOf(u)] = u
-	default: // a task that keeps being restarted is available most of the time
-		w, err := r.readWorkload(ctx, live)
-		if slices.ContainsFunc(w.pods, hasSucceededBefore) {
-			r.tasks[keyOf(u)] = u
-		}
-		return err
+	case p.files == nil:
+		return ""
+	case isSuperseded(live):
+		return "another version has run since"
+	case !isDone(live):
+		return ""
+	case slices.ContainsFunc(p.reruns, func(service string) bool { return compose.WorkloadName(service) == serviceName(live) }):
+		return "you have named it"
 	}
-	return nil
-}
-
-// hasSucceededBefore reports whether a pod's container has exited with 0 after a short run.
-func hasSucceededBefore(pod *corev1.Pod) bool {
-	return slices.ContainsFunc(pod.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool {
-		exit := s.LastTerminationState.Terminated
-		return exit != nil && exit.ExitCode == 0 && exit.FinishedAt.Sub(exit.StartedAt.Time) < maxTaskTime
-	})
-}
-
-// withoutRerun returns the object to apply. That of a finished task does not ask for pods.
-func (r *run) withoutRerun(u object) object {
-	if r.finished[keyOf(u)] && hasReplicas(u) {
-		return withReplicas(u, 0)
+	if claim := p.unseenClaim(live); claim != "" {
+		return "it has never run with the PVC " + claim
 	}
-	return u
+	return ""
 }
 
-// stopFinishedTasks scales the tasks to 0 whose pods have all exited with 0. Their agents delay the first restart for that.
-func (r *run) stopFinishedTasks(ctx context.Context) error {
-	for k, u := range r.tasks {
-		if r.stored[k] == nil || r.finished[k] {
+// unseenClaim returns the name of a PVC behind a finished task with which that has never run, as when a database starts out empty
+// again. A task that has no record of its PVCs counts as having seen the older ones.
+func (p *planner) unseenClaim(live object) string {
+	seen := seenClaims(live)
+	for _, k := range p.claimsBehind(serviceName(live)) {
+		claim := p.live.objects[k]
+		switch {
+		case claim == nil:
+		case slices.Contains(seen, string(claim.GetUID())):
+			continue
+		case len(seen) == 0 && !claim.GetCreationTimestamp().After(live.GetCreationTimestamp().Time):
 			continue
 		}
-		live, err := r.cluster.Get(ctx, u)
-		if err != nil {
-			return err
-		}
-		if live == nil {
-			continue
-		}
-		w, err := r.readWorkload(ctx, live)
-		if err != nil {
-			return err
-		}
-		if len(w.pods) == 0 || slices.ContainsFunc(w.pods, func(pod *corev1.Pod) bool { return !hasSucceeded(pod) }) {
-			continue
-		}
-		if err := r.noteSeenClaims(ctx, u, r.stored[k]); err != nil {
-			return err
-		}
-		if err := r.markFinished(ctx, u); err != nil {
-			return err
-		}
-		r.finished[k] = true
+		return k.name
 	}
-	return nil
+	return ""
 }
 
-// warnOfUnwatchedTasks follows an interruption, after which nothing notices that a task has finished.
-func (r *run) warnOfUnwatchedTasks() {
-	for _, u := range r.objects() {
-		k := keyOf(u)
-		if r.tasks[k] != nil && r.stored[k] != nil && !r.finished[k] {
-			r.say("Warning: if %s is a task, it is restarted whenever it exits, until you deploy again.", apply.Name(u))
+// claimsBehind returns the PVCs of a workload, and of all services that it depends on.
+func (p *planner) claimsBehind(workload string) (claims []key) {
+	needed := sets.New[string]()
+	for _, s := range slices.Backward(p.files.Services()) {
+		if s.Workload == workload || needed.Has(s.Name) {
+			needed.Insert(s.DependsOn...)
+			claims = append(claims, p.claims[s.Workload]...)
 		}
 	}
+	return claims
 }
 
-func (r *run) markFinished(ctx context.Context, u object) error {
-	patch := annotationPatch(map[string]any{finishedAnnotation: templateHash(u)})
-	patch["spec"] = map[string]any{"replicas": 0}
-	return r.patch(ctx, u, patch)
+// staysFinished reports whether a service must get its new template without running it. The cluster would run any new template, but
+// a rollback runs no task, and neither should the changes that a newer Holt makes to the template of v0.4.0.
+func (p *planner) staysFinished(s *step) bool {
+	if p.rollback != nil {
+		return is(s.object, deploymentKind) && slices.Contains(p.rollback.target.Finished, s.object.GetName())
+	}
+	if p.files == nil || !hasFinished(s.live) || !mayFinish(s.object) || p.rerunReason(s.live) != "" {
+		return false
+	}
+	if !isParked(s.live) && len(seenClaims(s.live)) > 0 {
+		return false
+	}
+	before := templateOf(s.live)
+	if mayHavePlainValues(s.live) {
+		// After an error the templates differ, so the service runs as a changed one would.
+		_, _ = p.files.MoveValuesToSecrets(s.live.GetName(), before, p.live.storedData(p.project.record))
+	}
+	return len(workDifferences(before, templateOf(s.object))) == 0
 }
 
-// hasSucceeded reports whether a pod's container has exited with 0, and is not running again.
-func hasSucceeded(pod *corev1.Pod) bool {
-	return slices.ContainsFunc(pod.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool {
-		exit := s.State.Terminated
-		if s.State.Waiting != nil {
-			exit = s.LastTerminationState.Terminated
+func mayFinish(u object) bool {
+	return is(u, deploymentKind) && composepod.MayFinish(templateOf(u).Annotations)
+}
+
+// park scales a service to 0 before it gets its template.
+func park(s *step) {
+	s.expectsPods = false
+	if hasReplicas(s.object) {
+		s.applies = withReplicas(s.object, int64(0))
+	}
+	if !isParked(s.live) {
+		content := annotationPatch(map[string]any{parkedAnnotation: "true"})
+		content["spec"] = map[string]any{"replicas": int64(0)}
+		s.before = append(s.before, patch{s.live, content})
+	}
+	s.outcome = skippedOutcome(s.object)
+}
+
+func skippedOutcome(u object) string {
+	return "has finished earlier, and does not run again. To run it, such as after a restore: holt project deploy " + serviceName(u)
+}
+
+// supersede stops the other versions of a Job that are still running, so that two migrations never work on the same data, and marks
+// the rest. Each version has its own name, so several can exist until a whole deploy has succeeded.
+func (p *planner) supersede(s *step) {
+	for _, job := range p.live.members(p.project.record) {
+		switch {
+		case !is(job, jobKind) || serviceName(job) != serviceName(s.object) || job.GetName() == s.object.GetName():
+		case isUnfinishedJob(job):
+			s.removes = append(s.removes, job)
+			p.note("Warning: %s has not finished, and will be stopped before %s starts.", apply.Name(job), apply.Name(s.object))
+		default:
+			s.before = append(s.before, patch{job, annotationPatch(map[string]any{supersededAnnotation: "true"})})
 		}
-		return exit != nil && exit.ExitCode == 0
-	})
+	}
+}
+
+// settleTask runs a finished service again if there is a reason, and has each task that runs record its PVCs.
+func (p *planner) settleTask(s *step) {
+	isTask := is(s.object, jobKind) || mayFinish(s.object)
+	if p.files == nil || !isTask || s.outcome != "" {
+		return
+	}
+	if s.live != nil && isDone(s.live) && s.action != replaces && !s.replacesPods {
+		reason := p.rerunReason(s.live)
+		if reason == "" && !isParked(s.live) {
+			s.outcome = skippedOutcome(s.object)
+			return
+		}
+		restart(s, reason)
+	}
+	s.run = &taskRun{seen: []string{templateHash(s.object)}, claims: p.claimsBehind(serviceName(s.object))}
+	// An earlier run of the same version counts only if its results still stand.
+	if s.live != nil && !hasFailed(s.live) && !isSuperseded(s.live) && slices.Contains(seenClaims(s.live), s.run.seen[0]) {
+		s.run.seen = seenClaims(s.live)
+	}
+}
+
+// notePostponedReruns adds to the plan of a partial deploy the tasks that a whole deploy would run for a new PVC.
+func (p *planner) notePostponedReruns(members []object) {
+	selected := p.selection.workloads(p.files)
+	for _, live := range members {
+		if !isDone(live) || isSuperseded(live) || selected.Has(serviceName(live)) {
+			continue
+		}
+		if claim := p.unseenClaim(live); claim != "" {
+			p.note("Warning: %s has never run with the PVC %s, and is not part of this deploy. The next whole deploy runs it.", serviceName(live), claim)
+		}
+	}
 }

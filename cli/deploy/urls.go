@@ -16,55 +16,48 @@ import (
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/contract/network/nodenet"
+	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/ingress"
 )
 
-// printURLs prints the URLs of the project's public objects and node ports. If one cannot be read, it says so and
-// continues with the others.
-func (r *run) printURLs(ctx context.Context) {
-	for _, u := range r.objects() {
-		if !isPublic(u) && !isNodePort(u) {
-			continue
+// printURLs prints the URLs of the public objects and node ports among the objects. It says which of them may not answer although
+// their pods are ready.
+func (d *Deployed) printURLs(ctx context.Context, objects []object) {
+	live := d.state()
+	objects = slices.DeleteFunc(slices.Clone(objects), func(u object) bool { return !isPublic(u) && !isNodePort(u) || live.get(u) == nil })
+	urls := make([][]string, len(objects))
+	observations := make([]observation, len(objects))
+	_ = together(objects, func(i int, u object) error {
+		urls[i] = d.urlsOf(ctx, live.get(u))
+		if isPublic(u) {
+			observations[i], _ = d.diagnoses.of(ctx, live.get(u)) // a diagnosis that has failed has no findings
 		}
-		live, err := r.cluster.Get(ctx, u)
-		switch {
-		case err != nil:
-			r.say("  the address of %s cannot be read: %v", apply.Name(u), err)
-		case live == nil:
-			r.say("  %s has been deleted since it was applied", apply.Name(u))
-		default:
-			for _, url := range r.urlsOf(ctx, live) {
-				r.say("  %s  (%s)", url, apply.Name(u))
-			}
+		return nil
+	})
+	for i, u := range objects {
+		for _, url := range urls[i] {
+			d.say("  %s  (%s)", url, apply.Name(u))
 		}
-	}
-}
-
-// warnOfBrokenPaths says which of the URLs may not answer although their pods are ready.
-func (r *run) warnOfBrokenPaths(ctx context.Context) {
-	for _, u := range r.public() {
-		o, _ := r.diagnose(ctx, u) // a diagnosis that has failed has no findings
-		for _, f := range o.why.Findings {
-			if f.Problem == problem.PodNetworkBroken {
-				r.say("Warning: %s may not answer, because the pod network of a node is broken. To see why, run: %s", apply.Name(u), f.Command)
-				break
-			}
+		findings := observations[i].why.Findings
+		if at := slices.IndexFunc(findings, func(f holtapi.Finding) bool { return f.Problem == problem.PodNetworkBroken }); at >= 0 {
+			d.say("Warning: %s may not answer, because the pod network of a node is broken. To see why, run: %s", apply.Name(u), findings[at].Command)
 		}
 	}
 }
 
-func (r *run) urlsOf(ctx context.Context, live object) (urls []string) {
+func (d *Deployed) urlsOf(ctx context.Context, live object) (urls []string) {
 	switch {
 	case isNodePort(live):
-		urls = serviceURLs(live, r.nodeAddresses(ctx))
+		urls = serviceURLs(live, d.nodeAddresses(ctx))
 	case is(live, serviceKind):
 		urls = serviceURLs(live, loadBalancerAddresses(live))
 	case is(live, ingressKind):
 		urls = ingressURLs(live)
 	case is(live, routeKind):
 		// If a Gateway cannot be read, this silently falls back to the route's hosts.
-		urls = r.routeURLs(ctx, live)
+		urls = d.routeURLs(ctx, live)
 	}
 	slices.Sort(urls)
 	return slices.Compact(urls)
@@ -79,8 +72,8 @@ func formatURL(scheme, host string, port int32) string {
 
 // nodeAddresses returns the addresses at which clients reach some of the ready nodes. It returns a placeholder if there are none, or
 // if the user may not list Nodes.
-func (r *run) nodeAddresses(ctx context.Context) (all []string) {
-	nodes, _ := r.cluster.List(ctx, nodeKind, "")
+func (d *Deployed) nodeAddresses(ctx context.Context) (all []string) {
+	nodes, _ := d.cluster.List(ctx, nodeKind, "")
 	for _, live := range nodes {
 		node := typed[corev1.Node](live.Object)
 		if published := nodenet.PublishedAddrs(node); len(published) > 0 && podrules.NodeReady(node) {
@@ -96,10 +89,12 @@ func (r *run) nodeAddresses(ctx context.Context) (all []string) {
 // serviceURLs returns the URLs of a LoadBalancer or NodePort Service. It assumes HTTP or HTTPS on their usual ports.
 func serviceURLs(live object, addresses []string) (all []string) {
 	usual := map[int32]string{80: "http", 3000: "http", 5000: "http", 8000: "http", 8080: "http", 443: "https", 8443: "https"}
-	for _, p := range typed[corev1.Service](live.Object).Spec.Ports {
+	service := typed[corev1.Service](live.Object)
+	for _, p := range service.Spec.Ports {
 		scheme := string(p.Protocol)
 		if p.Protocol == corev1.ProtocolTCP {
-			scheme = cmp.Or(usual[p.TargetPort.IntVal], usual[p.Port], scheme)
+			named, _ := serviceproxy.FallbackPort(service, p.Name) // 0 unless the target is a name
+			scheme = cmp.Or(usual[p.TargetPort.IntVal], usual[named], usual[p.Port], scheme)
 		}
 		port := p.Port
 		if isNodePort(live) {
@@ -137,10 +132,10 @@ func matchesHost(pattern, host string) bool {
 }
 
 // routeURLs returns the URLs of an HTTPRoute, or only its hosts if the Gateway cannot be read.
-func (r *run) routeURLs(ctx context.Context, live object) (all []string) {
+func (d *Deployed) routeURLs(ctx context.Context, live object) (all []string) {
 	for _, parent := range typed[gatewayv1.HTTPRoute](live.Object).Spec.ParentRefs {
 		namespace := cmp.Or(string(ptr.Deref(parent.Namespace, "")), live.GetNamespace())
-		stored, _ := r.cluster.Get(ctx, newObject(gatewayKind, namespace, string(parent.Name)))
+		stored, _ := d.cluster.Get(ctx, newObject(gatewayKind, namespace, string(parent.Name)))
 		if stored == nil {
 			all = append(all, hostsAndPorts(live)...)
 			continue

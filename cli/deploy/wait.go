@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/holt-project/holt/cli/apply"
@@ -17,6 +18,10 @@ import (
 
 const (
 	pollInterval = 250 * time.Millisecond
+	// burstDelay lets several changes arrive before the objects are judged again.
+	burstDelay = 10 * time.Millisecond
+	// diagnosisAge is how long the diagnosis of an object that has not changed is reused.
+	diagnosisAge = time.Second
 	// quietWait is how long to wait before printing a finding that is not an error yet. A pod's first probes often fail.
 	quietWait = 10 * time.Second
 )
@@ -40,6 +45,8 @@ type observation struct {
 	state, progress string
 	// evidence says why a guard has let the rollout continue.
 	evidence string
+	// isSilent means that nothing is printed once the object is ready.
+	isSilent bool
 }
 
 // waiter tracks one object during a wait.
@@ -52,49 +59,60 @@ type waiter struct {
 	reported                map[string]bool   // the causes that were already printed
 }
 
+// watcher waits for objects.
+type watcher struct {
+	Options
+	// changed wakes it, and state returns the objects as they are now.
+	changed <-chan struct{}
+	state   func() state
+}
+
+// observer judges an object. It may be called for several objects at once.
+type observer func(ctx context.Context, live state, u object) (observation, error)
+
 // await waits until the objects are ready. If one of them is hopeless or the timeout passes, it returns the unready objects
 // without an error. It fails only if observe does, or if ctx is canceled.
-func (r *run) await(ctx context.Context, objects []object, observe func(context.Context, object) (observation, error)) (pending []*waiter, err error) {
+func (r watcher) await(ctx context.Context, objects []object, observe observer) (pending []*waiter, err error) {
 	for _, u := range objects {
 		pending = append(pending, &waiter{object: u, reported: map[string]bool{}})
 	}
 	began := time.Now()
 	lastStart := began // the last time at which some object was still starting
-	for {
-		if err := r.stopFinishedTasks(ctx); err != nil {
-			return nil, err
-		}
-		for _, w := range pending {
-			o, err := observe(ctx, w.object)
+	for len(pending) > 0 {
+		live := r.state()
+		err := together(pending, func(_ int, w *waiter) error {
+			o, err := observe(ctx, live, w.object)
 			if err != nil {
-				return nil, fmt.Errorf("waiting for %s: %w", apply.Name(w.object), err)
+				return fmt.Errorf("waiting for %s: %w", apply.Name(w.object), err)
 			}
 			w.update(o)
-			if w.starting() {
-				lastStart = time.Now()
-			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(pending, (*waiter).starting) {
+			lastStart = time.Now()
 		}
 		pending = slices.DeleteFunc(pending, func(w *waiter) bool { return r.report(w, time.Since(began)) })
-		isHopeless := slices.ContainsFunc(pending, func(w *waiter) bool { return w.hopeless(lastStart, r.Patience) })
-		if len(pending) == 0 || isHopeless && !slices.ContainsFunc(pending, r.mustSeeThrough) {
-			return pending, nil
+		if len(pending) == 0 || slices.ContainsFunc(pending, func(w *waiter) bool { return w.hopeless(lastStart, r.Patience) }) {
+			break
 		}
 		if time.Since(began) > r.Timeout {
 			r.say("The --timeout of %s has passed.", r.Timeout)
-			return pending, nil
+			break
 		}
-		delay := min(pollInterval+time.Since(began)/20, 2*time.Second)
-		if !sleep.For(ctx, delay) {
+		// Time limits and diagnoses change without any object changing.
+		select {
+		case <-r.changed:
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
+		}
+		if !sleep.For(ctx, burstDelay) {
 			return nil, ctx.Err()
 		}
 	}
-}
-
-// mustSeeThrough reports whether a wait must continue for an object even though another has failed. A backend's rollout would finish
-// anyway, and then nothing would restart its proxies. A task would exit unnoticed, and be restarted again and again.
-func (r *run) mustSeeThrough(w *waiter) bool {
-	needsUs := len(r.proxiesOf(w.object)) > 0 || r.tasks[keyOf(w.object)] != nil
-	return w.starting() && !w.last.failed && needsUs
+	return pending, nil
 }
 
 func (w *waiter) update(o observation) {
@@ -146,10 +164,13 @@ func culprits(pending []*waiter) []*waiter {
 }
 
 // report prints what is new about an object, and reports whether the wait for it is over.
-func (r *run) report(w *waiter, waited time.Duration) bool {
+func (r watcher) report(w *waiter, waited time.Duration) bool {
+	if w.last.isSilent {
+		return w.last.ready
+	}
 	if w.last.ready && time.Since(w.readySince) >= w.last.steady {
 		r.say("%s %s", apply.Name(w.object), cmp.Or(w.last.state, "is "+goal(w.object)))
-		if w.last.evidence != "" && r.target == nil && r.changed.Has(keyOf(w.object).String()) {
+		if w.last.evidence != "" {
 			r.say("    its trial: %s", w.last.evidence)
 		}
 		for _, f := range w.last.why.Findings {
@@ -184,14 +205,35 @@ func goal(u object) string {
 	return "ready"
 }
 
-// diagnose returns an observation that is faulty if holt why finds an error. If the diagnosis itself fails, ok is false,
+// diagnoser asks holt why about objects, but not again while the answer is fresh. Any goroutine may use it.
+type diagnoser struct {
+	Options
+	// recent has a recentDiagnosis for each key.
+	recent sync.Map
+}
+
+type recentDiagnosis struct {
+	holtapi.Diagnosis
+	resourceVersion string
+	at              time.Time
+}
+
+// of returns an observation that is faulty if holt why finds an error. If the diagnosis itself fails, ok is false,
 // and the deploy continues.
-func (r *run) diagnose(ctx context.Context, u object) (o observation, ok bool) {
-	d, err := r.Diagnose(ctx, r.API, strings.ToLower(u.GetKind()), u.GetNamespace(), u.GetName())
-	if err != nil {
-		d = holtapi.Diagnosis{Object: apply.Name(u), State: "has no diagnosis: " + plaintext.ShortLine(err.Error(), holtapi.MaxDiagnosisText)}
+func (r *diagnoser) of(ctx context.Context, u object) (o observation, ok bool) {
+	stored, _ := r.recent.Load(keyOf(u))
+	recent, _ := stored.(recentDiagnosis)
+	if recent.resourceVersion != u.GetResourceVersion() || time.Since(recent.at) > diagnosisAge {
+		d, err := r.Diagnose(ctx, r.API, strings.ToLower(u.GetKind()), u.GetNamespace(), u.GetName())
+		if err != nil {
+			state := "has no diagnosis: " + plaintext.ShortLine(err.Error(), holtapi.MaxDiagnosisText)
+			return observation{why: holtapi.Diagnosis{Object: apply.Name(u), State: state}}, false
+		}
+		recent = recentDiagnosis{d, u.GetResourceVersion(), time.Now()}
+		r.recent.Store(keyOf(u), recent)
 	}
-	return observation{why: d, faulty: hasError(d)}, err == nil
+	recent.Findings = slices.Clone(recent.Findings)
+	return observation{why: recent.Diagnosis, faulty: hasError(recent.Diagnosis)}, true
 }
 
 func hasError(d holtapi.Diagnosis) bool {

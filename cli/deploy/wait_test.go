@@ -46,8 +46,9 @@ func TestWhenAWaitEnds(t *testing.T) {
 				lives[u] = l
 			}
 			second := func() int { return int(time.Since(began).Seconds()) }
-			r := &run{Options: Options{Out: io.Discard, Timeout: 10 * time.Minute, Patience: 30 * time.Second}}
-			pending, err := r.await(t.Context(), objects, func(_ context.Context, u object) (observation, error) { return lives[u](second()), nil })
+			r := watcher{Options: Options{Out: io.Discard, Timeout: 10 * time.Minute, Patience: 30 * time.Second}, state: func() state { return state{} }}
+			observe := func(_ context.Context, _ state, u object) (observation, error) { return lives[u](second()), nil }
+			pending, err := r.await(t.Context(), objects, observe)
 			if err != nil || len(pending) != c.pending || second() < c.second-2 || second() > c.second+4 {
 				t.Errorf("%s: %d objects are pending after %d s (%v); want %d after %d s", name, len(pending), second(), err, c.pending, c.second)
 			}
@@ -70,22 +71,4 @@ func TestAWorkloadThatIsStillStartingIsNotBlamed(t *testing.T) {
 	if got := names(culprits([]*waiter{starting})); got != "deployment/starting" {
 		t.Errorf("after the timeout, the culprits are %s", got)
 	}
-}
-
-func TestAFailureDoesNotEndTheWaitForABackend(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		job := newObject(jobKind, "shop", "migrate")
-		backend := newObject(deploymentKind, "shop", "api")
-		worker := newObject(deploymentKind, "shop", "worker")
-		r := &run{Options: Options{Out: io.Discard, Timeout: 10 * time.Minute, Patience: 30 * time.Second}}
-		r.backends = map[key]string{{deploymentKind, "shop", "nginx"}: "web,api"}
-		began := time.Now()
-		observe := func(_ context.Context, u object) (observation, error) {
-			return observation{failed: u == job, ready: u == backend && time.Since(began) > 20*time.Second}, nil
-		}
-		pending, err := r.await(t.Context(), []object{job, backend, worker}, observe)
-		if got := names(pending); err != nil || got != "job/migrate, deployment/worker" || time.Since(began) > 25*time.Second {
-			t.Errorf("after %s, these are pending: %s (%v)", time.Since(began), got, err)
-		}
-	})
 }

@@ -12,9 +12,27 @@ import (
 )
 
 // Plan prints the report of holt plan.
-func Plan(out io.Writer, r *holtapi.PlanReport) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+func Plan(out io.Writer, r *holtapi.PlanReport) error { return printPlan(out, r, r.Objects, r.Pods) }
+
+// PlanProblems prints only the objects and pods of a report that need attention, and the totals.
+func PlanProblems(out io.Writer, r *holtapi.PlanReport) error {
+	var objects []holtapi.PlannedObject
 	for _, o := range r.Objects {
+		if o.Action != holtapi.ActionRefused && len(o.Warnings) > 0 {
+			o.Action = "note"
+		}
+		if o.Action == holtapi.ActionRefused || len(o.Warnings) > 0 {
+			o.Fields = nil
+			objects = append(objects, o)
+		}
+	}
+	waiting := slices.DeleteFunc(slices.Clone(r.Pods), func(p holtapi.PlannedPod) bool { return p.Action != holtapi.ActionWait })
+	return printPlan(out, r, objects, waiting)
+}
+
+func printPlan(out io.Writer, r *holtapi.PlanReport, objects []holtapi.PlannedObject, pods []holtapi.PlannedPod) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	for _, o := range objects {
 		printPlannedObject(w, o, string(o.Action))
 	}
 	for _, o := range r.Blocked {
@@ -26,10 +44,10 @@ func Plan(out io.Writer, r *holtapi.PlanReport) error {
 		alike[p]++
 		total[p.Action]++
 	}
-	if len(r.Pods) > 0 {
+	if len(pods) > 0 {
 		fmt.Fprint(w, "\nACTION\tPODS\tNAME\tNODE\tREASON\n")
 	}
-	for _, p := range slices.Compact(slices.Clone(r.Pods)) {
+	for _, p := range slices.Compact(slices.Clone(pods)) {
 		action := string(p.Action)
 		if p.Action == holtapi.ActionEnd {
 			action = "stop" // as in the summary

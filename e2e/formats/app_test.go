@@ -67,7 +67,7 @@ func checkProject(t *testing.T, api *client.Client, dir string) {
 	project, err := deploy.Load(t.Context(), deploy.Source{Path: dir})
 	testkit.Must(t, err)
 	var plan strings.Builder
-	testkit.Must(t, deploy.Run(t.Context(), project, deploy.Options{API: api, Namespace: "default", DryRun: true,
+	testkit.Must(t, deploy.Run(t.Context(), project, deploy.Options{API: api, Namespace: "default", DryRun: true, Details: true,
 		Timeout: time.Minute, Patience: time.Minute, Out: &plan, Progress: t.Output()}))
 	if !regexp.MustCompile(`(?m)^prune +Deployment notes/web$`).MatchString(plan.String()) {
 		t.Errorf("the plan does not prune the service that has left the project:\n%s", &plan)

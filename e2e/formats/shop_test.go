@@ -40,7 +40,7 @@ func TestShopOfEachRelease(t *testing.T) {
 // checkRollback plans a rollback to the first of the two saved releases, in which only the service store differs.
 func checkRollback(t *testing.T, api *client.Client) {
 	var plan strings.Builder
-	options := deploy.Options{API: api, Namespace: "shop", DryRun: true, Timeout: time.Minute, Patience: time.Minute,
+	options := deploy.Options{API: api, Namespace: "shop", DryRun: true, Details: true, Timeout: time.Minute, Patience: time.Minute,
 		Out: &plan, Progress: t.Output()}
 	project, err := deploy.Find(t.Context(), deploy.Source{Name: "shop"}, options)
 	testkit.Must(t, err)

@@ -37,6 +37,8 @@ type pointer[T any] interface {
 type Cache[T any, P pointer[T]] struct {
 	// Query holds extra parameters for the list and watch requests. It must be set before Run.
 	Query url.Values
+	// Namespace limits the cache to one namespace. It must be set before Run.
+	Namespace string
 
 	client   *Client
 	resource schema.GroupVersionResource
@@ -131,7 +133,8 @@ func (c *Cache[T, P]) Run(ctx context.Context) {
 		if progress {
 			delay = watchBackoff.First
 		}
-		if apierrors.IsResourceExpired(err) || apierrors.IsGone(err) {
+		// A user who may list but not watch stays up to date by listing.
+		if apierrors.IsResourceExpired(err) || apierrors.IsGone(err) || apierrors.IsForbidden(err) {
 			c.revision = "" // list again
 		}
 		level := slog.LevelWarn
@@ -149,7 +152,7 @@ func (c *Cache[T, P]) Run(ctx context.Context) {
 // reports whether any event arrived.
 func (c *Cache[T, P]) follow(ctx context.Context) (progress bool, err error) {
 	if c.revision == "" {
-		if err := c.list(ctx); err != nil {
+		if err := c.Load(ctx); err != nil {
 			return false, err
 		}
 	}
@@ -157,7 +160,7 @@ func (c *Cache[T, P]) follow(ctx context.Context) (progress bool, err error) {
 	defer cancel()
 	q := url.Values{"watch": {"1"}, "resourceVersion": {c.revision}, "allowWatchBookmarks": {"true"}}
 	c.addParameters(q)
-	body, err := c.client.Stream(ctx, Request{Method: http.MethodGet, Path: Path(c.resource, "", "", ""), Query: q.Encode(), Resumable: true})
+	body, err := c.client.Stream(ctx, Request{Method: http.MethodGet, Path: Path(c.resource, c.Namespace, "", ""), Query: q.Encode(), Resumable: true})
 	if err != nil {
 		return progress, err
 	}
@@ -187,14 +190,15 @@ func (c *Cache[T, P]) addParameters(q url.Values) {
 	}
 }
 
-func (c *Cache[T, P]) list(ctx context.Context) error {
+// Load lists the objects once. Run does that by itself, so call Load only before Run, to get the error.
+func (c *Cache[T, P]) Load(ctx context.Context) error {
 	q := url.Values{}
 	c.addParameters(q)
 	var l struct {
 		metav1.ListMeta `json:"metadata"`
 		Items           []P
 	}
-	r := Request{Method: http.MethodGet, Path: Path(c.resource, "", "", ""), Query: q.Encode()}
+	r := Request{Method: http.MethodGet, Path: Path(c.resource, c.Namespace, "", ""), Query: q.Encode()}
 	if err := c.client.Do(ctx, r, &l); err != nil {
 		return err
 	}

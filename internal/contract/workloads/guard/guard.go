@@ -23,8 +23,6 @@ const (
 	// therefore cannot pass without traffic.
 	FailedRequestsAnnotation = "holt.dev/guard-failed-requests"
 
-	// RefreshAnnotation in a pod template restarts a proxy whose backends have new addresses.
-	RefreshAnnotation = "holt.dev/backends-refreshed"
 
 	// Condition is on a Deployment while its rollout is held back. Its reason is the State.
 	Condition appsv1.DeploymentConditionType = "holt.dev/Guard"

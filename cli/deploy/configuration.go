@@ -1,0 +1,83 @@
+package deploy
+
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"slices"
+
+	"github.com/holt-project/holt/cli/apply"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/holt-project/holt/cli/compose"
+)
+
+// configurationAnnotation has a hash of the project's ConfigMaps and Secrets that a pod uses, so that a change of those replaces the
+// pod. Only manifests need it, because the Secrets of a Compose project are named after their content.
+const configurationAnnotation = "holt.dev/configuration"
+
+// keySecret returns the Secret whose key goes into that hash. Without a key, a reader of pods could test guesses of a password.
+func keySecret(live state, c *record) object {
+	u := newObject(secretKind, c.namespace, c.name)
+	value := live.storedData(c)(secretKind.Kind, c.name)[compose.KeyField]
+	if value == nil {
+		value = []byte(rand.Text())
+	}
+	u.Object["data"] = map[string]any{compose.KeyField: base64.StdEncoding.EncodeToString(value)}
+	return u
+}
+
+// withConfiguration stamps the workloads among some manifests, and adds the key's Secret if they need it.
+func withConfiguration(objects []object, live state, c *record) []object {
+	if usesOwnSecret(objects) {
+		objects = apply.Sorted(append(objects, keySecret(live, c)))
+	}
+	stampConfiguration(objects, c)
+	return objects
+}
+
+// usesOwnSecret reports whether a workload among the objects uses a Secret among them.
+func usesOwnSecret(objects []object) bool {
+	used := uses(slices.DeleteFunc(slices.Clone(objects), func(u object) bool { return !followsConfiguration(u) }))
+	return slices.ContainsFunc(objects, func(u object) bool { return is(u, secretKind) && used[keyOf(u)] != "" })
+}
+
+// followsConfiguration leaves out Jobs, which must not run again because a password has changed.
+func followsConfiguration(u object) bool { return isWorkload(u) && !is(u, jobKind) }
+
+// stampConfiguration sets configurationAnnotation in the workloads among the objects, from the others among them.
+func stampConfiguration(objects []object, c *record) {
+	sources := byKey(objects)
+	var secret []byte
+	if u := sources[key{secretKind, c.namespace, c.name}]; u != nil {
+		secret = dataOf(u)[compose.KeyField]
+	}
+	for _, u := range objects {
+		content := map[string]map[string][]byte{}
+		var hashKey []byte
+		for k := range uses([]object{u}) {
+			if sources[k] == nil || k.kind == secretKind && secret == nil {
+				continue
+			}
+			content[k.String()] = dataOf(sources[k])
+			if k.kind == secretKind {
+				hashKey = secret
+			}
+		}
+		if len(content) == 0 || !followsConfiguration(u) {
+			continue
+		}
+		hash := hmac.New(sha256.New, hashKey)
+		_ = json.NewEncoder(hash).Encode(content) // maps of bytes always encode
+		pod := &unstructured.Unstructured{Object: podTemplate(u)}
+		if is(u, podKind) {
+			pod = u
+		}
+		pod.SetAnnotations(labels.Merge(pod.GetAnnotations(), labels.Set{configurationAnnotation: hex.EncodeToString(hash.Sum(nil)[:8])}))
+	}
+}
