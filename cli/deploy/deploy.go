@@ -149,7 +149,7 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, x extras) error {
 		err = d.whileLocked(ctx, &p.plan, begin, x.push, e.runStages, e.freeAddresses, e.awaitAddresses, e.verifyAll, x.check, e.prune, finish)
 	}
 	if err != nil && ctx.Err() != nil {
-		return errors.New("the command was interrupted, but its rollouts continue: run it again to finish")
+		return errors.New("the rollouts continue despite the interruption: run the command again to finish them")
 	}
 	if err != nil {
 		if hasBegun && p.rollback == nil && len(d.history.Releases) > 0 && len(d.history.Unfinished) > 0 {

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -61,7 +62,8 @@ func TestPrintNeedsNoClusterAndNoEngine(t *testing.T) {
 // emptyCluster fails the test at any write. It copies the requests for plans to planned.
 func emptyCluster(t *testing.T, platforms string, planned *os.File) *client.Client {
 	kinds := map[string]string{"/api/v1": "Secret ConfigMap Service Namespace PersistentVolumeClaim", "/apis/apps/v1": "Deployment", "/apis/networking.k8s.io/v1": "NetworkPolicy"}
-	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	isCollection := regexp.MustCompile(`/v1(/namespaces/[^/]+)?/[A-Z]\w+$`)
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Docker-Distribution-Api-Version", "registry/2.0")
 		switch path := r.URL.Path; {
 		case path == holtapi.PathPlan:
@@ -81,10 +83,14 @@ func emptyCluster(t *testing.T, platforms string, planned *os.File) *client.Clie
 				all = append(all, fmt.Sprintf(`{"name": %q, "kind": %[1]q, "namespaced": %t}`, kind, kind != "Namespace"))
 			}
 			fmt.Fprintf(w, `{"resources": [%s]}`, strings.Join(all, ","))
+		case isCollection.MatchString(path):
+			fmt.Fprint(w, `{"metadata": {"resourceVersion": "1"}}`)
 		default:
 			http.NotFound(w, r)
 		}
 	}))
+	server.EnableHTTP2 = true
+	server.StartTLS()
 	t.Cleanup(server.Close)
 	api, err := client.New([]string{server.URL}, &tls.Config{RootCAs: server.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}, "test")
 	testkit.Must(t, err)

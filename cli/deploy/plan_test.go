@@ -23,7 +23,7 @@ func TestThePlanHasOneLineForEachServiceThatChanges(t *testing.T) {
 	for want, text := range map[string]string{
 		"shop: | No service changes. |":            webAndDB,
 		"shop: | change web: image, variables |":   edited(webAndDB, "web:1", "web:2", "old", "new"),
-		"shop: | change web: network |":            edited(webAndDB, "80:", "81:"),
+		"shop: | change web: network |":            edited(webAndDB, `["80:8080"]`, `["80:8080", "8080"]`),
 		"shop: | change db: replicas |":            edited(webAndDB, `"db:1",`, `"db:1", scale: 0,`),
 		"shop: | prune web |":                      edited(webAndDB, "  web:", "  #"),
 		"shop: | change web: command | create new": edited(webAndDB, `"web:1",`, `"web:1", command: [a],`, "volumes: {data", "  new: {image: a, depends_on: [web]}\nvolumes: {data"),

@@ -69,10 +69,18 @@ func summarize(steps []*step, isCompose bool) (lines []line) {
 		}
 		groups[subject] = append(groups[subject], s)
 	}
+	var networks []line
 	for _, subject := range subjects {
-		if l := lineFor(subject, groups[subject]); l.action != leavesAlone {
+		switch l := lineFor(subject, groups[subject]); {
+		case l.action == leavesAlone:
+		case isCompose && strings.HasPrefix(subject, policyKind.Kind+" "):
+			networks = append(networks, l)
+		default:
 			lines = append(lines, l)
 		}
+	}
+	if len(lines) == 0 { // otherwise they only follow the services that come and go
+		return networks
 	}
 	return lines
 }

@@ -42,9 +42,9 @@ services:
     image: web
     restart: always
     command: [serve, "${PASSWORD}"]
-    secrets: [token, {source: token, target: /etc/token}]
+    secrets: [token, {source: other, target: /etc/token}]
     volumes: ["./settings:/etc/settings:ro"]
-secrets: {token: {file: token}}`
+secrets: {token: {file: token}, other: {file: token}}`
 	s := newShop(t)
 	deploy := func(text, version string) {
 		for name, content := range map[string]string{".env": "PASSWORD=password-", "token": "token-", "settings": "settings-"} {
