@@ -1,12 +1,17 @@
 // Package deploy implements holt deploy, which turns a compose.yaml or a directory of manifests into running pods, and the
 // commands of holt project, which start from Find.
 //
-//	read, build, inspect, pin -> plan, ask -> lock, record, push -> apply and wait, stage by stage -> wait for addresses -> prune, save
+//	files, images -> version -> plan -> print, ask -> lock, push -> execute stage by stage -> prune, save the release
+//
+// A renderer turns the files into a version, and a rollback takes one from the history. The planner compares that with the live
+// state, and returns steps. Stop, start and remove make their steps from the state alone. printPlan prints steps, and the executor
+// carries them out.
 //
 // # Invariants
 //
 //   - Nothing outside a Compose project is read, and nothing is built, before Source.Allow has agreed to the project's requests.
 //   - A pushed image is the one that this run has built.
+//   - Nothing that makes a plan talks to the cluster, and the executor writes nothing that is not in the plan.
 //   - Nothing in the cluster changes before Options.Confirm has agreed.
 //   - The project's record lists an object's kind and namespace before the object is applied, so an interrupted deploy
 //     never loses track of an object.
@@ -17,6 +22,7 @@
 //   - A rollback writes only restorableKinds, and only in the record's namespace.
 //   - The same files and images give the same objects, so an unchanged deploy restarts nothing.
 //
-// One goroutine runs a deploy, and another renews the Lease that keeps other commands from changing the project.
+// One goroutine runs a command and prints. It sends independent requests together, while others watch the objects and renew the
+// Lease that keeps other commands from changing the project.
 // See DESIGN.md for the reasons behind the design.
 package deploy
