@@ -140,8 +140,8 @@ func TestAProjectWithErrorsStillHasAName(t *testing.T) {
 		"name: My_${KIND}\nservices: {a: 1}\n-- .env --\nKIND=blog": "my-blog",
 		"name: a\n-- .env --\nCOMPOSE_PROJECT_NAME=b":               "b",
 	} {
-		got, err := Identify(Options{Dir: shop(t, archive)})
-		if err != nil || got.Namespace != want {
+		_, got, err := Identify(Options{Dir: shop(t, archive)})
+		if err != nil || got != want {
 			t.Errorf("got %q and the error %v, want %q", got, err, want)
 		}
 	}

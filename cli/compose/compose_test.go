@@ -163,7 +163,7 @@ func TestEndlessInput(t *testing.T) {
 
 func TestEveryKeyIsDecided(t *testing.T) {
 	byKey := rulesByKey()
-	page := contentOf(t, "../../docs/workloads/compose.md")
+	page := contentOf(t, "../../docs/reference/compose-keys.md")
 	tested := fmt.Sprint(projects(t))
 	for _, path := range schema.AttributePaths() {
 		decided := byKey[path].verdict != undecided || path.Last() == "*"

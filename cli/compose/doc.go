@@ -1,4 +1,4 @@
-// Package compose translates a Compose project into ordinary Kubernetes objects. docs/workloads/compose.md describes what
+// Package compose translates a Compose project into ordinary Kubernetes objects. docs/reference/compose-keys.md describes what
 // each key is translated to.
 //
 // Load reads all files, and Stages adds the images. compose-go merges and validates the files, but does not keep line

@@ -41,6 +41,8 @@ type Options struct {
 	// Allow gets a list of what the project needs from outside its directory and its Git repository, before any of that is
 	// read. If it returns an error, Load fails. It is called again if the allowed files need more. Nil allows nothing.
 	Allow func(requests []string) error
+	// Confirm asks a person at a terminal, and is nil if there is none. It decides what Allow must not.
+	Confirm func(question string) error
 	// Preview promises that nothing will be built or run. Allow is then asked only about files, and the rest becomes notes.
 	Preview bool
 	// HostPaths are the directories of nodes that services may mount, each as PATH or NODE:PATH.
@@ -193,8 +195,8 @@ func (r *report) attempt(ctx context.Context, o Options) (*Project, error) {
 		return nil, errUnanswered
 	}
 	p.Notes = r.mergedNotes()
-	p.Files = filesOf(details)
-	p.EnvFiles = r.envFiles(o)
+	p.Dir = details.WorkingDir
+	p.Inputs = inputsOf(o, details, r.envFiles(o))
 	p.options = o
 	p.allowed = r.allowed
 	return p, nil
@@ -221,13 +223,6 @@ func (r *report) envFiles(o Options) []string {
 		return existing(filepath.Dir(inDirectory(r.dir, o.Files[0])[0]), ".env")
 	}
 	return existing(r.dir, ".env")
-}
-
-func filesOf(details types.ConfigDetails) (paths []string) {
-	for _, file := range details.ConfigFiles {
-		paths = append(paths, file.Filename)
-	}
-	return paths
 }
 
 // open reads the variables and the Compose files.

@@ -44,9 +44,10 @@ const (
 type Project struct {
 	// Name is the project's name as Docker Compose spells it, and Namespace is that name as a DNS label.
 	Name, Namespace string
-	// Files and EnvFiles are as in Identity.
-	Files, EnvFiles []string
-	Builds          []Build
+	// Inputs lacks the Name, and Dir is the directory of the first Compose file.
+	Inputs *Inputs
+	Dir    string
+	Builds []Build
 	// Inactive has the workload names of the services that are in the file, but that no profile selects.
 	Inactive []string
 	// InactiveImages has the Build.Images of each service that would be built if a profile selected it.

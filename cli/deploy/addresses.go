@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +10,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/display"
+	"github.com/holt-project/holt/cli/urls"
 	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sites/ingress"
@@ -22,8 +23,6 @@ const (
 	certificateGrace = 2 * time.Minute
 	// acmeOrderDelay is how long the leader may take to start an ACME order. Until then, a site looks as if ACME were off.
 	acmeOrderDelay = 5 * time.Second
-	// maxAddresses limits the addresses that are printed for one port, because every node may serve it.
-	maxAddresses = 3
 )
 
 // isPublic reports whether an object exposes a host or a port outside the cluster.
@@ -85,7 +84,7 @@ func (e *executor) observeAddress(ctx context.Context, present state, u object) 
 			o.steady = acmeOrderDelay
 		}
 	}
-	hasAddress := len(loadBalancerAddresses(live)) > 0
+	hasAddress := len(field[[]any](live, "status.loadBalancer.ingress")) > 0
 	if is(live, serviceKind) { // a published port need not be in use
 		isUnanswered := slices.ContainsFunc(o.why.Findings, func(f holtapi.Finding) bool { return f.Problem == problem.NoPublishedBackend })
 		o.ready = hasAddress && !isUnanswered
@@ -111,9 +110,27 @@ func awaitsCertificate(f holtapi.Finding) bool {
 	return f.Problem == problem.CertificatePending || f.Problem == problem.ListenerCertificateMissing
 }
 
-func loadBalancerAddresses(live object) (all []string) {
-	for _, in := range typed[corev1.LoadBalancerStatus](field[map[string]any](live, "status.loadBalancer")).Ingress {
-		all = append(all, cmp.Or(in.IP, in.Hostname))
+// printURLs prints the URLs of the public objects and node ports among the objects. It says which of them may not answer although
+// their pods are ready.
+func (d *Deployed) printURLs(ctx context.Context, objects []object) {
+	live := d.state()
+	objects = slices.DeleteFunc(slices.Clone(objects), func(u object) bool { return !isPublic(u) && !isNodePort(u) || live.get(u) == nil })
+	found := make([][]string, len(objects))
+	observations := make([]observation, len(objects))
+	_ = together(objects, func(i int, u object) error {
+		found[i] = urls.Of(ctx, d.cluster, live.get(u))
+		if isPublic(u) {
+			observations[i], _ = d.diagnoses.of(ctx, live.get(u)) // a diagnosis that has failed has no findings
+		}
+		return nil
+	})
+	for i, u := range objects {
+		for _, url := range found[i] {
+			d.say("  %s  (%s)", url, apply.Name(u))
+		}
+		findings := observations[i].why.Findings
+		if at := slices.IndexFunc(findings, func(f holtapi.Finding) bool { return f.Problem == problem.PodNetworkBroken }); at >= 0 {
+			d.say("Warning: %s may not answer, because the pod network of a node is broken. To see why, run: %s", apply.Name(u), findings[at].Command)
+		}
 	}
-	return all[:min(len(all), maxAddresses)]
 }

@@ -9,11 +9,10 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/holt-project/holt/cli/apply"
-
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 )
 

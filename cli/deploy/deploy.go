@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/cli/imagebuild"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/terminal"
@@ -95,9 +96,10 @@ func Run(ctx context.Context, files *Project, o Options) error {
 	}
 	d := newDeployed(files.name, files.reader, o)
 	r := &renderer{Options: o, deployed: d, files: files}
-	r.builder = &builder{Options: o, project: files, pusher: d.images.pusher}
-	// closeImages ignores errors, which at worst leave temporary files behind.
-	defer r.builder.closeImages()
+	r.builder = &imagebuild.Builder{Project: files.compose, Pusher: d.images.Pusher, Engine: o.Engine, DryRun: o.DryRun,
+		Allow: files.source.allow, Say: o.say, Progress: o.Progress}
+	r.builtAs = r.builder.ResultFor
+	defer r.builder.Close()
 
 	v, err := r.render(ctx)
 	// The notes come only now, because they depend on the images. They may also explain an error.
@@ -115,7 +117,7 @@ func Run(ctx context.Context, files *Project, o Options) error {
 		return err
 	}
 	checkVolumes := func(ctx context.Context) error { return d.checkPlannedVolumes(ctx, v.objects(), r.plannedVolumes) }
-	return d.carryOut(ctx, p, extras{dir: files.dir, secrets: r.releaseSecrets, push: r.builder.pushImages, check: checkVolumes})
+	return d.carryOut(ctx, p, extras{dir: files.dir, secrets: r.releaseSecrets, push: r.builder.Push, check: checkVolumes})
 }
 
 // extras are what a deploy has beyond its plan. A rollback has none.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
+	"github.com/holt-project/holt/cli/imagebuild"
 	"github.com/holt-project/holt/cli/push"
 	"github.com/holt-project/holt/internal/shellword"
 )
@@ -32,13 +34,13 @@ type Deployed struct {
 	Options
 	project
 	*reader
-	images    *imageReader
+	images    *imagebuild.Reader
 	diagnoses *diagnoser
 }
 
 func newDeployed(name string, r *reader, o Options) *Deployed {
 	d := &Deployed{Options: o, project: project{name: name}, reader: r, diagnoses: &diagnoser{Options: o}}
-	d.images = &imageReader{api: o.API, pusher: push.New(o.API, o.Progress)}
+	d.images = &imagebuild.Reader{API: o.API, Pusher: push.New(o.API, o.Progress)}
 	if o.Kubeconfig != "" {
 		d.clusterFlags += " --kubeconfig " + shellword.Quote(o.Kubeconfig)
 	}
@@ -103,11 +105,9 @@ func identify(s Source, contextNamespace string) (name string, namespaces []stri
 		name = s.Name
 		namespaces = []string{name, contextNamespace}
 	case at.isCompose:
-		id, err := compose.Identify(at.options)
-		if err != nil {
+		if _, name, err = compose.Identify(at.options); err != nil {
 			return "", nil, fmt.Errorf("%w; to do without the files, pass --name", err)
 		}
-		name = id.Namespace
 		namespaces = []string{name}
 	default:
 		name = nameOfPath(at.path)
@@ -191,4 +191,46 @@ func (p project) projectCommand(verb string) string {
 		line += " -n " + p.record.namespace
 	}
 	return line + p.clusterFlags
+}
+
+// whileLocked runs the steps of a plan while it holds the project's lock and watches its objects.
+func (d *Deployed) whileLocked(ctx context.Context, p *plan, steps ...func(context.Context) error) error {
+	stopWatches := d.view.Follow(ctx)
+	defer stopWatches()
+	lock := &apply.Lock{Applier: d.cluster, Namespace: d.record.namespace, Name: d.record.name, Project: d.name, Say: d.say}
+	return lock.Hold(ctx, func(ctx context.Context) error {
+		if err := d.checkUnchanged(ctx, p); err != nil {
+			return err
+		}
+		return runSteps(ctx, steps...)
+	})
+}
+
+// checkUnchanged fails if another deploy has run since the plan was made, or if a workload has been stopped or started.
+func (d *Deployed) checkUnchanged(ctx context.Context, p *plan) error {
+	// The watches may not have caught up yet, so this asks the server.
+	planned := map[object]object{d.record.object(): d.record.stored, d.history.key(): d.history.stored}
+	for _, s := range p.steps() {
+		if s.live != nil && isStoppable(s.live) {
+			planned[s.live] = s.live
+		}
+	}
+	if err := d.fetch(ctx, slices.Collect(maps.Keys(planned))...); err != nil {
+		return err
+	}
+	live := d.state()
+	for u, before := range planned {
+		now := live.get(u)
+		if now == nil {
+			continue
+		}
+		isSame := before != nil && now.GetResourceVersion() == before.GetResourceVersion()
+		if isStoppable(u) {
+			isSame = isStopped(now) == isStopped(before)
+		}
+		if !isSame {
+			return fmt.Errorf("another command has changed the project %s in the meantime, so nothing was changed: run this one again", d.name)
+		}
+	}
+	return nil
 }

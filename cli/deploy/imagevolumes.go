@@ -62,7 +62,7 @@ func (d *Deployed) findUnkept(ctx context.Context, replacements []replacement, l
 	unkept = make([][]string, len(replacements))
 	failures = make([]error, len(replacements))
 	_ = together(replacements, func(i int, change replacement) error {
-		unkept[i], failures[i] = d.images.unkeptVolumes(ctx, change, live.activePods(change.live))
+		unkept[i], failures[i] = d.unkeptVolumes(ctx, change, live.activePods(change.live))
 		return nil
 	})
 	for i, err := range failures {
@@ -97,12 +97,12 @@ func (d *Deployed) checkPlannedVolumes(ctx context.Context, objects []object, pl
 
 // unkeptVolumes returns the VOLUMEs of a running Compose service that have no mount, unless the user knows that their data is lost.
 // With an error, the list may be incomplete.
-func (r *imageReader) unkeptVolumes(ctx context.Context, change replacement, pods []*corev1.Pod) ([]string, error) {
+func (d *Deployed) unkeptVolumes(ctx context.Context, change replacement, pods []*corev1.Pod) ([]string, error) {
 	live := change.live
 	if !is(live, deploymentKind, daemonSetKind) || !isComposeService(live) || len(pods) == 0 || acceptsDiscard(change.next) {
 		return nil, nil
 	}
-	volumes, err := r.volumesOf(ctx, pods)
+	volumes, err := d.images.VolumesOf(ctx, pods)
 	if err != nil && change.next != nil { // the directories that are about to get a PVC are the likely ones
 		for _, m := range typed[corev1.PodSpec](podSpec(change.next)).Containers[0].VolumeMounts {
 			if claimAt(change.next, m.MountPath) != "" {

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/compose"
+	"github.com/holt-project/holt/cli/imagebuild"
 	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/holtapi"
 )
@@ -78,28 +79,26 @@ func (r *renderer) pinTag(s compose.Service, digest string) {
 
 // settingsOf returns the settings of the image that a service is going to run. pods are its present pods.
 func (r *renderer) settingsOf(ctx context.Context, s compose.Service, pods []*corev1.Pod) (holtapi.ImageSettings, error) {
-	for _, b := range r.builder.builds {
-		switch {
-		case b.Service != s.BuiltBy:
-		case b.image != nil:
-			return b.image.Settings(), nil
-		case !strings.Contains(b.pinned, "@"): // it has never been built, as the note of a dry run says
-			return holtapi.ImageSettings{}, nil
-		default:
-			return r.deployed.images.settings(ctx, r.files.namespace, imageQuery{image: b.pinned})
-		}
+	switch built, isBuilt := r.builder.Results()[s.BuiltBy]; {
+	case !isBuilt:
+	case built.Settings != nil:
+		return *built.Settings, nil
+	case !strings.Contains(built.Pinned, "@"): // it has never been built, as the note of a dry run says
+		return holtapi.ImageSettings{}, nil
+	default:
+		return r.deployed.images.Settings(ctx, r.files.namespace, imagebuild.Query{Image: built.Pinned})
 	}
 	if r.updates(s) {
-		return r.deployed.images.settings(ctx, r.files.namespace, imageQuery{image: s.Image, latest: true})
+		return r.deployed.images.Settings(ctx, r.files.namespace, imagebuild.Query{Image: s.Image, Latest: true})
 	}
-	q := imageQuery{image: cmp.Or(r.deployed.record.pins[s.Name], s.Image), node: s.Node, latest: s.AlwaysPulls}
-	if q.node == "" && len(pods) > 0 {
-		q.node = pods[0].Spec.NodeName
+	q := imagebuild.Query{Image: cmp.Or(r.deployed.record.pins[s.Name], s.Image), Node: s.Node, Latest: s.AlwaysPulls}
+	if q.Node == "" && len(pods) > 0 {
+		q.Node = pods[0].Spec.NodeName
 	}
-	settings, err := r.deployed.images.settings(ctx, r.files.namespace, q)
+	settings, err := r.deployed.images.Settings(ctx, r.files.namespace, q)
 	// Pods on other nodes may have other versions of the tag. If those cannot be read, checkPlannedVolumes gets another chance.
-	sameTag := slices.DeleteFunc(slices.Clone(pods), func(pod *corev1.Pod) bool { return pod.Spec.Containers[0].Image != q.image })
-	running, _ := r.deployed.images.volumesOf(ctx, sameTag)
+	sameTag := slices.DeleteFunc(slices.Clone(pods), func(pod *corev1.Pod) bool { return pod.Spec.Containers[0].Image != q.Image })
+	running, _ := r.deployed.images.VolumesOf(ctx, sameTag)
 	settings.Volumes = sets.List(sets.New(settings.Volumes...).Insert(running...))
 	return settings, err
 }

@@ -18,9 +18,9 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
+	"github.com/holt-project/holt/cli/imagebuild"
 	"github.com/holt-project/holt/cli/manifests"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
@@ -34,9 +34,8 @@ type Source struct {
 	Files, EnvFiles, Profiles []string
 	// Allow decides on what a Compose project needs from outside its directory, as in compose.Options. Nil allows nothing.
 	Allow func(requests []string) error
-	// IsData is as in compose.Options.
-	IsData func(question string) (bool, error)
-	// Confirm asks a person at a terminal, and is nil if there is none. It decides what --yes must not.
+	// IsData and Confirm are as in compose.Options.
+	IsData  func(question string) (bool, error)
 	Confirm func(question string) error
 	// Switch makes a Compose project forget the files, profiles and host paths that it remembers, and use those of this Source.
 	Switch bool
@@ -67,7 +66,7 @@ type Project struct {
 	// recalled has the note about what was taken from the record, if anything.
 	recalled []string
 	// sources is nil for manifests.
-	sources *sources
+	sources *compose.Inputs
 	// reader has what loading has read from the cluster, and record the project's record. Both may be nil.
 	reader *reader
 	record *record
@@ -114,8 +113,7 @@ func Load(ctx context.Context, s Source) (*Project, error) {
 func (p *Project) recall(ctx context.Context, at *location) error {
 	name := cmp.Or(p.source.Name, nameOfPath(at.path))
 	if at.isCompose && p.source.Name == "" {
-		id, _ := compose.Identify(at.options)
-		name = id.Namespace
+		_, name, _ = compose.Identify(at.options)
 	}
 	if name == "" || p.source.Switch {
 		return nil
@@ -134,7 +132,7 @@ func (p *Project) recall(ctx context.Context, at *location) error {
 		}
 		at.isCompose = true
 	}
-	note, err := remembered.recall(&at.options, p.source)
+	note, err := remembered.Recall(&at.options)
 	if note != "" {
 		p.recalled = []string{note}
 	}
@@ -158,7 +156,7 @@ func locate(s Source) (at location, err error) {
 		return at, err
 	}
 	o := compose.Options{Dir: at.path, Files: s.Files, Profiles: slices.Clone(s.Profiles), Env: os.Environ(), Preview: s.Preview,
-		HostPaths: slices.Clone(s.HostPaths)}
+		HostPaths: slices.Clone(s.HostPaths), Allow: s.Allow, IsData: s.IsData, Confirm: s.Confirm}
 	for _, file := range s.EnvFiles {
 		absolute, err := filepath.Abs(file)
 		if err != nil {
@@ -189,16 +187,11 @@ func (p *Project) loadCompose(ctx context.Context, o compose.Options) (err error
 	if s.Name == "" && s.Namespace != "" {
 		// If the project were named after the namespace, two projects in one namespace would count as the same project and
 		// prune each other. The files may also refer to built images by the project's own name.
-		id, err := compose.Identify(o)
-		if err != nil {
+		if o.ExtraImagePrefix, p.name, err = compose.Identify(o); err != nil {
 			return fmt.Errorf("%w; give the project a name with --name", err)
 		}
-		o.ExtraImagePrefix = id.Name
-		p.name = id.Namespace
 	}
 	o.Name = cmp.Or(s.Namespace, s.Name)
-	o.Allow = s.Allow
-	o.IsData = s.IsData
 	if p.reader != nil {
 		o.Cluster = func(namespace string) (compose.Cluster, error) {
 			return p.reader.composeCluster(ctx, newRecord(namespace, cmp.Or(p.name, namespace)))
@@ -210,9 +203,11 @@ func (p *Project) loadCompose(ctx context.Context, o compose.Options) (err error
 	p.Notes = slices.Concat(p.recalled, p.compose.Notes)
 	p.name = cmp.Or(p.name, p.compose.Namespace)
 	p.namespace = p.compose.Namespace
-	id := compose.Identity{Name: cmp.Or(o.ExtraImagePrefix, p.compose.Name), Files: p.compose.Files, EnvFiles: p.compose.EnvFiles}
-	p.dir = filepath.Dir(id.Files[0])
-	p.sources = sourcesOf(o, id, s)
+	p.dir = p.compose.Dir
+	p.sources = p.compose.Inputs
+	if s.Name == "" {
+		p.sources.Name = cmp.Or(o.ExtraImagePrefix, p.compose.Name)
+	}
 	return nil
 }
 
@@ -241,11 +236,6 @@ func (p *Project) loadManifests(path string) error {
 	return err
 }
 
-// imageOf returns the name that a built image has, both in the engine and in the cluster.
-func (p *Project) imageOf(b compose.Build) images.Reference {
-	return images.Reference{Namespace: p.namespace, Name: b.Name, Tag: "latest"}
-}
-
 // stages returns the objects, grouped by stage. pinned maps services to images; a Build that is not in it uses its tag.
 func (p *Project) stages(pinned map[string]string) ([][]object, error) {
 	if p.compose == nil {
@@ -254,7 +244,7 @@ func (p *Project) stages(pinned map[string]string) ([][]object, error) {
 	names := map[string]string{}
 	maps.Copy(names, pinned)
 	for _, b := range p.compose.Builds {
-		names[b.Service] = cmp.Or(pinned[b.Service], p.imageOf(b).String())
+		names[b.Service] = cmp.Or(pinned[b.Service], imagebuild.Name(p.compose, b).String())
 	}
 	return p.compose.Stages(names)
 }
@@ -275,4 +265,19 @@ func (p *Project) Print(out io.Writer) error {
 		}
 	}
 	return nil
+}
+
+// follow fails if the files are not those of the project that before describes, unless the user means that.
+func (p *Project) follow(before *compose.Inputs) error {
+	if before == nil || p.source.Switch {
+		return nil
+	}
+	if p.sources != nil {
+		p.sources.Name = cmp.Or(p.sources.Name, before.Name)
+		if before.Name != "" && before.Name != p.sources.Name {
+			return fmt.Errorf("the project %s belongs to the Compose project %.80q, not to %q: choose another name with --name, "+
+				"or add --switch-files if they are the same", p.name, before.Name, p.sources.Name)
+		}
+	}
+	return before.CheckSwitch(p.name, p.sources, p.source.Confirm)
 }

@@ -15,6 +15,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holt-project/holt/cli/compose"
 )
 
 // The labels and annotations of an ApplySet.
@@ -33,7 +35,7 @@ type record struct {
 	// pins has the images that an update has pinned, as NAME:TAG@DIGEST by service.
 	pins map[string]string
 	// sources is nil for manifests, and for a project that only v0.4.0 has deployed.
-	sources *sources
+	sources *compose.Inputs
 	// stored is the ConfigMap that was read, or nil.
 	stored object
 }

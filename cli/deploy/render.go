@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/compose"
+	"github.com/holt-project/holt/cli/imagebuild"
 )
 
 // renderer turns a project's files into the version to deploy. That includes building its images, but changes nothing in the cluster.
@@ -19,8 +20,10 @@ type renderer struct {
 	Options
 	deployed *Deployed
 	files    *Project
-	builder  *builder
-	version  version
+	builder  *imagebuild.Builder
+	// builtAs returns the built image to which a reference leads.
+	builtAs func(image string) (imagebuild.Result, bool)
+	version version
 	// plannedVolumes has the VOLUMEs that were found in the image of each Compose workload.
 	plannedVolumes map[string][]string
 	// releaseSecrets have the values that convertReleases has taken out of the saved releases.
@@ -63,7 +66,7 @@ func (r *renderer) renderManifests(ctx context.Context) error {
 		return err
 	}
 	r.version.stages = [][]object{withConfiguration(objects, d.state(), d.record)}
-	return r.builder.pinImages(ctx, objects)
+	return r.pinImages(ctx, objects)
 }
 
 // openRecord finds the project in the cluster, and has it remember the present files.
@@ -75,14 +78,10 @@ func (r *renderer) openRecord(ctx context.Context, namespaces ...string) (err er
 			return err
 		}
 	}
-	before := d.record.sources
-	if err := checkSwitch(d.name, before, r.files.sources, r.files.source); err != nil {
+	if err := r.files.follow(d.record.sources); err != nil {
 		return err
 	}
 	d.record.sources = r.files.sources
-	if before != nil && d.record.sources != nil {
-		d.record.sources.Name = cmp.Or(d.record.sources.Name, before.Name)
-	}
 	return d.open(ctx)
 }
 
@@ -107,8 +106,8 @@ func (r *renderer) renderCompose(ctx context.Context) (err error) {
 	if v.selection, err = selectServices(r.files.compose, r.Services, live); err != nil {
 		return err
 	}
-	r.builder.selection = v.selection
-	if err := runSteps(ctx, r.builder.choosePlatforms, r.builder.linkBuilds, r.builder.buildImages, r.inspectImages, r.translate); err != nil {
+	r.builder.IsSelected = v.selection.has
+	if err := runSteps(ctx, r.builder.Build, r.inspectImages, r.translate); err != nil {
 		return err
 	}
 	v.lacksRules = d.hasRules != nil && !*d.hasRules
@@ -122,8 +121,8 @@ func (r *renderer) renderCompose(ctx context.Context) (err error) {
 // translate fills in the objects of a Compose project, once its images are known.
 func (r *renderer) translate(ctx context.Context) error {
 	pinned := maps.Clone(r.deployed.record.pins)
-	for _, b := range r.builder.builds {
-		pinned[b.Service] = b.pinned
+	for service, built := range r.builder.Results() {
+		pinned[service] = built.Pinned
 	}
 	stages, err := r.files.stages(pinned)
 	if err != nil {
@@ -134,7 +133,7 @@ func (r *renderer) translate(ctx context.Context) error {
 	if err := r.setNamespaces(ctx, v.objects()); err != nil {
 		return err
 	}
-	return r.builder.pinImages(ctx, v.objects())
+	return r.pinImages(ctx, v.objects())
 }
 
 func (r *renderer) setNamespaces(ctx context.Context, objects []object) error {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
+	"github.com/holt-project/holt/cli/urls"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/terminal"
@@ -64,7 +65,9 @@ func (d *Deployed) Status(ctx context.Context) (Status, error) {
 		s.LastGoodDeploy = d.history.Releases[0].Time
 	}
 	live := d.state()
-	d.sayAll(d.unlistedNotes(live))
+	for _, note := range d.unlistedNotes(live) {
+		fmt.Fprintln(d.Progress, note) // the output may be JSON
+	}
 	members := live.members(d.record)
 	slices.SortStableFunc(members, func(a, b object) int { return strings.Compare(a.GetName(), b.GetName()) })
 	isRunning := slices.ContainsFunc(members, func(u object) bool { return isStoppable(u) && !isStopped(u) })
@@ -90,9 +93,9 @@ func (d *Deployed) Status(ctx context.Context) (Status, error) {
 		case is(u, claimKind):
 			s.Volumes = append(s.Volumes, u.GetName())
 		case isNodePort(u):
-			s.URLs = append(s.URLs, d.urlsOf(ctx, u)...)
+			s.URLs = append(s.URLs, urls.Of(ctx, d.cluster, u)...)
 		case isPublic(u):
-			s.URLs = append(s.URLs, d.urlsOf(ctx, u)...)
+			s.URLs = append(s.URLs, urls.Of(ctx, d.cluster, u)...)
 			if servesAny(u, stopped) {
 				s.Problems = append(s.Problems, Problem{Object: apply.Name(u), Reason: "a service behind it is stopped", Next: "run holt project start"})
 			} else if isRunning {

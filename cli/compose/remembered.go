@@ -1,4 +1,4 @@
-package deploy
+package compose
 
 import (
 	"errors"
@@ -9,14 +9,16 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holt-project/holt/cli/compose"
+	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/types"
+
 	"github.com/holt-project/holt/internal/shellword"
 	"github.com/holt-project/holt/internal/terminal"
 )
 
-// sources is how a Compose project was made. Paths are relative to the directory of the first Compose file, unless the user has
-// given an absolute path outside it. The role edit can change all of this.
-type sources struct {
+// Inputs is how a project was made, as its record remembers it. Paths inside the project are relative to the directory of the first
+// Compose file. The role edit can change all of this.
+type Inputs struct {
 	// Name is the project's name before it became a DNS label. It is empty if the user has always passed --name.
 	Name string `json:"name,omitempty"`
 	// Files and EnvFiles are empty if the user has left them to the defaults. Read has all files that were read as either.
@@ -28,8 +30,8 @@ type sources struct {
 	HostPaths []string `json:"hostPaths,omitempty"`
 }
 
-// recall fills in what the user has left out from what the project remembers. It returns a note about that, or "".
-func (remembered *sources) recall(o *compose.Options, s Source) (note string, err error) {
+// Recall fills in what the user has left out from what the project remembers. It returns a note about that, or "".
+func (remembered *Inputs) Recall(o *Options) (note string, err error) {
 	dir := o.Dir
 	if len(o.Files) > 0 {
 		dir = filepath.Dir(absoluteIn(o.Dir, o.Files[0]))
@@ -43,7 +45,7 @@ func (remembered *sources) recall(o *compose.Options, s Source) (note string, er
 		return paths
 	}
 	var recalled []string
-	if len(o.Files) == 0 && !isFileListInShell() {
+	if len(o.Files) == 0 && !o.hasFileListInShell() {
 		o.Files = recallFiles("-f", remembered.Files)
 		recalled = append(recalled, o.Files...)
 	}
@@ -51,7 +53,7 @@ func (remembered *sources) recall(o *compose.Options, s Source) (note string, er
 		o.EnvFiles = recallFiles("--env-file", remembered.EnvFiles)
 		recalled = append(recalled, o.EnvFiles...)
 	}
-	if err := checkRecalled(dir, recalled, flags, s); err != nil {
+	if err := checkRecalled(dir, recalled, flags, o); err != nil {
 		return "", err
 	}
 	for _, profile := range remembered.Profiles {
@@ -61,15 +63,19 @@ func (remembered *sources) recall(o *compose.Options, s Source) (note string, er
 		}
 	}
 	var requests []string
+	given := slices.Clone(o.HostPaths)
 	for _, old := range remembered.HostPaths {
-		if !slices.ContainsFunc(s.HostPaths, func(given string) bool { return hostDirectory(given) == hostDirectory(old) }) {
+		if !slices.ContainsFunc(given, func(flag string) bool { return hostDirectory(flag) == hostDirectory(old) }) {
 			o.HostPaths = append(o.HostPaths, old)
 			flags = append(flags, "--host-path "+shellword.Quote(old))
 			requests = append(requests, "the project's record: lets its services mount the directory "+terminal.Plain(old)+" of a node")
 		}
 	}
-	if len(requests) > 0 && !s.Preview {
-		if err := s.allow(requests); err != nil {
+	if len(requests) > 0 && !o.Preview {
+		if o.Allow == nil {
+			return "", errors.New(requests[0])
+		}
+		if err := o.Allow(requests); err != nil {
 			return "", err
 		}
 	}
@@ -81,15 +87,15 @@ func (remembered *sources) recall(o *compose.Options, s Source) (note string, er
 
 // checkRecalled fails for a remembered file that is missing, or that is outside the project unless the user agrees. --yes is not
 // enough for that, because it expresses trust in the project's files, whereas others can write the record.
-func checkRecalled(dir string, paths, flags []string, s Source) error {
+func checkRecalled(dir string, paths, flags []string, o *Options) error {
 	for i, path := range paths {
 		flag := terminal.Plain(flags[i])
-		if compose.IsOutside(dir, path) {
+		if isOutside(dir, path) {
 			question := "the project was last deployed with " + flag + ", which is outside its directory"
-			if s.Confirm == nil {
+			if o.Confirm == nil {
 				return errors.New(question + ": pass that flag again, or others with --switch-files")
 			}
-			if err := s.Confirm(question + ". Type yes to read that file: "); err != nil {
+			if err := o.Confirm(question + ". Type yes to read that file: "); err != nil {
 				return err
 			}
 		}
@@ -101,7 +107,15 @@ func checkRecalled(dir string, paths, flags []string, s Source) error {
 	return nil
 }
 
-func isFileListInShell() bool { return os.Getenv("COMPOSE_FILE") != "" }
+func (o *Options) hasFileListInShell() bool {
+	return types.NewMapping(o.Env)[consts.ComposeFilePath] != ""
+}
+
+// isOutside reports whether a path leads out of the project in dir, so that reading it needs the user's consent.
+func isOutside(dir, path string) bool {
+	r := report{consent: consent{boundary: newBoundary(dir)}}
+	return r.foreign(path) != ""
+}
 
 func absoluteIn(dir, path string) string {
 	if filepath.IsAbs(path) {
@@ -113,57 +127,45 @@ func absoluteIn(dir, path string) string {
 // hostDirectory returns the PATH of a --host-path.
 func hostDirectory(flag string) string { return path.Clean(flag[max(0, strings.Index(flag, "/")):]) }
 
-// sourcesOf returns what a project remembers after a deploy with the options.
-func sourcesOf(o compose.Options, id compose.Identity, s Source) *sources {
-	dir := filepath.Dir(id.Files[0])
-	names := func(paths []string) (all []string) {
-		for _, file := range paths {
-			name, err := filepath.Rel(dir, file)
-			isGivenInFull := slices.Contains(s.Files, file) || slices.Contains(s.EnvFiles, file)
-			if err != nil || isGivenInFull && compose.IsOutside(dir, file) {
-				name = file
-			}
-			all = append(all, filepath.ToSlash(name))
+// inputsOf returns what a project remembers about the files that Load has read, except for its name.
+func inputsOf(o Options, details types.ConfigDetails, envFiles []string) *Inputs {
+	name := func(file string) string {
+		relative, err := filepath.Rel(details.WorkingDir, file)
+		if err != nil || !filepath.IsLocal(relative) && isOutside(details.WorkingDir, file) {
+			relative = file
 		}
-		return all
+		return filepath.ToSlash(relative)
 	}
-	result := &sources{Read: names(slices.Concat(id.Files, id.EnvFiles)), Profiles: o.Profiles, HostPaths: o.HostPaths}
-	if s.Name == "" {
-		result.Name = id.Name
+	in := &Inputs{Profiles: o.Profiles, HostPaths: o.HostPaths}
+	for _, file := range details.ConfigFiles {
+		in.Read = append(in.Read, name(file.Filename))
 	}
-	if len(o.Files) > 0 || isFileListInShell() {
-		result.Files = names(id.Files)
+	if len(o.Files) > 0 || o.hasFileListInShell() {
+		in.Files = slices.Clone(in.Read)
 	}
-	if len(o.EnvFiles) > 0 {
-		result.EnvFiles = names(id.EnvFiles)
+	for _, file := range envFiles {
+		in.Read = append(in.Read, name(file))
+		if len(o.EnvFiles) > 0 {
+			in.EnvFiles = append(in.EnvFiles, name(file))
+		}
 	}
-	return result
+	return in
 }
 
-// checkSwitch fails if a deploy would make a project from other files than before, unless the user means that. next is nil for
-// manifests.
-func checkSwitch(name string, before, next *sources, s Source) error {
-	if before == nil {
-		return nil
-	}
+// CheckSwitch fails if a deploy would make a project from other files than it remembers, unless the user confirms that. next is
+// nil for manifests, and confirm is as in Options.
+func (remembered *Inputs) CheckSwitch(project string, next *Inputs, confirm func(question string) error) error {
 	now := "manifests"
 	if next != nil {
-		if before.Name != "" && next.Name != "" && before.Name != next.Name {
-			return fmt.Errorf("the project %s belongs to the Compose project %.80q, not to %q: choose another name with --name, "+
-				"or pass --name %[1]s if they are the same", name, before.Name, next.Name)
-		}
-		hasSameFlags := slices.Equal(before.Files, next.Files) && slices.Equal(before.EnvFiles, next.EnvFiles)
-		if hasSameFlags || slices.Equal(before.Read, next.Read) {
+		hasSameFlags := slices.Equal(remembered.Files, next.Files) && slices.Equal(remembered.EnvFiles, next.EnvFiles)
+		if hasSameFlags || slices.Equal(remembered.Read, next.Read) {
 			return nil
 		}
 		now = strings.Join(next.Read, ", ")
 	}
-	change := terminal.Plain(fmt.Sprintf("the project %s was made from %s, but this deploy would use %s", name, strings.Join(before.Read, ", "), now))
-	switch {
-	case s.Switch:
-		return nil
-	case s.Confirm != nil:
-		return s.Confirm(change + ". Type yes to switch: ")
+	change := terminal.Plain(fmt.Sprintf("the project %s was made from %s, but this deploy would use %s", project, strings.Join(remembered.Read, ", "), now))
+	if confirm != nil {
+		return confirm(change + ". Type yes to switch: ")
 	}
 	return errors.New(change + ": check -n, -f and --env-file, or add --switch-files if you mean that")
 }

@@ -1,10 +1,11 @@
-package deploy
+package imagebuild
 
 import (
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"runtime"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/holt-project/holt/cli/engine"
 	"github.com/holt-project/holt/cli/push"
 	"github.com/holt-project/holt/internal/contract/workloads/images"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // build is an image that the deploy builds.
@@ -32,29 +34,97 @@ type build struct {
 	image  *push.Image // nil if the image of the last deploy is reused
 }
 
-// builder builds, pins and pushes the images of a project.
-type builder struct {
-	Options
-	project   *Project
-	pusher    *push.Pusher
-	selection selection
-	builds    []*build
+// Builder builds the images of one deploy. Call Close when it is done.
+type Builder struct {
+	Project *compose.Project
+	Pusher  *push.Pusher
+	// Engine is docker, podman or buildah. Empty means the first that works.
+	Engine string
+	// DryRun builds nothing, and uses the images of the last deploy.
+	DryRun bool
+	// IsSelected reports whether the deploy covers a service.
+	IsSelected func(service string) bool
+	// Allow is as in compose.Options.
+	Allow func(requests []string) error
+	// Say prints a line, and Progress gets the engine's output.
+	Say      func(format string, args ...any)
+	Progress io.Writer
+
+	builds []*build
+}
+
+// Result is an image that a Builder has built, or has taken from the last deploy.
+type Result struct {
+	// Pinned is the reference that goes into the pod templates. It has no digest if the image has never been pushed.
+	Pinned string
+	// Architecture is that of the only nodes that can run the image. It is empty if all nodes can.
+	Architecture string
+	// Settings is nil unless the image has just been built.
+	Settings *holtapi.ImageSettings
+}
+
+// Name returns the name that a built image has, both in the engine and in the cluster.
+func Name(p *compose.Project, b compose.Build) images.Reference {
+	return images.Reference{Namespace: p.Namespace, Name: b.Name, Tag: "latest"}
+}
+
+// Build builds the images that the selected services need.
+func (r *Builder) Build(ctx context.Context) error {
+	if err := r.choosePlatforms(ctx); err != nil {
+		return err
+	}
+	if err := r.linkBuilds(); err != nil {
+		return err
+	}
+	return r.buildImages(ctx)
+}
+
+// Results returns the image of each service that has a build.
+func (r *Builder) Results() map[string]Result {
+	all := map[string]Result{}
+	for _, b := range r.builds {
+		all[b.Service] = b.result()
+	}
+	return all
+}
+
+// ResultFor returns the built image to which a reference leads, with or without its digest.
+func (r *Builder) ResultFor(image string) (Result, bool) {
+	b := r.buildProducing(image)
+	if at := slices.IndexFunc(r.builds, func(b *build) bool { return b.pinned == image }); at >= 0 {
+		b = r.builds[at]
+	}
+	if b == nil {
+		return Result{}, false
+	}
+	return b.result(), true
+}
+
+func (b *build) result() Result {
+	result := Result{Pinned: b.pinned}
+	if b.mixedPlatforms {
+		result.Architecture = architecture(b.platform)
+	}
+	if b.image != nil {
+		result.Settings = new(b.image.Settings())
+	}
+	return result
 }
 
 // choosePlatforms gives each build one platform. The choice does not depend on this machine, so everyone who deploys
 // the project gets the same one.
-func (r *builder) choosePlatforms(ctx context.Context) error {
-	if len(r.project.compose.Builds) == 0 {
+func (r *Builder) choosePlatforms(ctx context.Context) error {
+	if len(r.Project.Builds) == 0 {
 		return nil
 	}
-	nodes, err := r.pusher.Platforms(ctx)
+	nodes, err := r.Pusher.Platforms(ctx)
 	if err != nil {
 		return err
 	}
 	if len(nodes) == 0 {
 		return errors.New("the cluster has no node to build for: add a node with holt install")
 	}
-	for _, b := range r.project.compose.Builds {
+	for _, b := range r.Project.Builds {
 		platform := choosePlatform(b.Platforms, nodes)
 		if platform == "" {
 			return fmt.Errorf("the service %s specifies the platform %q, but the nodes run %q: correct or remove its platform", b.Service, b.Platforms, nodes)
@@ -81,7 +151,7 @@ func architecture(platform string) string {
 	return name
 }
 
-func (r *builder) buildImages(ctx context.Context) error {
+func (r *Builder) buildImages(ctx context.Context) error {
 	needed := r.neededBuilds()
 	if err := r.assumeImages(ctx, needed); err != nil || len(needed) == 0 {
 		return err
@@ -94,8 +164,8 @@ func (r *builder) buildImages(ctx context.Context) error {
 		return err
 	}
 	for _, b := range needed {
-		name := r.project.imageOf(b.Build)
-		r.say("Building %s for %s with %s", b.Service, b.platform, e.Name)
+		name := Name(r.Project, b.Build)
+		r.Say("Building %s for %s with %s", b.Service, b.platform, e.Name)
 		if err := r.buildImage(ctx, e, b, name); err != nil {
 			return fmt.Errorf("cannot build the image of the service %s, so nothing was changed: %w", b.Service, err)
 		}
@@ -108,7 +178,7 @@ func (r *builder) buildImages(ctx context.Context) error {
 
 // confirmMounts asks for consent if the engine may let a Dockerfile's mounts reach outside the project. Checking the mounts
 // themselves would not do, because a link in a stage or an image can lead outside too.
-func (r *builder) confirmMounts(ctx context.Context, e engine.Engine) error {
+func (r *Builder) confirmMounts(ctx context.Context, e engine.Engine) error {
 	var requests []string
 	for _, b := range r.builds {
 		if e.MountsMayEscape(ctx, b.text) {
@@ -119,14 +189,14 @@ func (r *builder) confirmMounts(ctx context.Context, e engine.Engine) error {
 	if len(requests) == 0 {
 		return nil
 	}
-	return r.project.source.allow(requests)
+	return r.Allow(requests)
 }
 
-// buildImage builds one image under the given name, and opens it as b.image. Run closes the image.
+// buildImage builds one image under the given name, and opens it as b.image. Close closes the image.
 //
 // The name may still belong to an older image, or another deploy may take it, so the image is read through a second tag that
 // only this build has. The name remains, which keeps the image and its layers in the engine's cache.
-func (r *builder) buildImage(ctx context.Context, e engine.Engine, b *build, name images.Reference) error {
+func (r *Builder) buildImage(ctx context.Context, e engine.Engine, b *build, name images.Reference) error {
 	unique := name
 	unique.Tag = "build-" + strings.ToLower(rand.Text())
 	tag := unique.String()
@@ -134,7 +204,7 @@ func (r *builder) buildImage(ctx context.Context, e engine.Engine, b *build, nam
 	defer func() {
 		// A failed build has usually set no tag, so only an error after a successful one is worth a warning.
 		if err := e.RemoveTag(ctx, tag); err != nil && built {
-			r.say("Warning: cannot remove a temporary tag: %v. To remove it, run: %s rmi %s", err, e.Name, tag)
+			r.Say("Warning: cannot remove a temporary tag: %v. To remove it, run: %s rmi %s", err, e.Name, tag)
 		}
 	}()
 	err := e.Build(ctx, engine.Build{
@@ -165,42 +235,44 @@ func (r *builder) buildImage(ctx context.Context, e engine.Engine, b *build, nam
 }
 
 // assumeImages reuses the images of the last deploy for the builds that are not needed.
-func (r *builder) assumeImages(ctx context.Context, needed []*build) error {
+func (r *Builder) assumeImages(ctx context.Context, needed []*build) error {
 	for _, b := range r.builds {
 		if slices.Contains(needed, b) {
 			continue
 		}
-		name := r.project.imageOf(b.Build)
+		name := Name(r.Project, b.Build)
 		// An image that was never pushed keeps its tag.
-		if digest, err := r.pusher.Resolve(ctx, name); err == nil {
+		if digest, err := r.Pusher.Resolve(ctx, name); err == nil {
 			name.Tag = ""
 			name.Digest = digest
 		} else if !errors.Is(err, push.ErrNotFound) {
 			return err
 		}
 		b.pinned = name.String()
-		if r.DryRun && r.selection.has(b.Service) {
-			r.say("Note: a dry run does not build %s, so the plan does not show changes to its code.", b.Service)
+		if r.DryRun && r.IsSelected(b.Service) {
+			r.Say("Note: a dry run does not build %s, so the plan does not show changes to its code.", b.Service)
 		}
 	}
 	return nil
 }
 
-func (r *builder) pushImages(ctx context.Context) error {
+// Push uploads the layers that the cluster lacks.
+func (r *Builder) Push(ctx context.Context) error {
 	for _, b := range r.builds {
 		if b.image == nil {
 			continue
 		}
-		result, err := r.pusher.Push(ctx, b.image, r.project.imageOf(b.Build))
+		result, err := r.Pusher.Push(ctx, b.image, Name(r.Project, b.Build))
 		if err != nil {
 			return err
 		}
-		r.say("Pushed %s: sent %d of %d layers, %.1f MiB", b.Service, result.SentLayers, result.Layers, float64(result.SentBytes)/(1<<20))
+		r.Say("Pushed %s: sent %d of %d layers, %.1f MiB", b.Service, result.SentLayers, result.Layers, float64(result.SentBytes)/(1<<20))
 	}
 	return nil
 }
 
-func (r *builder) closeImages() {
+// Close removes the temporary files of the built images.
+func (r *Builder) Close() {
 	for _, b := range r.builds {
 		if b.image != nil {
 			b.image.Close()
@@ -209,13 +281,15 @@ func (r *builder) closeImages() {
 }
 
 // neededBuilds returns the builds of the selected services and of their base images, each after its bases.
-func (r *builder) neededBuilds() []*build {
+func (r *Builder) neededBuilds() []*build {
 	if r.DryRun || len(r.builds) == 0 {
 		return nil
 	}
 	needed := sets.New[string]()
-	for _, s := range r.selection.services(r.project.compose) {
-		needed.Insert(s.Builders...)
+	for _, s := range r.Project.Services() {
+		if r.IsSelected(s.Name) {
+			needed.Insert(s.Builders...)
+		}
 	}
 	for _, b := range slices.Backward(r.builds) {
 		for _, base := range b.bases {

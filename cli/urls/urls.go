@@ -1,4 +1,4 @@
-package deploy
+package urls
 
 import (
 	"cmp"
@@ -10,57 +10,53 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
-	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/ingress"
 )
 
-// printURLs prints the URLs of the public objects and node ports among the objects. It says which of them may not answer although
-// their pods are ready.
-func (d *Deployed) printURLs(ctx context.Context, objects []object) {
-	live := d.state()
-	objects = slices.DeleteFunc(slices.Clone(objects), func(u object) bool { return !isPublic(u) && !isNodePort(u) || live.get(u) == nil })
-	urls := make([][]string, len(objects))
-	observations := make([]observation, len(objects))
-	_ = together(objects, func(i int, u object) error {
-		urls[i] = d.urlsOf(ctx, live.get(u))
-		if isPublic(u) {
-			observations[i], _ = d.diagnoses.of(ctx, live.get(u)) // a diagnosis that has failed has no findings
+// maxAddresses limits the addresses for one port, because every node may serve it.
+const maxAddresses = 3
+
+// Of returns the URLs of a stored object, in order. Other kinds have none.
+func Of(ctx context.Context, cluster *apply.Applier, live *unstructured.Unstructured) (all []string) {
+	switch live.GetKind() {
+	case "Service":
+		service := typed[corev1.Service](live)
+		addresses := loadBalancerAddresses(live)
+		if service.Spec.Type == corev1.ServiceTypeNodePort {
+			addresses = nodeAddresses(ctx, cluster)
 		}
-		return nil
-	})
-	for i, u := range objects {
-		for _, url := range urls[i] {
-			d.say("  %s  (%s)", url, apply.Name(u))
-		}
-		findings := observations[i].why.Findings
-		if at := slices.IndexFunc(findings, func(f holtapi.Finding) bool { return f.Problem == problem.PodNetworkBroken }); at >= 0 {
-			d.say("Warning: %s may not answer, because the pod network of a node is broken. To see why, run: %s", apply.Name(u), findings[at].Command)
-		}
+		all = serviceURLs(service, addresses)
+	case "Ingress":
+		all = ingressURLs(live)
+	case "HTTPRoute":
+		all = routeURLs(ctx, cluster, typed[gatewayv1.HTTPRoute](live))
 	}
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
-func (d *Deployed) urlsOf(ctx context.Context, live object) (urls []string) {
-	switch {
-	case isNodePort(live):
-		urls = serviceURLs(live, d.nodeAddresses(ctx))
-	case is(live, serviceKind):
-		urls = serviceURLs(live, loadBalancerAddresses(live))
-	case is(live, ingressKind):
-		urls = ingressURLs(live)
-	case is(live, routeKind):
-		// If a Gateway cannot be read, this silently falls back to the route's hosts.
-		urls = d.routeURLs(ctx, live)
+func typed[T any](live *unstructured.Unstructured) *T {
+	value := new(T)
+	_ = runtime.DefaultUnstructuredConverter.FromUnstructured(live.Object, value) // the API has validated it
+	return value
+}
+
+// loadBalancerAddresses works for an Ingress too, whose status has the same form as that of a Service.
+func loadBalancerAddresses(live *unstructured.Unstructured) (all []string) {
+	for _, in := range typed[corev1.Service](live).Status.LoadBalancer.Ingress {
+		all = append(all, cmp.Or(in.IP, in.Hostname))
 	}
-	slices.Sort(urls)
-	return slices.Compact(urls)
+	return all[:min(len(all), maxAddresses)]
 }
 
 func formatURL(scheme, host string, port int32) string {
@@ -72,10 +68,10 @@ func formatURL(scheme, host string, port int32) string {
 
 // nodeAddresses returns the addresses at which clients reach some of the ready nodes. It returns a placeholder if there are none, or
 // if the user may not list Nodes.
-func (d *Deployed) nodeAddresses(ctx context.Context) (all []string) {
-	nodes, _ := d.cluster.List(ctx, nodeKind, "")
+func nodeAddresses(ctx context.Context, cluster *apply.Applier) (all []string) {
+	nodes, _ := cluster.List(ctx, schema.GroupKind{Kind: "Node"}, "")
 	for _, live := range nodes {
-		node := typed[corev1.Node](live.Object)
+		node := typed[corev1.Node](live)
 		if published := nodenet.PublishedAddrs(node); len(published) > 0 && podrules.NodeReady(node) {
 			all = append(all, published[0].String())
 		}
@@ -87,9 +83,8 @@ func (d *Deployed) nodeAddresses(ctx context.Context) (all []string) {
 }
 
 // serviceURLs returns the URLs of a LoadBalancer or NodePort Service. It assumes HTTP or HTTPS on their usual ports.
-func serviceURLs(live object, addresses []string) (all []string) {
+func serviceURLs(service *corev1.Service, addresses []string) (all []string) {
 	usual := map[int32]string{80: "http", 3000: "http", 5000: "http", 8000: "http", 8080: "http", 443: "https", 8443: "https"}
-	service := typed[corev1.Service](live.Object)
 	for _, p := range service.Spec.Ports {
 		scheme := string(p.Protocol)
 		if p.Protocol == corev1.ProtocolTCP {
@@ -97,7 +92,7 @@ func serviceURLs(live object, addresses []string) (all []string) {
 			scheme = cmp.Or(usual[p.TargetPort.IntVal], usual[named], usual[p.Port], scheme)
 		}
 		port := p.Port
-		if isNodePort(live) {
+		if service.Spec.Type == corev1.ServiceTypeNodePort {
 			port = p.NodePort
 		}
 		for _, address := range addresses {
@@ -107,8 +102,8 @@ func serviceURLs(live object, addresses []string) (all []string) {
 	return all
 }
 
-func ingressURLs(live object) (all []string) {
-	in := typed[networkingv1.Ingress](live.Object)
+func ingressURLs(live *unstructured.Unstructured) (all []string) {
+	in := typed[networkingv1.Ingress](live)
 	hosts := ingress.Hosts(in)
 	if len(hosts) == 0 {
 		hosts = loadBalancerAddresses(live)
@@ -132,19 +127,26 @@ func matchesHost(pattern, host string) bool {
 }
 
 // routeURLs returns the URLs of an HTTPRoute, or only its hosts if the Gateway cannot be read.
-func (d *Deployed) routeURLs(ctx context.Context, live object) (all []string) {
-	for _, parent := range typed[gatewayv1.HTTPRoute](live.Object).Spec.ParentRefs {
-		namespace := cmp.Or(string(ptr.Deref(parent.Namespace, "")), live.GetNamespace())
-		stored, _ := d.cluster.Get(ctx, newObject(gatewayKind, namespace, string(parent.Name)))
+func routeURLs(ctx context.Context, cluster *apply.Applier, route *gatewayv1.HTTPRoute) (all []string) {
+	var hosts []string
+	for _, host := range route.Spec.Hostnames {
+		hosts = append(hosts, string(host))
+	}
+	for _, parent := range route.Spec.ParentRefs {
+		wanted := &unstructured.Unstructured{}
+		wanted.SetGroupVersionKind(schema.GroupVersionKind{Group: gatewayv1.GroupName, Version: "v1", Kind: "Gateway"})
+		wanted.SetNamespace(cmp.Or(string(ptr.Deref(parent.Namespace, "")), route.Namespace))
+		wanted.SetName(string(parent.Name))
+		stored, _ := cluster.Get(ctx, wanted)
 		if stored == nil {
-			all = append(all, hostsAndPorts(live)...)
+			all = append(all, hosts...)
 			continue
 		}
-		gateway := typed[gatewayv1.Gateway](stored.Object)
+		gateway := typed[gatewayv1.Gateway](stored)
 		for _, l := range gateway.Spec.Listeners {
 			attached := ptr.Deref(parent.SectionName, l.Name) == l.Name && ptr.Deref(parent.Port, l.Port) == l.Port
 			if attached && strings.HasPrefix(string(l.Protocol), "HTTP") {
-				all = append(all, listenerURLs(gateway, l, hostsAndPorts(live))...)
+				all = append(all, listenerURLs(gateway, l, hosts)...)
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package deploy
+package imagebuild
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -51,14 +52,14 @@ func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 		dir := t.TempDir()
 		files := fstest.MapFS{"compose.yaml": {Data: []byte(projectWithBases)}, "app": {Data: []byte(c.app)}, "base": {Data: []byte(c.base)}}
 		testkit.Must(t, os.CopyFS(dir, files))
-		project, err := Load(t.Context(), Source{Path: dir, Allow: func([]string) error { return nil }})
+		project, err := compose.Load(t.Context(), compose.Options{Dir: dir, Allow: func([]string) error { return nil }})
 		testkit.Must(t, err)
 		var got strings.Builder
-		r := &builder{Options: Options{Out: &got}, project: project}
-		for _, b := range project.compose.Builds {
+		r := &Builder{Project: project, Say: func(format string, args ...any) { fmt.Fprintf(&got, format, args...) }}
+		for _, b := range project.Builds {
 			r.builds = append(r.builds, &build{Build: b})
 		}
-		if err := r.linkBuilds(t.Context()); err != nil {
+		if err := r.linkBuilds(); err != nil {
 			got.WriteString(err.Error())
 		} else {
 			for _, b := range r.builds {
@@ -72,22 +73,6 @@ func TestABuildUsesTheNewImageOfAnotherService(t *testing.T) {
 		}
 		if !strings.Contains(got.String(), c.want) {
 			t.Errorf("%s: got %s, want %s", name, &got, c.want)
-		}
-	}
-}
-
-func TestDefaultImageNamesWorkInAnotherNamespace(t *testing.T) {
-	dir := t.TempDir()
-	files := fstest.MapFS{"compose.yaml": {Data: []byte(`{name: my_shop, services: {base: {build: {dockerfile_inline: FROM scratch}}}}`)}}
-	testkit.Must(t, os.CopyFS(dir, files))
-	for name, images := range map[string][]string{"": {"my_shop-base", "staging-base"}, "other": {"other-base", "staging-base"}} {
-		project, err := Load(t.Context(), Source{Path: dir, Name: name, Namespace: "staging"})
-		testkit.Must(t, err)
-		r := &builder{project: project, builds: []*build{{Build: project.compose.Builds[0]}}}
-		for _, image := range images {
-			if r.buildProducing(image) == nil || project.namespace != "staging" {
-				t.Errorf("with the name %q, %s is not built in staging", name, image)
-			}
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package deploy
+package imagebuild
 
 import (
 	"context"
@@ -19,21 +19,22 @@ import (
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
-// imageReader reads the settings of images from the cluster, each only once. Any goroutine may use it.
-type imageReader struct {
-	api    *client.Client
-	pusher *push.Pusher
-	// lookups has a func() (holtapi.ImageSettings, error) for each imageQuery.
+// Reader reads the settings of images from the cluster, each only once. Any goroutine may use it.
+type Reader struct {
+	API    *client.Client
+	Pusher *push.Pusher
+	// lookups has a func() (holtapi.ImageSettings, error) for each Query.
 	lookups sync.Map
 }
 
-// imageQuery has the parameters of holtapi.PathImageSettings.
-type imageQuery struct {
-	image, node string
-	latest      bool
+// Query has the parameters of holtapi.PathImageSettings.
+type Query struct {
+	Image, Node string
+	Latest      bool
 }
 
-func (r *imageReader) settings(ctx context.Context, namespace string, q imageQuery) (holtapi.ImageSettings, error) {
+// Settings returns the settings of an image, as the pods of a namespace would get it.
+func (r *Reader) Settings(ctx context.Context, namespace string, q Query) (holtapi.ImageSettings, error) {
 	once := sync.OnceValues(func() (holtapi.ImageSettings, error) { return r.lookUp(ctx, namespace, q) })
 	lookup, _ := r.lookups.LoadOrStore(q, once)
 	settings, err := lookup.(func() (holtapi.ImageSettings, error))()
@@ -43,21 +44,21 @@ func (r *imageReader) settings(ctx context.Context, namespace string, q imageQue
 	return settings, err
 }
 
-func (r *imageReader) lookUp(ctx context.Context, namespace string, q imageQuery) (settings holtapi.ImageSettings, err error) {
-	if name, isPushed := images.Parse(q.image); isPushed && name.Namespace == namespace {
-		settings, err := r.pusher.Settings(ctx, name)
+func (r *Reader) lookUp(ctx context.Context, namespace string, q Query) (settings holtapi.ImageSettings, err error) {
+	if name, isPushed := images.Parse(q.Image); isPushed && name.Namespace == namespace {
+		settings, err := r.Pusher.Settings(ctx, name)
 		if !errors.Is(err, push.ErrNotFound) { // otherwise it may have been imported on the nodes
 			return settings, err
 		}
 	}
-	query := url.Values{"namespace": {namespace}, "image": {q.image}, "node": {q.node}, "latest": {strconv.FormatBool(q.latest)}}
-	err = r.api.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathImageSettings, Query: query.Encode()}, &settings)
+	query := url.Values{"namespace": {namespace}, "image": {q.Image}, "node": {q.Node}, "latest": {strconv.FormatBool(q.Latest)}}
+	err = r.API.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathImageSettings, Query: query.Encode()}, &settings)
 	return settings, err
 }
 
-// volumesOf returns the VOLUMEs of the images that the pods run. With an error, it still returns those that it could read.
+// VolumesOf returns the VOLUMEs of the images that the pods run. With an error, it still returns those that it could read.
 // A node pulls a tag only once, so the same tag can be a different image on each node. Only a pod's status says which one it runs.
-func (r *imageReader) volumesOf(ctx context.Context, pods []*corev1.Pod) ([]string, error) {
+func (r *Reader) VolumesOf(ctx context.Context, pods []*corev1.Pod) ([]string, error) {
 	volumes := sets.New[string]()
 	asked := sets.New[string]()
 	var firstErr error
@@ -69,11 +70,11 @@ func (r *imageReader) volumesOf(ctx context.Context, pods []*corev1.Pod) ([]stri
 		}
 		id := pod.Status.ContainerStatuses[at].ImageID
 		asked.Insert(id)
-		q := imageQuery{image: main.Image, node: pod.Spec.NodeName}
+		q := Query{Image: main.Image, Node: pod.Spec.NodeName}
 		if !strings.Contains(main.Image, "@") && strings.Contains(id, "@") {
-			q.image = id
+			q.Image = id
 		}
-		settings, err := r.settings(ctx, pod.Namespace, q)
+		settings, err := r.Settings(ctx, pod.Namespace, q)
 		volumes.Insert(settings.Volumes...)
 		if firstErr == nil {
 			firstErr = err

@@ -7,27 +7,28 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
 // redeploy loads a source as if the project remembered before, and returns what it would remember next.
-func redeploy(t *testing.T, before *sources, s Source) (*sources, error) {
+func redeploy(t *testing.T, before *compose.Inputs, s Source) (*compose.Inputs, error) {
 	at, err := locate(s)
 	testkit.Must(t, err)
 	if before != nil && !s.Switch {
-		if _, err := before.recall(&at.options, s); err != nil {
+		if _, err := before.Recall(&at.options); err != nil {
 			return nil, err
 		}
 	}
 	p := &Project{source: s}
 	testkit.Must(t, p.loadCompose(t.Context(), at.options))
-	return p.sources, checkSwitch(p.name, before, p.sources, s)
+	return p.sources, p.follow(before)
 }
 
 func enterShop(t *testing.T) {
-	compose := &fstest.MapFile{Data: []byte("services: {web: {image: web}, debug: {image: debug, profiles: [debug]}}")}
+	file := &fstest.MapFile{Data: []byte("services: {web: {image: web}, debug: {image: debug, profiles: [debug]}}")}
 	t.Chdir(t.TempDir())
-	testkit.Must(t, os.CopyFS(".", fstest.MapFS{"my_app/compose.yaml": compose, "my-app/compose.yaml": compose, "my_app/staging.yaml": compose,
+	testkit.Must(t, os.CopyFS(".", fstest.MapFS{"my_app/compose.yaml": file, "my-app/compose.yaml": file, "my_app/staging.yaml": file,
 		"my_app/.env": {}, "my_app/staging.env": {}, "private.env": {}}))
 	t.Chdir("my_app")
 }
@@ -40,7 +41,7 @@ func TestAProjectRemembersItsFiles(t *testing.T) {
 	testkit.Must(t, err)
 	agree := func(string) error { return nil }
 	for name, c := range map[string]struct {
-		before *sources
+		before *compose.Inputs
 		source Source
 		want   string
 	}{
@@ -52,7 +53,7 @@ func TestAProjectRemembersItsFiles(t *testing.T) {
 		"a confirmed switch":     {production, Source{EnvFiles: []string{"staging.env"}, Confirm: agree}, "[compose.yaml staging.env]"},
 		"back to the defaults":   {staging, Source{Switch: true}, "[compose.yaml .env] []"},
 		"a similar name":         {production, Source{Path: "../my-app"}, `belongs to the Compose project "my_app"`},
-		"a missing file":         {&sources{EnvFiles: []string{"gone.env"}}, Source{}, "--env-file gone.env, which cannot be read"},
+		"a missing file":         {&compose.Inputs{EnvFiles: []string{"gone.env"}}, Source{}, "--env-file gone.env, which cannot be read"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if next, err := redeploy(t, c.before, c.source); err != nil {
@@ -71,12 +72,12 @@ func TestARememberedPathOutsideTheProjectNeedsConsent(t *testing.T) {
 	testkit.Must(t, err)
 	testkit.Must(t, os.Symlink(private, "link.env"))
 	yes := func([]string) error { return nil }
-	for _, forged := range []*sources{{EnvFiles: []string{private}}, {EnvFiles: []string{"../private.env"}}, {EnvFiles: []string{"link.env"}},
+	for _, forged := range []*compose.Inputs{{EnvFiles: []string{private}}, {EnvFiles: []string{"../private.env"}}, {EnvFiles: []string{"link.env"}},
 		{Files: []string{"../my-app/compose.yaml"}}} {
 		_, err := redeploy(t, forged, Source{Allow: yes})
 		expect(t, err, "which is outside its directory: pass that flag again")
 	}
 	deny := func(requests []string) error { return errors.New(requests[0]) }
-	_, err = redeploy(t, &sources{HostPaths: []string{"agent-1:/etc"}}, Source{Allow: deny})
+	_, err = redeploy(t, &compose.Inputs{HostPaths: []string{"agent-1:/etc"}}, Source{Allow: deny})
 	expect(t, err, "agent-1:/etc of a node")
 }

@@ -1,7 +1,6 @@
-package deploy
+package imagebuild
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -14,7 +13,7 @@ import (
 
 // linkBuilds reads the Dockerfiles. If one uses the image of another service, it moves that service's build to an earlier place,
 // and points the builder to its result. Otherwise the builder would take whatever old image has that name in the engine.
-func (r *builder) linkBuilds(context.Context) error {
+func (r *Builder) linkBuilds() error {
 	if r.DryRun { // it has no consent to read the Dockerfiles
 		return nil
 	}
@@ -57,12 +56,12 @@ func (b *build) readDockerfile() error {
 }
 
 // produces reports whether image is a name of a build's result: one from the Compose file, or Holt's own.
-func (r *builder) produces(b *build, image string) bool {
-	return b.Images.Contains(image) || compose.SameImage(r.project.imageOf(b.Build).String(), image)
+func (r *Builder) produces(b *build, image string) bool {
+	return b.Images.Contains(image) || compose.SameImage(Name(r.Project, b.Build).String(), image)
 }
 
 // buildProducing returns the first build that produces an image, or nil.
-func (r *builder) buildProducing(image string) *build {
+func (r *Builder) buildProducing(image string) *build {
 	for _, b := range r.builds {
 		if r.produces(b, image) {
 			return b
@@ -72,7 +71,7 @@ func (r *builder) buildProducing(image string) *build {
 }
 
 // findBases fills b.bases and b.replacedImages.
-func (r *builder) findBases(b *build) error {
+func (r *Builder) findBases(b *build) error {
 	b.replacedImages = map[engine.ImageUse]string{}
 	var replacedFlags []string
 	for _, use := range engine.ImagesUsed(b.text, b.Args) {
@@ -91,9 +90,9 @@ func (r *builder) findBases(b *build) error {
 		}
 		if !slices.Contains(b.bases, base) {
 			b.bases = append(b.bases, base)
-			r.say("Note: the Dockerfile of %s uses %s, so it gets the new image of the service %s.", b.Service, image, base.Service)
+			r.Say("Note: the Dockerfile of %s uses %s, so it gets the new image of the service %s.", b.Service, image, base.Service)
 		}
-		b.replacedImages[use] = r.project.imageOf(base.Build).String()
+		b.replacedImages[use] = Name(r.Project, base.Build).String()
 		replacedFlags = append(replacedFlags, flag)
 	}
 	b.Flags = slices.DeleteFunc(slices.Clone(b.Flags), func(flag string) bool { return slices.Contains(replacedFlags, flag) })
@@ -125,11 +124,11 @@ func (b *build) imageBehind(use engine.ImageUse) (image, flag string) {
 
 // warnOfInactiveBase prints a warning if the image belongs to a service that no profile selects. Such a service is not built,
 // because the user has not agreed to what its build needs.
-func (r *builder) warnOfInactiveBase(b *build, image string) {
-	inactive := r.project.compose.InactiveImages
+func (r *Builder) warnOfInactiveBase(b *build, image string) {
+	inactive := r.Project.InactiveImages
 	for _, service := range slices.Sorted(maps.Keys(inactive)) {
 		if inactive[service].Contains(image) {
-			r.say("Warning: the Dockerfile of %s uses %s, which may be outdated, because the service %s is not built. "+
+			r.Say("Warning: the Dockerfile of %s uses %s, which may be outdated, because the service %s is not built. "+
 				"To build it, select it with --profile.", b.Service, image, service)
 		}
 	}
