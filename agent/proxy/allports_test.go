@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/agent/proxy"
 	"github.com/holt-project/holt/internal/contract/network/serviceproxy"
@@ -128,4 +129,29 @@ func TestAnyPortWakesAnApp(t *testing.T) {
 	testkit.Await(t, "the proxy asks for a wake", func() bool { return waker.Load() != nil })
 	h.update(allPortsService(), server)
 	wantRead(t, c, server.saw(client.addr))
+}
+
+func TestOnlyTheListedPortsLeadToANode(t *testing.T) {
+	h, _ := oneHost(t, nil)
+	client := h.pod(t, "client")
+	serveText(t, h.NS, ":8080", "the pod in the node's network")
+	serveText(t, h.NS, ":2222", "another program of the node")
+	s := allPortsService()
+	s.Spec.Ports[0].Port = 8080
+	s.Spec.Ports[0].TargetPort = intstr.FromInt32(8080)
+	h.set(s, slice(discoveryv1.Endpoint{Addresses: []string{h.cfg.NodeIPs[0].String()}}))
+	wantAnswer(t, client.NS, clusterIP+":8080", "the pod in the node's network")
+	wantRefused(t, client.NS, clusterIP+":2222")
+}
+
+// A Service without a selector ignores its targetPort, which defaults to the port.
+func TestAListedPortLeadsToThePortOfItsEndpoints(t *testing.T) {
+	h, _ := oneHost(t, nil)
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
+	server.serveNames(t)
+	s := allPortsService()
+	s.Spec.Ports[0].TargetPort = intstr.FromInt32(80)
+	h.update(s, server)
+	wantAnswer(t, client.NS, webAddr, server.saw(client.addr))
 }

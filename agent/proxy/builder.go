@@ -91,13 +91,22 @@ func (b *builder) portRoutes(key portKey, all []candidate) (r, internal route) {
 	return r, internal
 }
 
+// isAmongAllPorts reports whether the route for all ports leads to the same backends as a listed port, which then needs no route of
+// its own at the cluster IP.
+func (b *builder) isAmongAllPorts(port corev1.ServicePort, all []candidate) bool {
+	if !serviceproxy.ForwardsAllPorts(b.service.Service) || port.Protocol == corev1.ProtocolSCTP || port.TargetPort.IntVal != port.Port {
+		return false
+	}
+	differs := func(c candidate) bool { return !c.isPod || int32(c.addr.Port()) != port.Port }
+	return !slices.ContainsFunc(all, differs)
+}
+
 // addPort adds the routes of one port in the family of clusterIP.
 func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key portKey, all []candidate) {
 	s := b.service.Service
 	nodeIP := b.cfg.NodeIPs.For(clusterIP)
 	r, internal := b.portRoutes(key, all)
-	isAmongAllPorts := serviceproxy.ForwardsAllPorts(s) && key.protocol != sctpNAT && port.TargetPort.IntVal == port.Port
-	if !isAmongAllPorts {
+	if !b.isAmongAllPorts(port, all) {
 		b.add(internal, allocatedRoute, clusterIP, port.Port)
 	}
 

@@ -11,7 +11,7 @@ import (
 // candidate is one endpoint of a Service's port, with the facts that decide whether it gets traffic.
 type candidate struct {
 	addr                        netip.AddrPort
-	local                       bool
+	isPod, local                bool
 	ready, serving, terminating bool
 	node, zone                  hint
 }
@@ -61,15 +61,17 @@ func (b *builder) candidates() map[portKey][]candidate {
 			if !ok {
 				continue
 			}
+			isPod := b.cfg.PodRanges().Contains(ip) // before a detour gives a node an address in that range
 			ip = b.service.Detours.Resolve(e, ip)
 			c := candidate{
+				isPod:       isPod,
 				ready:       e.Conditions.Ready == nil || *e.Conditions.Ready,
 				terminating: value(e.Conditions.Terminating),
 				local:       value(e.NodeName) == b.cfg.Node,
 			}
 			c.serving = c.ready || value(e.Conditions.Serving)
 			c.node, c.zone = hints(e, b.cfg.Node, b.topology.zone)
-			if serviceproxy.ForwardsAllPorts(b.service.Service) {
+			if isPod && serviceproxy.ForwardsAllPorts(b.service.Service) {
 				c.addr = netip.AddrPortFrom(ip, allPorts)
 				for _, proto := range []protocol{tcp, udp} {
 					key := portKey{allPortsName, proto, ip.Is6()}

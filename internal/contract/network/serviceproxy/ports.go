@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// AllPortsAnnotation, with the value "true", makes a Service's cluster IP forward every TCP and UDP port to the same port of an
-	// endpoint. Such a Service needs no ports. One that it lists with a different targetPort is translated as usual.
+	// AllPortsAnnotation, with the value "true", makes a Service's cluster IP forward every TCP and UDP port to the same port of a
+	// pod in the pod network. Such a Service needs no ports. One that it lists with a different targetPort is translated as usual.
 	AllPortsAnnotation = "holt.dev/all-ports"
 
 	// FallbackPortsAnnotation gives the target ports of the pods that lack a named targetPort. Its value is a list such as
