@@ -9,11 +9,11 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"sync"
 
 	"github.com/opencontainers/go-digest"
 
 	"github.com/holt-project/holt/internal/backoff"
+	"github.com/holt-project/holt/internal/keyedlock"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -29,7 +29,7 @@ type layers struct {
 	dir       storeDir
 	log       *slog.Logger
 	retry     backoff.Policy // the delay before a corrupt layer is fetched again
-	unpacking keyedLocks     // by chain ID and registry
+	unpacking keyedlock.Set  // by chain ID and registry
 	unsynced  *unsyncedLayers
 }
 
@@ -48,7 +48,7 @@ func (l *layers) ensure(ctx context.Context, u unpacking) (layerInfo, error) {
 	id := u.chain[len(u.chain)-1]
 	// The key includes the registry, so that a pull never waits for a layer that another registry claims to have but may
 	// never send.
-	unlock, err := l.unpacking.lock(ctx, id+" "+u.source.registry)
+	unlock, err := l.unpacking.Lock(ctx, id+" "+u.source.registry)
 	if err != nil {
 		return layerInfo{}, err
 	}
@@ -171,36 +171,3 @@ func (v *verifier) Read(p []byte) (int, error) {
 }
 
 func (v *verifier) Close() error { return v.rc.Close() }
-
-// keyedLocks is a set of mutexes, one per key, whose lock method can be canceled. The zero value is ready to use.
-type keyedLocks struct {
-	mu   sync.Mutex
-	held map[string]chan struct{} // closed on unlock
-}
-
-func (k *keyedLocks) lock(ctx context.Context, key string) (unlock func(), err error) {
-	for {
-		k.mu.Lock()
-		busy, taken := k.held[key]
-		if !taken {
-			if k.held == nil {
-				k.held = map[string]chan struct{}{}
-			}
-			released := make(chan struct{})
-			k.held[key] = released
-			k.mu.Unlock()
-			return func() {
-				k.mu.Lock()
-				delete(k.held, key)
-				k.mu.Unlock()
-				close(released)
-			}, nil
-		}
-		k.mu.Unlock()
-		select {
-		case <-busy:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-}

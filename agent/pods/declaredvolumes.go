@@ -73,16 +73,30 @@ func (s *starter) fillVolumes(ctx context.Context, pod *corev1.Pod, c *corev1.Co
 		if !isWritableClaim {
 			continue
 		}
-		if err := s.seedVolume(ctx, pod, &m, user); err != nil {
-			return fmt.Errorf("fill the PVC %s: %w", v.PersistentVolumeClaim.ClaimName, err)
+		claim := v.PersistentVolumeClaim.ClaimName
+		if err := s.fillClaim(ctx, pod, claim, &m, rootfs, user); err != nil {
+			return fmt.Errorf("fill the PVC %s: %w", claim, err)
 		}
-		isWhole := m.SubPath == "" && m.SubPathExpr == ""
-		if !composepod.Fills(pod.Annotations, m.Name) || !isWhole {
-			continue
-		}
-		if err := volume.Fill(ctx, rootfs, m.MountPath, dir, s.state.rec.Users); err != nil {
-			return fmt.Errorf("copy the image's files at %s into the empty volume: %w", m.MountPath, err)
-		}
+	}
+	return nil
+}
+
+// fillClaim waits only for the pods that are filling the same PVC, because a copy can take as long as its author likes.
+func (s *starter) fillClaim(ctx context.Context, pod *corev1.Pod, claim string, m *corev1.VolumeMount, rootfs string, user specs.User) error {
+	unlock, err := s.m.fills.Lock(ctx, pod.Namespace+"/"+claim)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := s.seedVolume(ctx, pod, m, user); err != nil {
+		return err
+	}
+	isWhole := m.SubPath == "" && m.SubPathExpr == ""
+	if !composepod.Fills(pod.Annotations, m.Name) || !isWhole {
+		return nil
+	}
+	if err := volume.Fill(ctx, rootfs, m.MountPath, s.volumes.places[m.Name], s.state.rec.Users); err != nil {
+		return fmt.Errorf("copy the image's directory %.200q: %w", m.MountPath, err)
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/keyedlock"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -39,6 +40,8 @@ type Manager struct {
 	spares *client.Spares
 	// volumeCache shares the reads of ConfigMaps and Secrets.
 	volumeCache volume.Cache
+	// fills keeps two pods from filling a PVC at the same time. Its keys are namespace/name.
+	fills keyedlock.Set
 	// starts limits how many pods start at the same time.
 	starts turns
 	// allocations tracks the CPU and memory that each pod has.

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -17,13 +16,11 @@ import (
 // fillMarker is in a volume while it is being filled, so that the next container finishes an interrupted copy.
 const fillMarker = ".holt-filling"
 
-// filling keeps two pods that share a volume from filling it at the same time.
-var filling sync.Mutex
-
 // Fill gives an empty volume the files, the owner and the mode of the image's directory at path, as Docker does. It leaves the
 // volume alone if the image has nothing to offer there. firstUser is as in CopyDeclared.
 //
-// Other pods may be changing the volume, so every write goes through an os.Root or an open file.
+// Other pods may be changing the volume, so every write goes through an os.Root or an open file. Calls of Fill and Seed for the same
+// volume must not overlap.
 func Fill(ctx context.Context, rootfs, path, dir string, firstUser uint32) error {
 	volume, err := os.OpenRoot(dir)
 	if err != nil {
@@ -42,11 +39,6 @@ func Fill(ctx context.Context, rootfs, path, dir string, firstUser uint32) error
 	}
 	defer source.Close()
 
-	filling.Lock()
-	defer filling.Unlock()
-	if needed, err := needsFill(volume); err != nil || !needed {
-		return err
-	}
 	f := filler{copier: copier{firstUser: firstUser, linked: map[[2]uint64]string{}}, volume: volume,
 		image: os.DirFS(fmt.Sprintf("/proc/self/fd/%d/", source.Fd()))}
 	if isBare, err := f.imageIsBare(); err != nil || isBare {

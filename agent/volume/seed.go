@@ -33,7 +33,7 @@ type Owner struct{ UID, GID int }
 
 // Seed fills the volume in dir from the composepod.SeedFile in seedDir, unless it has done so before or the volume has other files.
 // A copy that a crash has interrupted is finished by the next call, before any container sees it. The files belong to the first
-// writer. writer is nil for a container that mounts the volume read-only.
+// writer. writer is nil for a container that mounts the volume read-only. Calls for the same volume must not overlap.
 func Seed(ctx context.Context, seedDir, dir string, writer *Owner) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -46,13 +46,6 @@ func Seed(ctx context.Context, seedDir, dir string, writer *Owner) error {
 	}
 	defer top.Close()
 	s := seeder{filler: filler{volume: root}, top: top}
-
-	// A seed does not wait for the volumes of other pods, unless there is work to do.
-	if isDone, err := s.isDone(); err != nil || isDone {
-		return err
-	}
-	filling.Lock()
-	defer filling.Unlock()
 	if err := s.fillOnce(ctx, seedDir); err != nil {
 		return err
 	}
@@ -65,12 +58,6 @@ func Seed(ctx context.Context, seedDir, dir string, writer *Owner) error {
 type seeder struct {
 	filler
 	top *os.File // the volume's root
-}
-
-func (s seeder) isDone() (bool, error) {
-	isSeeded, seededErr := s.hasMark(seededMark)
-	isUnowned, unownedErr := s.hasMark(unownedMark)
-	return isSeeded && !isUnowned, errors.Join(seededErr, unownedErr)
 }
 
 func (s seeder) fillOnce(ctx context.Context, seedDir string) error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -90,4 +91,24 @@ func TestSeed(t *testing.T) {
 			t.Errorf("got the error %v, and %d files outside", err, len(written))
 		}
 	})
+}
+
+func TestASlowSeedDelaysNoOtherVolume(t *testing.T) {
+	slowSeed := t.TempDir()
+	pipe := filepath.Join(slowSeed, composepod.SeedFile)
+	testkit.Must(t, syscall.Mkfifo(pipe, 0o600))
+	slowVolume := t.TempDir()
+	var seeds sync.WaitGroup
+	defer seeds.Wait()
+	seeds.Go(func() { _ = Seed(t.Context(), slowSeed, slowVolume, nil) }) // it fails once the pipe is closed
+	writer, err := os.OpenFile(pipe, os.O_WRONLY, 0)
+	testkit.Must(t, err)
+	defer writer.Close()
+
+	seed := seedWith(t, tar.Header{Name: "file"})
+	dir := t.TempDir()
+	done := make(chan error, 1)
+	seeds.Go(func() { done <- Seed(t.Context(), seed, dir, nil) })
+	testkit.Await(t, "the other volume is filled", func() bool { return len(done) > 0 })
+	testkit.Must(t, <-done)
 }
