@@ -61,7 +61,8 @@ func TestABindingCannotAddABackupCommand(t *testing.T) {
 func TestTheAnnotationsForLimitsAndDevicesAreValidated(t *testing.T) {
 	k := find(t, "pods")
 	const pod = `{metadata: {name: a, annotations: {%s}}, spec: {containers: [{name: c, image: i}],
-		volumes: [{name: fuse, hostPath: {path: /dev/fuse}}, {name: logs, hostPath: {path: /var/log}}, {name: own, emptyDir: {}}]}}`
+		volumes: [{name: fuse, hostPath: {path: /dev/fuse}}, {name: logs, hostPath: {path: /var/log}}, {name: own, emptyDir: {}},
+		{name: shm, hostPath: {path: /dev/shm/a}}]}}`
 	for annotation, want := range map[string]string{
 		"holt.dev/ulimits: 'nofile=1:2,core=0:-1'": "",
 		"holt.dev/ulimits: 'nofile=-1:2'":          "exceeds its hard limit",
@@ -71,6 +72,7 @@ func TestTheAnnotationsForLimitsAndDevicesAreValidated(t *testing.T) {
 		"holt.dev/devices: 'fuse:/dev/a:b:rw'":     "",
 		"holt.dev/devices: 'own:/dev/a:rw'":        "no hostPath volume",
 		"holt.dev/devices: 'logs:/dev/a:rw'":       "below /dev",
+		"holt.dev/devices: 'shm:/dev/a:rw'":        "holds files",
 	} {
 		o := parse(t, k, fmt.Sprintf(pod, annotation))
 		k.Default(o)

@@ -34,6 +34,8 @@ func (d Device) Validate() error {
 	// In another directory, a pod that is only trusted with files could create a node for any device.
 	case !strings.HasPrefix(path.Clean(d.HostPath), "/dev/"):
 		return fmt.Errorf("%.200q is not a device of a node: use a path below /dev", d.HostPath)
+	case strings.HasPrefix(path.Clean(d.HostPath)+"/", "/dev/shm/"):
+		return errors.New("/dev/shm holds files, not devices: mount it as a volume")
 	case !path.IsAbs(d.Path) || path.Clean(d.Path) == "/" || strings.Contains(d.Path, ","):
 		return fmt.Errorf("%.200q is not a valid path in the container: use an absolute path without commas, such as /dev/ttyUSB0", d.Path)
 	case d.Permissions == "" || strings.Trim(d.Permissions, "rwm") != "":

@@ -23,7 +23,6 @@ const (
 	// therefore cannot pass without traffic.
 	FailedRequestsAnnotation = "holt.dev/guard-failed-requests"
 
-
 	// Condition is on a Deployment while its rollout is held back. Its reason is the State.
 	Condition appsv1.DeploymentConditionType = "holt.dev/Guard"
 )
