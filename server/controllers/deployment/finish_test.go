@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/objects/features"
+	"github.com/holt-project/holt/server/objects/podmove"
 )
 
 func mayFinish(d *appsv1.Deployment) {
@@ -28,12 +29,17 @@ func (w *world) activePods() []*corev1.Pod {
 	return slices.DeleteFunc(ct.List[*corev1.Pod](w.Cluster), func(pod *corev1.Pod) bool { return !podutil.Active(pod) })
 }
 
-// finishOne writes the status with which an agent reports that a pod of the present template has finished.
+// finishOne makes a pod of the present template finish.
 func (w *world) finishOne() *corev1.Pod {
 	w.t.Helper()
 	image := w.get().Spec.Template.Spec.Containers[0].Image
 	pods := w.activePods()
-	pod := pods[slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.Spec.Containers[0].Image == image })]
+	return w.finish(pods[slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.Spec.Containers[0].Image == image })])
+}
+
+// finish writes the status with which an agent reports that a pod has finished.
+func (w *world) finish(pod *corev1.Pod) *corev1.Pod {
+	w.t.Helper()
 	ct.EditStatus(w.Cluster, pod.Name, func(pod *corev1.Pod) {
 		ct.SetReady(pod, false, w.Time())
 		exited := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}}
@@ -124,4 +130,21 @@ func TestAFinishCountsOnlyOnceAllServersKnowTheRule(t *testing.T) {
 	w.expectRun("during the upgrade", 1, false)
 	w.upgradeServers()
 	w.expectRun("after the upgrade", 0, true)
+}
+
+func TestAReplicaThatFinishesDuringAMoveStopsOnlyItsOwnStandIn(t *testing.T) {
+	w := newWorld(t, web(2, mayFinish))
+	w.upgradeServers()
+	original := w.activePods()[0]
+	other := w.activePods()[1]
+	ct.Edit(w.Cluster, original.Name, func(pod *corev1.Pod) { *pod = *podmove.Start(pod, podmove.Rebalancing, w.Time()) })
+	w.settle()
+	w.expectRun("during the move", 3, false)
+	// An unready pod would be the first choice of a ReplicaSet that scales down.
+	w.k.Sick[other.Spec.Containers[0].Image] = true
+	ct.EditStatus(w.Cluster, other.Name, func(pod *corev1.Pod) { ct.SetReady(pod, false, w.Time()) })
+	w.finish(original)
+	if pods := w.activePods(); len(pods) != 1 || pods[0].UID != other.UID {
+		t.Errorf("%d pods are active, and should be only the replica that is still working", len(pods))
+	}
 }

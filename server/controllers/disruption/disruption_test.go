@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/disruption"
@@ -76,6 +77,23 @@ func TestCounts(t *testing.T) {
 			}
 			c.Idle(loop)
 		})
+	}
+}
+
+func TestAFinishedReplicaIsNotExpected(t *testing.T) {
+	c := ct.New(t)
+	c.Create(guard(atMost(intstr.FromInt32(1))), &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "web"}, Spec: appsv1.DeploymentSpec{
+		Replicas: ptr.To[int32](3), Selector: &metav1.LabelSelector{MatchLabels: app}, Template: ct.Template(app, "v1")}})
+	settle := func() {
+		c.Settle(c.Kubelet("n1"), c.Loop(deployment.New()), c.Loop(replicaset.New()), c.Loop(disruption.New(c.Kinds)))
+	}
+	settle()
+	ct.Edit(c, ct.List[*appsv1.ReplicaSet](c)[0].Name, func(rs *appsv1.ReplicaSet) {
+		rs.Annotations[composepod.FinishedReplicasAnnotation] = "a-pod-that-is-gone"
+	})
+	settle()
+	if s := get(c).Status; s.ExpectedPods != 2 || s.CurrentHealthy != 2 || s.DisruptionsAllowed != 1 {
+		t.Errorf("status %+v", s)
 	}
 }
 

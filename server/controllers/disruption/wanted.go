@@ -12,7 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/owners"
 	"github.com/holt-project/holt/server/objects/podmove"
 )
 
@@ -51,8 +53,10 @@ func (k *budgetPlanner) desiredCounts(all []*corev1.Pod) (expected, healthy int3
 }
 
 // expected adds up the scales of the pods' controllers. Pods without a controller are not counted, and cause a warning.
+// Finished replicas are not expected, because they would use up the budget for good.
 func (k *budgetPlanner) expected(all []*corev1.Pod) (int32, error) {
 	sizes := map[types.UID]int32{}
+	finished := map[types.UID]int32{}
 	hasUnmanagedPods := false
 	for _, pod := range all {
 		if metav1.GetControllerOfNoCopy(pod) == nil {
@@ -64,6 +68,9 @@ func (k *budgetPlanner) expected(all []*corev1.Pod) (int32, error) {
 			return 0, err
 		}
 		sizes[uid] = size
+		if rs := owners.ReplicaSetOf(k.view, pod); rs != nil {
+			finished[rs.UID] = composepod.FinishedCount(rs)
+		}
 	}
 	if hasUnmanagedPods {
 		k.plan.Record("poddisruptionbudgets.policy", k.budget, corev1.EventTypeWarning, "UnmanagedPods", fmt.Sprintf(
@@ -75,7 +82,10 @@ func (k *budgetPlanner) expected(all []*corev1.Pod) (int32, error) {
 	for _, n := range sizes {
 		sum += n
 	}
-	return sum, nil
+	for _, n := range finished {
+		sum -= n
+	}
+	return max(0, sum), nil
 }
 
 // scaleOf returns the UID and the desired replicas of the pod's controller, or of the Deployment that controls it in

@@ -287,6 +287,16 @@ func TestAComposeServiceMovesOnlyBehindAStableAddress(t *testing.T) {
 	}
 }
 
+func TestAPossibleTaskIsNotMoved(t *testing.T) {
+	scenario(t, "task", func(w *world) {
+		d := web(3)
+		d.Spec.Template.Annotations = map[string]string{composepod.MayFinishAnnotation: "true"}
+		w.pileUp(d)
+		w.run(8 * time.Minute)
+		w.expect("a=3", 0)
+	})
+}
+
 func TestSituationsWithoutMoves(t *testing.T) {
 	cordon := func(w *world, on bool) { ct.Edit(w.Cluster, "b", func(n *corev1.Node) { n.Spec.Unschedulable = on }) }
 	for name, arrange := range map[string]func(*world){

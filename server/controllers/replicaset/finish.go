@@ -32,12 +32,16 @@ func (r *replicas) recordFinished(claimed []*fsm.Object) {
 	var added []string
 	for _, o := range claimed {
 		pod := o.Value.(*corev1.Pod)
-		if pod.DeletionTimestamp != nil || !composepod.PodHasFinished(pod) {
-			continue
-		}
 		id := string(podmove.SlotID(pod))
+		isRecorded := slices.Contains(recorded, id)
 		switch {
-		case !slices.Contains(recorded, id):
+		case pod.DeletionTimestamp != nil:
+		case !composepod.PodHasFinished(pod):
+			if isRecorded && !podrules.HasEnded(pod) { // the other pod of a move has done the work
+				r.plan.Delete("pods", pod)
+				r.plan.Report(r.resource, rs, corev1.EventTypeNormal, "SuccessfulDelete", "Deleted pod: "+pod.Name)
+			}
+		case !isRecorded:
 			added = append(added, id)
 		case !podrules.HasEnded(pod):
 			succeeded := pod.DeepCopy()

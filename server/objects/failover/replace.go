@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/server/objects/features"
 	"github.com/holt-project/holt/server/objects/owners"
 )
@@ -45,6 +46,9 @@ const preferNoEviction = "descheduler.alpha.kubernetes.io/prefer-no-eviction"
 
 // MovesUnnoticed reports whether a stand-in would have all that the pod has on its node, and nobody has asked for the pod to stay.
 func MovesUnnoticed(v fsm.View, pod *corev1.Pod) bool {
+	if composepod.MayFinish(pod.Annotations) { // the stand-in of a task would begin its work again
+		return false
+	}
 	return storageOf(&pod.Spec) == storage{} && !usesItsNode(&pod.Spec) && !isMarkedToStay(pod) && MayHaveStandIn(v, pod)
 }
 
