@@ -27,6 +27,10 @@ func TestAnImagesHealthCheckCountsWhereTheFileAsksForIt(t *testing.T) {
 	const probed = "Deployment awaited ...progressDeadlineSeconds:660...readinessProbe:{exec:{command:[ping]},failureThreshold:5,periodSeconds:60,"
 	expect(t, objects(t, p), probed+"\nDeployment tuned ...failureThreshold:5,periodSeconds:7,\n! Deployment plain ...Probe\n! Secret")
 
+	if !p.Services()[0].MustBecomeHealthy {
+		t.Error("the awaited service need not become healthy")
+	}
+
 	deployed := &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "awaited", Annotations: p.workloads[0].annotations}}
 	cluster := func(string) (Cluster, error) { return Cluster{Deployments: []*appsv1.Deployment{deployed}}, nil }
 	expect(t, objects(t, load(t, Options{Dir: dir, Cluster: cluster})), probed)

@@ -61,10 +61,14 @@ func (s *service) deployedHealthCheck() *holtapi.HealthCheck {
 	return &check
 }
 
-// checkAwaitedHealth rejects the condition service_healthy for a dependency that has no health check, as Docker Compose does.
-func (s *service) checkAwaitedHealth(at key, dependency *service) {
+// awaitHealth translates the condition service_healthy. Like Docker Compose, it rejects a required dependency that has no health check.
+func (s *service) awaitHealth(at key, dependency *service, isRequired bool) {
 	switch {
-	case dependency.container.ReadinessProbe != nil, dependency.w.kind == job:
+	case dependency.w.kind == job:
+	case dependency.container.ReadinessProbe != nil:
+		dependency.w.mustBecomeHealthy = dependency.w.mustBecomeHealthy || isRequired
+	case !dependency.healthIsUnknown && !isRequired:
+		at.note("%s has no health check, so the deploy only waits for it to start: add a healthcheck to it", dependency.Name)
 	case !dependency.healthIsUnknown:
 		at.reject("%s has no health check, in the file or in its image, so it never becomes healthy: "+
 			"add a healthcheck to it, or use the condition service_started", dependency.Name)

@@ -115,11 +115,20 @@ func (p *Project) WithImages(ctx context.Context, images map[string]holtapi.Imag
 	if err != nil {
 		return nil, err
 	}
-	if again.Namespace != p.Namespace || !reflect.DeepEqual(again.Services(), p.Services()) {
+	if again.Namespace != p.Namespace || !reflect.DeepEqual(again.servicesOfFiles(), p.servicesOfFiles()) {
 		return nil, errors.New("the project's services have changed during the deploy: run the command again")
 	}
 	again.Key = p.Key
 	return again, nil
+}
+
+// servicesOfFiles returns Services without what the images' settings decide.
+func (p *Project) servicesOfFiles() []Service {
+	all := p.Services()
+	for i := range all {
+		all[i].MustBecomeHealthy = false
+	}
+	return all
 }
 
 func newReport(o Options, allowed map[string]bool) *report {
@@ -244,6 +253,7 @@ func (r *report) open(o Options) types.ConfigDetails {
 	r.env.Merge(variables)
 	if len(files) == 0 {
 		files = r.search()
+		r.noteUnreadDotEnv(o, files)
 	}
 	details := types.ConfigDetails{Environment: r.env}
 	for _, file := range files {
@@ -285,6 +295,32 @@ func (r *report) search() []string {
 	return files
 }
 
+// noteUnreadDotEnv points out the .env beside a Compose file that COMPOSE_FILE has chosen in another directory. Docker reads it too,
+// but its values could give a project that is already deployed another name or other passwords.
+func (r *report) noteUnreadDotEnv(o Options, files []string) {
+	if len(o.EnvFiles) > 0 || len(files) == 0 || isSameFile(realPath(filepath.Dir(files[0])), realPath(r.dir)) {
+		return
+	}
+	for _, file := range existing(filepath.Dir(files[0]), ".env") {
+		r.noteAt(position{file, 1}, "this file is ignored, because COMPOSE_FILE leads here from another directory: to use it, pass it with --env-file")
+	}
+}
+
+// profiles returns the profiles that the flags select, or else those of COMPOSE_PROFILES.
+func (r *report) profiles(o Options) []string {
+	listed := strings.Fields(strings.ReplaceAll(r.env[consts.ComposeProfiles], ",", " "))
+	if len(o.Profiles) == 0 {
+		return listed
+	}
+	for _, profile := range listed {
+		if !slices.Contains(o.Profiles, profile) && !slices.Contains(o.Profiles, "*") {
+			r.noteAboutAt(position{r.main, 1}, informative, profile,
+				"--profile replaces COMPOSE_PROFILES, so these profiles are not selected: %s; to deploy them too, add them with --profile")
+		}
+	}
+	return o.Profiles
+}
+
 // parse returns the merged files as a tree and as a project. For an inconsistent project, it returns the project and an error.
 func (r *report) parse(ctx context.Context, details types.ConfigDetails, o Options) (model map[string]any, in *types.Project, err error) {
 	defer func() {
@@ -294,12 +330,10 @@ func (r *report) parse(ctx context.Context, details types.ConfigDetails, o Optio
 		}
 	}()
 	name := cmp.Or(o.Name, details.Environment[consts.ComposeProjectName])
-	if len(o.Profiles) == 0 {
-		o.Profiles = strings.Fields(strings.ReplaceAll(details.Environment[consts.ComposeProfiles], ",", " "))
-	}
+	profiles := r.profiles(o)
 	options := func(l *loader.Options) {
 		l.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(details.WorkingDir))), name != "")
-		l.Profiles = o.Profiles
+		l.Profiles = profiles
 		l.SkipResolveEnvironment = true
 		l.SkipResolveLabels = true
 		l.Interpolate.Substitute = func(text string, lookup template.Mapping) (string, error) {

@@ -78,6 +78,9 @@ type Service struct {
 	// Node is the node that the service is pinned to, if any. AlwaysPulls means that no node uses its stored copy of the image.
 	Node        string
 	AlwaysPulls bool
+	// MustBecomeHealthy means that another service requires its health check to pass, so an exit before that is a failure even with
+	// the code 0. It may exit afterwards, as a service that generates certificates does.
+	MustBecomeHealthy bool
 }
 
 // Services returns the services, each after its dependencies.
@@ -87,6 +90,7 @@ func (p *Project) Services() (all []Service) {
 			Builders: slices.Sorted(maps.Values(w.mountedBuilds)), DependsOn: w.dependsOn}
 		s.IsScheduled = w.schedule != ""
 		s.Node = w.node
+		s.MustBecomeHealthy = w.mustBecomeHealthy
 		s.AlwaysPulls = w.template.Spec.Containers[0].ImagePullPolicy == corev1.PullAlways
 		if w.builtBy != "" {
 			s.Builders = append(s.Builders, w.builtBy)

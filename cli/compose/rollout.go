@@ -46,10 +46,13 @@ func (s *service) mode() {
 	case s.w.kind == job:
 		s.pod.RestartPolicy = corev1.RestartPolicyNever
 		s.w.retries = retries
+		if retries == 0 && policy != "" && policy != "no" {
+			s.w.retries = defaultRetries
+		}
 	case restartsAlways:
 	case s.w.kind == deployment && len(s.listens) == 0:
 		s.w.template.Annotations[composepod.MayFinishAnnotation] = "true"
-		if policy == "no" || policy == "on-failure" && retries != defaultRetries {
+		if policy == "no" || retries > 0 {
 			at.noteAbout(informative, s.Name, "these services stay finished after an exit with 0, but are restarted after every crash: %s; "+
 				"for a task that must not be retried, write deploy.mode: replicated-job")
 		}
@@ -82,7 +85,7 @@ func (s *service) awaited(condition string) bool {
 	return slices.ContainsFunc(s.t.services, func(other *service) bool { return other.DependsOn[s.Name].Condition == condition })
 }
 
-// restartPolicy combines restart and deploy.restart_policy.
+// restartPolicy combines restart and deploy.restart_policy. retries is 0 if the file sets no limit.
 // An unknown policy or a malformed retry limit is recorded as an error, so Load fails and discards the result.
 func (s *service) restartPolicy() (at key, policy string, retries int32) {
 	at = s.at("restart")
@@ -103,7 +106,7 @@ func (s *service) restartPolicy() (at key, policy string, retries int32) {
 	case attempts > 0:
 		return at, "on-failure", count(attempts)
 	}
-	return at, policy, defaultRetries
+	return at, policy, 0
 }
 
 // strategy gives a service rolling updates, unless two of its pods would share a volume or a node's ports.
@@ -180,7 +183,7 @@ func (s *service) follow(at key, other *service) {
 		s.w.restartsWith = append(s.w.restartsWith, other.Name)
 	}
 	if dependency.Condition == types.ServiceConditionHealthy {
-		s.checkAwaitedHealth(at, other)
+		s.awaitHealth(at, other, dependency.Required)
 	}
 }
 

@@ -33,6 +33,7 @@ type workload struct {
 	builtBy                 string            // the service whose Build makes the image
 	mountedBuilds           map[string]string // the same for image volumes, by the image's name in the Compose file
 	dependsOn, restartsWith []string          // services
+	mustBecomeHealthy       bool              // as in Service
 	replicas, deadline      *int32
 	surge                   int32 // the pods that start before old pods stop; 0 means no rolling updates
 	minReady, retries       int32
