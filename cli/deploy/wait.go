@@ -18,8 +18,9 @@ import (
 
 const (
 	pollInterval = 250 * time.Millisecond
-	// burstDelay lets several changes arrive before the objects are judged again.
-	burstDelay = 10 * time.Millisecond
+	// burstDelay is the pause for each pending object before all are judged again. Without it, the work would grow with the square
+	// of their number.
+	burstDelay = 5 * time.Millisecond
 	// diagnosisAge is how long the diagnosis of an object that has not changed is reused.
 	diagnosisAge = time.Second
 	// quietWait is how long to wait before printing a finding that is not an error yet. A pod's first probes often fail.
@@ -108,7 +109,7 @@ func (r watcher) await(ctx context.Context, objects []object, observe observer) 
 		case <-time.After(pollInterval):
 		case <-ctx.Done():
 		}
-		if !sleep.For(ctx, burstDelay) {
+		if !sleep.For(ctx, min(burstDelay*time.Duration(len(pending)), time.Second)) {
 			return nil, ctx.Err()
 		}
 	}
