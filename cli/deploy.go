@@ -150,11 +150,12 @@ func askIsData(cmd *cobra.Command, question string) (bool, error) {
 			return false, errors.Join(errors.New("nothing was changed"), err)
 		}
 		switch strings.TrimSpace(answer) {
-		case "data":
+		case "data", "d":
 			return true, nil
-		case "configuration", "config":
+		case "configuration", "config", "c":
 			return false, nil
 		}
+		fmt.Fprintln(cmd.ErrOrStderr(), "Type configuration or data.")
 	}
 }
 

@@ -76,7 +76,7 @@ func TestDeployGuestbook(t *testing.T) {
 	deploy(guestbook.URL)
 	guestbook.Sign(t, browser, "<hello>")
 	first := lives()
-	deploy("sent 0 of", "0 would start")
+	deploy("sent 0 of", "No service changes")
 	if !slices.Equal(first, lives()) {
 		t.Errorf("an unchanged deploy has replaced %v by %v", first, lives())
 	}

@@ -81,9 +81,9 @@ func (w *workload) complete(images, secrets, versions map[string]string) (corev1
 
 func (w *workload) object(template corev1.PodTemplateSpec) object {
 	meta := metav1.ObjectMeta{Labels: w.selector(), Annotations: maps.Clone(w.annotations)}
+	metav1.SetMetaDataAnnotation(&meta, ValuesInSecretsAnnotation, "true")
 	if !w.runsOnce() {
 		metav1.SetMetaDataAnnotation(&meta, StageAnnotation, strconv.Itoa(w.stage))
-		metav1.SetMetaDataAnnotation(&meta, ValuesInSecretsAnnotation, "true")
 	}
 	selector := &metav1.LabelSelector{MatchLabels: w.selector()}
 	surge := new(intstr.FromInt32(w.surge))

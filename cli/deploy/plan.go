@@ -37,6 +37,8 @@ type step struct {
 	action action
 	// object is as the files or the release have it, or else as it is in the cluster. live is nil if it does not exist yet.
 	object, live object
+	// previous is the latest other version of a Compose Job, or nil.
+	previous object
 	// reason explains the action, unless that is obvious.
 	reason string
 
@@ -171,6 +173,7 @@ func (p *planner) draftStep(s *step) error {
 	switch {
 	case s.live == nil:
 		s.action = creates
+		p.followPreviousJob(s)
 	case p.mustReplace(s):
 		s.action = replaces
 		s.removes = []object{s.live}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -146,4 +147,24 @@ func TestPodsOfManifestsFollowTheirConfiguration(t *testing.T) {
 	other.deploy(other.manifests(web, "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}, data: {a: one}}",
 		"{apiVersion: v1, kind: Secret, metadata: {name: login}, stringData: {a: new}}"))
 	expect(t, templateOf(other.deployment("web")).Annotations, "! "+templateOf(s.deployment("web")).Annotations[configurationAnnotation])
+}
+
+func TestAProxyOfV040FollowsItsBackendUntilTheProjectIsMigrated(t *testing.T) {
+	s := newShop(t)
+	for _, image := range []string{`"db:1"`, `"db:2"`} {
+		old := s.compose(edited(webAndDB, `"db:1"`, image+", deploy: {endpoint_mode: dnsrr}"))
+		old.lacksRules = true
+		s.deploy(old)
+	}
+	s.patch(patch{s.deployment("web"), annotationPatch(map[string]any{compose.BackendsAnnotation: "db"})})
+	s.addPod("web", "")
+	expect(t, s.rollback(RollbackOptions{}), "change db: image | restart web")
+
+	s.addPod("web", "")
+	p, err := s.planStop(s.state(), []string{"db"})
+	testkit.Must(t, err)
+	s.write(p)
+	p, err = s.planStart(s.state(), []string{"db"})
+	testkit.Must(t, err)
+	expect(t, order(p, restarts), "deployment/web")
 }

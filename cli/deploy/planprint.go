@@ -64,8 +64,8 @@ func summarize(steps []*step, isCompose bool) (lines []line) {
 		if isCompose {
 			subject = cmp.Or(serviceOf(s.object), subject)
 		}
-		if groups[subject] == nil {
-			subjects = append(subjects, subject)
+		if groups[subject] == nil || podSpec(s.object) != nil { // a service has the place of its workload
+			subjects = append(slices.DeleteFunc(subjects, func(other string) bool { return other == subject }), subject)
 		}
 		groups[subject] = append(groups[subject], s)
 	}
@@ -87,9 +87,16 @@ func summarize(steps []*step, isCompose bool) (lines []line) {
 
 func lineFor(subject string, steps []*step) line {
 	main := steps[max(0, slices.IndexFunc(steps, func(s *step) bool { return podSpec(s.object) != nil }))]
+	if at := slices.IndexFunc(steps, func(s *step) bool { return s.action == restarts }); at >= 0 && main.action == leavesAlone {
+		main = steps[at]
+	}
 	l := line{action: main.action, subject: subject}
 	if main.action == changes && main.live != nil {
 		l.details = differences(main.live, main.object)
+	}
+	if main.previous != nil {
+		l.action = changes
+		l.details = differences(main.previous, main.object)
 	}
 	for _, s := range steps {
 		isSideChange := s != main && s.action != leavesAlone && (main.action == leavesAlone || main.action == changes)

@@ -25,6 +25,8 @@ func (p *planner) findLeftovers() error {
 		case p.rollback != nil && !p.rollbackMayPrune(live):
 		case p.files != nil && slices.Contains(p.files.Inactive, serviceOf(live)):
 			p.leftovers = append(p.leftovers, &step{action: keeps, object: live, live: live, reason: keptForProfile})
+		case p.rollback != nil && is(live, jobKind):
+			p.leftovers = append(p.leftovers, &step{action: prunes, object: live, live: live, reason: "only its failed Job"})
 		default:
 			p.leftovers = append(p.leftovers, &step{action: prunes, object: live, live: live})
 		}

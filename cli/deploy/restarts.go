@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -45,48 +46,80 @@ func (p *planner) retryIfRejected(s *step) {
 }
 
 // restartAddressHolders restarts the services that may have looked up an address that goes away. That happens when a name gets or
-// loses its stable address, and with every new pod while the cluster is too old for such addresses.
+// loses its stable address, and with every new pod of a service that has not got one yet.
 func (p *planner) restartAddressHolders() {
-	if p.files == nil {
-		return
+	dependencies := map[string][]string{}
+	if p.files != nil {
+		for _, service := range p.files.Services() {
+			for _, name := range service.DependsOn {
+				dependencies[service.Workload] = append(dependencies[service.Workload], compose.WorkloadName(name))
+			}
+		}
 	}
 	renamed := sets.New[string]()
-	replaced := sets.New[string]()
-	steps := map[key]*step{}
 	for _, s := range p.steps() {
-		steps[keyOf(s.object)] = s
-		switch {
-		case s.live == nil:
-		case is(s.object, serviceKind) && isHeadless(s.object) != isHeadless(s.live):
+		if p.isCompose && s.live != nil && is(s.object, serviceKind) && isHeadless(s.object) != isHeadless(s.live) {
 			renamed.Insert(serviceOf(s.object))
-		case p.lacksRules && s.replacesPods:
-			replaced.Insert(serviceOf(s.object))
 		}
 	}
-	var early, late []*step
-	for _, service := range p.files.Services() {
-		live := p.live.service(p.project.record.namespace, service.Workload)
-		if live == nil || !rolledOut(live) || len(p.live.activePods(live)) == 0 || hasFinished(live) {
-			continue
-		}
+	var early []*step
+	for _, live := range p.project.runningServices(p.live) {
 		// A service that gets new pods anyway needs no restart, unless it is a proxy and would be cut off until its stage.
-		own := steps[keyOf(live)]
-		keepsPods := own == nil || !own.replacesPods
-		backends := strings.Split(live.GetAnnotations()[compose.BackendsAnnotation], ",")
-		isProxy := renamed.HasAny(backends...)
-		for _, name := range service.DependsOn {
-			backends = append(backends, compose.WorkloadName(name))
-		}
-		s := &step{action: leavesAlone, object: live, live: live}
-		restart(s, "it may hold an address that goes away")
-		if isProxy || keepsPods && renamed.HasAny(backends...) {
-			early = append(early, s)
-		} else if keepsPods && replaced.HasAny(backends...) {
-			late = append(late, s)
+		if renamed.HasAny(backendsOf(live)...) || renamed.HasAny(dependencies[live.GetName()]...) && !p.givesNewPods(live) {
+			early = append(early, restartOfHolder(live))
 		}
 	}
+	if !p.lacksRules {
+		clear(dependencies) // whoever chooses endpoint_mode: dnsrr looks the name up again
+	}
+	p.followBackends(p.project, p.live, dependencies)
 	// The first stage has the Services.
-	p.plan.stages = append(slices.Insert(p.plan.stages, 1, early), late)
+	p.plan.stages = slices.Insert(p.plan.stages, min(1, len(p.plan.stages)), early)
+}
+
+// followBackends adds a last stage, which restarts the proxies whose backends get new pods and have no stable address.
+func (p *plan) followBackends(project project, live state, dependencies map[string][]string) {
+	names := maps.Clone(live.objects)
+	maps.Copy(names, byKey(objectsOf(p.steps())))
+	var late []*step
+	for _, proxy := range project.runningServices(live) {
+		isLeftBehind := func(backend string) bool {
+			name := names[key{serviceKind, proxy.GetNamespace(), backend}]
+			workload := live.service(proxy.GetNamespace(), backend)
+			if name == nil || workload == nil || !isHeadless(name) || !p.givesNewPods(workload) {
+				return false
+			}
+			return !p.givesNewPods(proxy) || stageOf(proxy) <= stageOf(workload)
+		}
+		if slices.ContainsFunc(append(backendsOf(proxy), dependencies[proxy.GetName()]...), isLeftBehind) {
+			late = append(late, restartOfHolder(proxy))
+		}
+	}
+	p.stages = append(p.stages, late)
+}
+
+// backendsOf returns the services behind a workload that v0.4.0 has taken for a proxy. Its first deploy with stable addresses
+// removes that mark.
+func backendsOf(live object) []string {
+	return strings.FieldsFunc(live.GetAnnotations()[compose.BackendsAnnotation], func(r rune) bool { return r == ',' })
+}
+
+func (p *plan) givesNewPods(workload object) bool {
+	return slices.ContainsFunc(p.steps(), func(s *step) bool {
+		return s.live == workload && (s.replacesPods || isStopped(workload) && s.action != leavesAlone)
+	})
+}
+
+func (p project) runningServices(live state) []object {
+	return slices.DeleteFunc(live.members(p.record), func(u object) bool {
+		return !is(u, deploymentKind, daemonSetKind) || !isComposeService(u) || !rolledOut(u) || len(live.activePods(u)) == 0 || hasFinished(u)
+	})
+}
+
+func restartOfHolder(live object) *step {
+	s := &step{action: leavesAlone, object: live, live: live}
+	restart(s, "it may hold an address that goes away")
+	return s
 }
 
 // evictBrokenPods deletes the pods that would hold a workload up for long. A StatefulSet waits for a broken pod of an earlier

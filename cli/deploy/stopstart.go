@@ -105,6 +105,7 @@ func (p project) planStart(live state, services []string) (*plan, error) {
 	}
 	evictBrokenPods(steps, live)
 	result := &plan{stages: byStage(steps)}
+	result.followBackends(p, live, nil)
 	for _, u := range live.members(p.record) { // the others may need it
 		if isStoppable(u) && isStopped(u) && !hasFinished(u) && !slices.Contains(workloads, u) {
 			result.note("Note: %s is still stopped.", apply.Name(u))

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
@@ -18,8 +20,8 @@ import (
 // The cluster decides when a Compose Job or service has finished. This file decides whether it runs again.
 
 const (
-	// parkedAnnotation marks a Deployment at 0 replicas that counts as finished, although its present template has not run. v0.4.0
-	// marked every finished service like that.
+	// parkedAnnotation marks a Deployment at 0 replicas, or a Job with 0 completions, that counts as finished although its present
+	// template has not run. v0.4.0 marked every finished service like that.
 	parkedAnnotation = "holt.dev/finished"
 	// seenClaimsAnnotation is on a Job, or a service that may finish. It has the hash of the pod template, followed by the UIDs of the
 	// PVCs that the service and its dependencies had during the runs of that version. The entries are separated by commas.
@@ -83,14 +85,14 @@ func (p *planner) rerunReason(live object) string {
 	case p.files == nil:
 		return ""
 	case isSuperseded(live):
-		return "another version has run since"
+		return "runs again because another version has run since"
 	case !isDone(live):
 		return ""
 	case slices.ContainsFunc(p.reruns, func(service string) bool { return compose.WorkloadName(service) == serviceName(live) }):
-		return "you have named it"
+		return "runs again because you have named it"
 	}
 	if claim := p.unseenClaim(live); claim != "" {
-		return "it has never run with the PVC " + claim
+		return "runs again because it has never run with the PVC " + claim
 	}
 	return ""
 }
@@ -131,27 +133,60 @@ func (p *planner) staysFinished(s *step) bool {
 	if p.rollback != nil {
 		return is(s.object, deploymentKind) && slices.Contains(p.rollback.target.Finished, s.object.GetName())
 	}
+	if is(s.live, jobKind) {
+		return s.live.GetAnnotations()[parkedAnnotation] != ""
+	}
 	if p.files == nil || !hasFinished(s.live) || !mayFinish(s.object) || p.rerunReason(s.live) != "" {
 		return false
 	}
 	if !isParked(s.live) && len(seenClaims(s.live)) > 0 {
 		return false
 	}
-	before := templateOf(s.live)
-	if mayHavePlainValues(s.live) {
-		// After an error the templates differ, so the service runs as a changed one would.
-		_, _ = p.files.MoveValuesToSecrets(s.live.GetName(), before, p.live.storedData(p.project.record))
+	return p.doesSameWork(s.live, s.object)
+}
+
+// doesSameWork compares a task that an earlier Holt may have translated with its present translation.
+func (p *planner) doesSameWork(old, present object) bool {
+	before := templateOf(old)
+	if !hasValuesInSecrets(old) {
+		// After an error the templates differ, so the task runs as a changed one would.
+		_, _ = p.files.MoveValuesToSecrets(serviceName(old), before, p.live.storedData(p.project.record))
 	}
-	return len(workDifferences(before, templateOf(s.object))) == 0
+	return len(workDifferences(before, templateOf(present))) == 0
+}
+
+// followPreviousJob finds the version that a new Job follows. If v0.4.0 has run that, and only the translation has changed, the new Job
+// does not run.
+func (p *planner) followPreviousJob(s *step) {
+	if p.files == nil || !is(s.object, jobKind) {
+		return
+	}
+	for _, job := range p.live.members(p.project.record) {
+		if is(job, jobKind) && serviceName(job) == serviceName(s.object) && !isSuperseded(job) {
+			s.previous = job
+		}
+	}
+	isFromEarlierHolt := s.previous != nil && !hasValuesInSecrets(s.previous)
+	if isFromEarlierHolt && isDone(s.previous) && p.rerunReason(s.previous) == "" && p.doesSameWork(s.previous, s.object) {
+		park(s)
+		s.reason = "does not run again"
+	}
 }
 
 func mayFinish(u object) bool {
 	return is(u, deploymentKind) && composepod.MayFinish(templateOf(u).Annotations)
 }
 
-// park scales a service to 0 before it gets its template.
+// park keeps a task from running the template that it gets.
 func park(s *step) {
 	s.expectsPods = false
+	s.outcome = skippedOutcome(s.object)
+	if is(s.object, jobKind) {
+		s.applies = s.object.DeepCopy()
+		s.applies.SetAnnotations(labels.Merge(s.object.GetAnnotations(), labels.Set{parkedAnnotation: "true"}))
+		field[map[string]any](s.applies, "spec")["completions"] = int64(0)
+		return
+	}
 	if hasReplicas(s.object) {
 		s.applies = withReplicas(s.object, int64(0))
 	}
@@ -160,7 +195,6 @@ func park(s *step) {
 		content["spec"] = map[string]any{"replicas": int64(0)}
 		s.before = append(s.before, patch{s.live, content})
 	}
-	s.outcome = skippedOutcome(s.object)
 }
 
 func skippedOutcome(u object) string {
@@ -195,6 +229,9 @@ func (p *planner) settleTask(s *step) {
 			return
 		}
 		restart(s, reason)
+	}
+	if s.previous != nil && isDone(s.previous) || s.live != nil && isDone(s.live) {
+		s.reason = cmp.Or(s.reason, "runs again")
 	}
 	s.run = &taskRun{seen: []string{templateHash(s.object)}, claims: p.claimsBehind(serviceName(s.object))}
 	// An earlier run of the same version counts only if its results still stand.

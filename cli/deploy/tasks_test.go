@@ -24,12 +24,12 @@ func TestWhenAFinishedServiceRunsAgain(t *testing.T) {
 	onSecond := edited(seeded, "first:/", "second:/")
 	expect(t, plan(seeded), "! seed")
 	expect(t, plan(edited(seeded, "image: db", "image: newer")), "! seed")
-	expect(t, plan(seeded, "seed"), "restart seed: you have named it")
-	expect(t, plan(onSecond), "restart seed: it has never run with the PVC second")
+	expect(t, plan(seeded, "seed"), "restart seed: runs again because you have named it")
+	expect(t, plan(onSecond), "restart seed: runs again because it has never run with the PVC second")
 	expect(t, plan(onSecond, "db"), "seed has never run with the PVC second, and is not part of this deploy")
 
 	// A new version runs by itself, so a restart would run it twice.
-	expect(t, plan(edited(seeded, "seed:1", "seed:2"), "seed"), "change seed: image |")
+	expect(t, plan(edited(seeded, "seed:1", "seed:2"), "seed"), "change seed: image, runs again |")
 
 	s.deploy(s.compose(onSecond))
 	s.finish("seed")
@@ -71,4 +71,25 @@ func TestARollbackRestoresAWorkerWhoseNewVersionHasExited(t *testing.T) {
 	if isScaledToZero(s.deployment("seed")) || s.image("seed") != "seed:1" {
 		t.Errorf("got %v", s.deployment("seed"))
 	}
+}
+
+func TestAJobOfV040DoesNotRunAgainForANewTranslation(t *testing.T) {
+	text := edited(seeded, `"seed:1",`, `"seed:1", environment: {HOST: db}, deploy: {mode: replicated-job},`)
+	s := newShop(t)
+	old := s.compose(text)
+	job := old.objects()[len(old.objects())-1]
+	job.SetName("seed-old")
+	job.SetAnnotations(nil)
+	mapsIn(podSpec(job)["containers"])[0]["env"] = []any{map[string]any{"name": "HOST", "value": "db"}}
+	s.deploy(old)
+	s.setStatus(job, `{conditions: [{type: Complete, status: "True"}]}`)
+	expect(t, printed(&s.plan(s.compose(edited(text, "HOST: db", "HOST: other"))).plan, true), "change seed: variables, runs again")
+
+	expect(t, s.deploy(s.compose(text)), "does not run again")
+	jobs := s.state().ofKind(jobKind)
+	expect(t, jobs[0], "completions:0", "! seed-old")
+	s.setStatus(jobs[0], `{conditions: [{type: Complete, status: "True"}]}`)
+	expect(t, s.deploy(s.compose(text)), "No service changes")
+	expect(t, s.deploy(s.compose(text, "seed")), "replace seed: runs again")
+	expect(t, s.state().ofKind(jobKind)[0], "! completions:0")
 }

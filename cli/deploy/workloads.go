@@ -104,8 +104,11 @@ func (e *executor) track(ctx context.Context, s *step, live state) (observation,
 	done.isStarting = done.isStarting || o.restarts > 0 || observed(present) && !o.ready
 	done.restarts = o.restarts
 	if done.isStarting && !is(present, jobKind) && o.state == "" {
-		minReady := time.Duration(field[int64](present, "spec.minReadySeconds")) * time.Second
-		o.steady = max(0, steady-minReady)
+		o.steady = steady
+		hasHadItsTrial := isComposeService(present) && time.Duration(field[int64](present, "spec.minReadySeconds"))*time.Second > steady
+		if hasHadItsTrial {
+			o.steady = 0
+		}
 	}
 	if !o.ready {
 		done.steadyAt = time.Time{}
