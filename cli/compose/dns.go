@@ -54,7 +54,7 @@ func (s *service) keepsRunning() bool { return s.w.kind == deployment || s.w.kin
 func (s *service) asksForStableAddress() bool { return s.Deploy.EndpointMode == "vip" || s.sleeps() }
 
 // hasStableAddress reports whether the service's names resolve to a cluster IP instead of its pods' addresses. A task or a service in
-// its node's network must ask for one: the first has no lasting clients, and the second would forward to all programs of the node.
+// its node's network must ask for one: the first has no lasting clients, and the second is reached only on its listed ports.
 func (s *service) hasStableAddress() bool {
 	isDefault := s.Deploy.EndpointMode == "" && s.keepsRunning() && !s.pod.HostNetwork && s.t.hasAddressRules()
 	return isDefault || s.asksForStableAddress()
@@ -70,6 +70,9 @@ func (s *service) ownName() {
 	at := s.at("deploy", "endpoint_mode")
 	if !slices.Contains([]string{"", "dnsrr", "vip"}, s.Deploy.EndpointMode) {
 		at.reject("unknown mode: use \"vip\" or \"dnsrr\"")
+	}
+	if s.asksForStableAddress() && s.pod.HostNetwork && len(s.listens) == 0 {
+		at.reject("a stable address reaches a service in its node's network only on its listed ports: list them under \"expose\"")
 	}
 	if s.hasStableAddress() {
 		s.addStableAddress(at)

@@ -56,6 +56,7 @@ func (remembered *Inputs) Recall(o *Options) (note string, err error) {
 	if err := checkRecalled(dir, recalled, flags, o); err != nil {
 		return "", err
 	}
+	o.Profiles = o.chosenProfiles()
 	for _, profile := range remembered.Profiles {
 		if !slices.Contains(o.Profiles, profile) {
 			o.Profiles = append(o.Profiles, profile)
@@ -107,6 +108,14 @@ func checkRecalled(dir string, paths, flags []string, o *Options) error {
 	return nil
 }
 
+// chosenProfiles returns the profiles of the flags, or else those of the shell. The project's own .env is read again each time.
+func (o *Options) chosenProfiles() []string {
+	if len(o.Profiles) > 0 {
+		return o.Profiles
+	}
+	return strings.Fields(strings.ReplaceAll(types.NewMapping(o.Env)[consts.ComposeProfiles], ",", " "))
+}
+
 func (o *Options) hasFileListInShell() bool {
 	return types.NewMapping(o.Env)[consts.ComposeFilePath] != ""
 }
@@ -136,7 +145,7 @@ func inputsOf(o Options, details types.ConfigDetails, envFiles []string) *Inputs
 		}
 		return filepath.ToSlash(relative)
 	}
-	in := &Inputs{Profiles: o.Profiles, HostPaths: o.HostPaths}
+	in := &Inputs{Profiles: o.chosenProfiles(), HostPaths: o.HostPaths}
 	for _, file := range details.ConfigFiles {
 		in.Read = append(in.Read, name(file.Filename))
 	}

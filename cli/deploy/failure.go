@@ -23,14 +23,14 @@ import (
 const logTimeout = 10 * time.Second
 
 // explain prints why a workload is not ready, the log of one broken pod, and what has become of its old version.
-func (r Options) explain(ctx context.Context, w workload, why holtapi.Diagnosis) {
+func (o Options) explain(ctx context.Context, w workload, why holtapi.Diagnosis) {
 	why.Findings = slices.Clone(why.Findings)
 	for i := range why.Findings {
 		if len(w.pods) > 0 && w.guardState() != guard.Rejected { // more of the log follows
 			why.Findings[i].Log = nil
 		}
 	}
-	fmt.Fprint(r.Out, "\n", display.Diagnosis(&why))
+	fmt.Fprint(o.Out, "\n", display.Diagnosis(&why))
 	broken := slices.DeleteFunc(slices.Clone(w.pods), func(p *corev1.Pod) bool {
 		healthy := podutil.Ready(p) && restartCount(p) == 0
 		return healthy || p.Status.Phase == corev1.PodSucceeded
@@ -41,37 +41,37 @@ func (r Options) explain(ctx context.Context, w workload, why holtapi.Diagnosis)
 			hasRestarted := s.LastTerminationState.Terminated != nil
 			startedButUnready := s.State.Waiting == nil && !s.Ready
 			if hasRestarted || startedButUnready {
-				r.printLog(ctx, pod, s)
+				o.printLog(ctx, pod, s)
 			}
 		}
 	}
 	switch {
 	case isAsleep(w.live):
-		r.say("The last version of %s that was ready is asleep, and has not been replaced.", apply.Name(w.live))
+		o.say("The last version of %s that was ready is asleep, and has not been replaced.", apply.Name(w.live))
 	case slices.ContainsFunc(w.oldPods, podutil.Ready):
-		r.say("The old version of %s keeps running.", apply.Name(w.live))
+		o.say("The old version of %s keeps running.", apply.Name(w.live))
 	case len(w.revisions) > 1 && !mayFinish(w.live):
-		r.say("The old pods of %s have stopped.", apply.Name(w.live))
+		o.say("The old pods of %s have stopped.", apply.Name(w.live))
 	}
 }
 
 // printLog prints the end of a container's log, or the reason why it cannot be read.
-func (r Options) printLog(ctx context.Context, pod *corev1.Pod, s corev1.ContainerStatus) {
+func (o Options) printLog(ctx context.Context, pod *corev1.Pod, s corev1.ContainerStatus) {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	previous := s.State.Terminated == nil && s.LastTerminationState.Terminated != nil
 	query := url.Values{"container": {s.Name}, "tailLines": {"30"}, "limitBytes": {"65536"}, "previous": {strconv.FormatBool(previous)}}
-	log, err := r.API.Fetch(ctx, client.Path(corev1.SchemeGroupVersion.WithResource("pods"), pod.Namespace, pod.Name, "log")+"?"+query.Encode())
+	log, err := o.API.Fetch(ctx, client.Path(corev1.SchemeGroupVersion.WithResource("pods"), pod.Namespace, pod.Name, "log")+"?"+query.Encode())
 	title := "The log of pod/" + pod.Name + ", container " + s.Name
 	switch {
 	case err != nil:
-		r.say("%s, cannot be read: %v", title, err)
+		o.say("%s, cannot be read: %v", title, err)
 	case len(log) == 0:
-		r.say("%s, is empty.", title)
+		o.say("%s, is empty.", title)
 	default:
-		r.say("%s, ends with:", title)
+		o.say("%s, ends with:", title)
 		for line := range strings.Lines(string(log)) {
-			r.say("  | %s", strings.TrimRight(line, "\r\n"))
+			o.say("  | %s", strings.TrimRight(line, "\r\n"))
 		}
 	}
 }

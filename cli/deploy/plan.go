@@ -54,6 +54,8 @@ type step struct {
 
 	// replacesPods is set if the step ends the object's present pods, and expectsPods if it must not end up scaled to 0.
 	replacesPods, expectsPods bool
+	// mustBeHealthy is set if another service waits for this one's health check, so that finishing is a failure.
+	mustBeHealthy bool
 	// outcome replaces "is ready" for a task that the step does not run.
 	outcome string
 }

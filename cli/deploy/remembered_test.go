@@ -39,6 +39,10 @@ func TestAProjectRemembersItsFiles(t *testing.T) {
 	testkit.Must(t, err)
 	production, err := redeploy(t, nil, Source{})
 	testkit.Must(t, err)
+	t.Setenv("COMPOSE_PROFILES", "debug")
+	fromShell, err := redeploy(t, nil, Source{})
+	testkit.Must(t, err)
+	t.Setenv("COMPOSE_PROFILES", "")
 	agree := func(string) error { return nil }
 	for name, c := range map[string]struct {
 		before *compose.Inputs
@@ -52,6 +56,7 @@ func TestAProjectRemembersItsFiles(t *testing.T) {
 		"the default, named":     {production, Source{Files: []string{"compose.yaml"}}, "[compose.yaml .env]"},
 		"a confirmed switch":     {production, Source{EnvFiles: []string{"staging.env"}, Confirm: agree}, "[compose.yaml staging.env]"},
 		"back to the defaults":   {staging, Source{Switch: true}, "[compose.yaml .env] []"},
+		"a profile of the shell": {fromShell, Source{}, "[debug]"},
 		"a similar name":         {production, Source{Path: "../my-app"}, `belongs to the Compose project "my_app"`},
 		"a missing file":         {&compose.Inputs{EnvFiles: []string{"gone.env"}}, Source{}, "--env-file gone.env, which cannot be read"},
 	} {

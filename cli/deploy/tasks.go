@@ -90,11 +90,18 @@ func (p *planner) rerunReason(live object) string {
 		return ""
 	case slices.ContainsFunc(p.reruns, func(service string) bool { return compose.WorkloadName(service) == serviceName(live) }):
 		return "runs again because you have named it"
+	case p.isAwaitedAsHealthy(live):
+		return "runs again because another service needs it to be healthy"
 	}
 	if claim := p.unseenClaim(live); claim != "" {
 		return "runs again because it has never run with the PVC " + claim
 	}
 	return ""
+}
+
+func (p *planner) isAwaitedAsHealthy(u object) bool {
+	isIt := func(s compose.Service) bool { return s.Workload == u.GetName() && s.MustBecomeHealthy }
+	return slices.ContainsFunc(p.files.Services(), isIt)
 }
 
 // unseenClaim returns the name of a PVC behind a finished task with which that has never run, as when a database starts out empty
@@ -233,6 +240,7 @@ func (p *planner) settleTask(s *step) {
 	if s.previous != nil && isDone(s.previous) || s.live != nil && isDone(s.live) {
 		s.reason = cmp.Or(s.reason, "runs again")
 	}
+	s.mustBeHealthy = p.isAwaitedAsHealthy(s.object)
 	s.run = &taskRun{seen: []string{templateHash(s.object)}, claims: p.claimsBehind(serviceName(s.object))}
 	// An earlier run of the same version counts only if its results still stand.
 	if s.live != nil && !hasFailed(s.live) && !isSuperseded(s.live) && slices.Contains(seenClaims(s.live), s.run.seen[0]) {

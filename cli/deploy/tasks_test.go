@@ -1,6 +1,10 @@
 package deploy
 
-import "testing"
+import (
+	"io"
+	"slices"
+	"testing"
+)
 
 const seeded = `
 services:
@@ -92,4 +96,19 @@ func TestAJobOfV040DoesNotRunAgainForANewTranslation(t *testing.T) {
 	expect(t, s.deploy(s.compose(text)), "No service changes")
 	expect(t, s.deploy(s.compose(text, "seed")), "replace seed: runs again")
 	expect(t, s.state().ofKind(jobKind)[0], "! completions:0")
+}
+
+func TestAServiceThatMustBeHealthyMustNotFinish(t *testing.T) {
+	const text = `services:
+  db: {image: db, healthcheck: {test: [CMD, ping]}}
+  web: {image: web, restart: always, depends_on: {db: {condition: service_healthy}}}`
+	s := newShop(t)
+	s.deploy(s.compose(text))
+	s.finish("db")
+	p := s.plan(s.compose(text))
+	expect(t, printed(&p.plan, true), "restart db: runs again because another service needs it")
+	db := p.steps()[slices.IndexFunc(p.steps(), func(candidate *step) bool { return candidate.action == restarts })]
+	if o := quietExecutor(io.Discard).observe(t.Context(), db, workload{live: db.live}); !o.failed {
+		t.Errorf("got %+v", o)
+	}
 }

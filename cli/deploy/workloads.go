@@ -121,6 +121,9 @@ func (e *executor) track(ctx context.Context, s *step, live state) (observation,
 // observe judges the live workload of a step.
 func (e *executor) observe(ctx context.Context, s *step, w workload) (o observation) {
 	switch {
+	case hasFinished(w.live) && s.mustBeHealthy:
+		o = failure(w.live, "finished", holtapi.Finding{Cause: "it exited with 0, but another service waits for it to be healthy",
+			Next: "correct its command, or wait for service_completed_successfully", Command: e.command("logs", w.live)})
 	case hasFinished(w.live):
 		o = observation{ready: true, state: cmp.Or(s.outcome, "has finished, and will not be restarted")}
 	case w.guardState() == guard.Rejected:
@@ -169,15 +172,20 @@ func (e *executor) rejected(ctx context.Context, w workload) (o observation) {
 // someone may have paused it to stop a bad release.
 func (e *executor) pausedByHand(live object) observation {
 	finding := holtapi.Finding{
-		Severity: holtapi.SeverityError,
-		Cause:    "it is paused in the cluster, but not in your files, so the new version does not start",
-		Next:     "resume it, and then deploy again",
-		Command:  e.command("rollout resume", live),
+		Cause:   "it is paused in the cluster, but not in your files, so the new version does not start",
+		Next:    "resume it, and then deploy again",
+		Command: e.command("rollout resume", live),
 	}
 	if is(live, jobKind) {
 		finding.Command = e.command("patch", live) + ` -p '{"spec":{"suspend":false}}'`
 	}
-	why := holtapi.Diagnosis{Object: apply.Name(live), Namespace: live.GetNamespace(), State: "paused", Findings: []holtapi.Finding{finding}}
+	return failure(live, "paused", finding)
+}
+
+// failure is the observation of a workload that will never be ready, for a reason that only the command knows.
+func failure(live object, state string, finding holtapi.Finding) observation {
+	finding.Severity = holtapi.SeverityError
+	why := holtapi.Diagnosis{Object: apply.Name(live), Namespace: live.GetNamespace(), State: state, Findings: []holtapi.Finding{finding}}
 	return observation{failed: true, faulty: true, why: why}
 }
 

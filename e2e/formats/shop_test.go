@@ -44,7 +44,7 @@ func checkRollback(t *testing.T, api *client.Client) {
 		Out: &plan, Progress: t.Output()}
 	project, err := deploy.Find(t.Context(), deploy.Source{Name: "shop"}, options)
 	testkit.Must(t, err)
-	testkit.Must(t, project.Rollback(t.Context()))
+	testkit.Must(t, project.Rollback(t.Context(), deploy.RollbackOptions{}))
 	if !regexp.MustCompile(`(?m)^change +Deployment shop/store`).MatchString(plan.String()) {
 		t.Errorf("the rollback does not change the service store:\n%s", &plan)
 	}
