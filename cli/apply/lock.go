@@ -72,12 +72,12 @@ func (l *Lock) leasePath() string {
 }
 
 func (l *Lock) lock(ctx context.Context) (*coordinationv1.Lease, error) {
-	wanted := &coordinationv1.Lease{TypeMeta: metav1.TypeMeta{APIVersion: leases.GroupVersion().String(), Kind: "Lease"}}
-	wanted.Name = l.Name
-	wanted.Spec.HolderIdentity = new(rand.Text())
+	desired := &coordinationv1.Lease{TypeMeta: metav1.TypeMeta{APIVersion: leases.GroupVersion().String(), Kind: "Lease"}}
+	desired.Name = l.Name
+	desired.Spec.HolderIdentity = new(rand.Text())
 	for {
 		var lease coordinationv1.Lease
-		request := client.Request{Method: http.MethodPost, Path: client.Path(leases, l.Namespace, "", ""), Body: wanted}
+		request := client.Request{Method: http.MethodPost, Path: client.Path(leases, l.Namespace, "", ""), Body: desired}
 		err := l.Applier.Do(ctx, request, &lease)
 		if !apierrors.IsAlreadyExists(err) {
 			return &lease, err
@@ -88,7 +88,7 @@ func (l *Lock) lock(ctx context.Context) (*coordinationv1.Lease, error) {
 			continue
 		case err != nil:
 			return nil, err
-		case ptr.Equal(lease.Spec.HolderIdentity, wanted.Spec.HolderIdentity): // the first answer got lost
+		case ptr.Equal(lease.Spec.HolderIdentity, desired.Spec.HolderIdentity): // the first answer got lost
 			return &lease, nil
 		}
 		if err := l.awaitExpiry(ctx, &lease); err != nil {

@@ -95,10 +95,18 @@ func (a *Applier) List(ctx context.Context, kind schema.GroupKind, selector stri
 	return all, nil
 }
 
-// Delete deletes a stored object, and never a newer object of the same name. A missing object is not an error.
+// Delete deletes a stored object, and never a newer object of the same name. It is not an error if the object is gone,
+// or has been replaced.
 func (a *Applier) Delete(ctx context.Context, live *unstructured.Unstructured, policy metav1.DeletionPropagation) error {
 	options := metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(live.GetUID())), PropagationPolicy: &policy}
-	return ignoreMissing(a.doAt(ctx, live, client.Request{Method: http.MethodDelete, Body: options, Idempotent: true}, nil))
+	err := a.doAt(ctx, live, client.Request{Method: http.MethodDelete, Body: options, Idempotent: true}, nil)
+	if apierrors.IsConflict(err) {
+		now, getErr := a.Get(ctx, live)
+		if getErr == nil && (now == nil || now.GetUID() != live.GetUID()) {
+			return nil
+		}
+	}
+	return ignoreMissing(err)
 }
 
 func ignoreMissing(err error) error {

@@ -46,8 +46,7 @@ func hostsAndPorts(u object) (all []string) {
 			all = append(all, fmt.Sprint(host))
 		}
 	default:
-		for _, item := range slices.Concat(field[[]any](u, "spec.ports"), field[[]any](u, "spec.listeners")) {
-			port, _ := item.(map[string]any)
+		for _, port := range mapsIn(slices.Concat(field[[]any](u, "spec.ports"), field[[]any](u, "spec.listeners"))) {
 			all = append(all, fmt.Sprint(port["port"]))
 		}
 	}
@@ -57,11 +56,8 @@ func hostsAndPorts(u object) (all []string) {
 func (e *executor) awaitAddresses(ctx context.Context) error {
 	public := slices.DeleteFunc(objectsOf(e.plan.steps()), func(u object) bool { return !isPublic(u) })
 	pending, err := e.watcher.await(ctx, public, e.observeAddress)
-	if err != nil {
+	if err != nil || len(pending) == 0 {
 		return err
-	}
-	if len(pending) == 0 {
-		return nil
 	}
 	for _, w := range pending {
 		fmt.Fprint(e.Out, "\n", display.Diagnosis(&w.last.why))
@@ -77,7 +73,7 @@ func (e *executor) observeAddress(ctx context.Context, present state, u object) 
 		return observation{}, errors.New("it was deleted during the deploy")
 	}
 	// A failed diagnosis is not an error. It leaves an Ingress or route unready, so the caller polls again.
-	o, diagnosed := e.diagnoses.of(ctx, live)
+	o, diagnosed := e.diagnose(ctx, live)
 	if o.faulty && !slices.ContainsFunc(o.why.Findings, stopsSite) {
 		o.faulty = false
 		if slices.ContainsFunc(e.plan.steps(), func(s *step) bool { return s.object == u && s.action != leavesAlone }) {
@@ -120,7 +116,7 @@ func (d *Deployed) printURLs(ctx context.Context, objects []object) {
 	_ = together(objects, func(i int, u object) error {
 		found[i] = urls.Of(ctx, d.cluster, live.get(u))
 		if isPublic(u) {
-			observations[i], _ = d.diagnoses.of(ctx, live.get(u)) // a diagnosis that has failed has no findings
+			observations[i], _ = d.diagnose(ctx, live.get(u)) // a diagnosis that has failed has no findings
 		}
 		return nil
 	})
@@ -129,7 +125,8 @@ func (d *Deployed) printURLs(ctx context.Context, objects []object) {
 			d.say("  %s  (%s)", url, apply.Name(u))
 		}
 		findings := observations[i].why.Findings
-		if at := slices.IndexFunc(findings, func(f holtapi.Finding) bool { return f.Problem == problem.PodNetworkBroken }); at >= 0 {
+		at := slices.IndexFunc(findings, func(f holtapi.Finding) bool { return f.Problem == problem.PodNetworkBroken })
+		if at >= 0 {
 			d.say("Warning: %s may not answer, because the pod network of a node is broken. To see why, run: %s", apply.Name(u), findings[at].Command)
 		}
 	}

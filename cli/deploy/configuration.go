@@ -33,17 +33,13 @@ func keySecret(live state, c *record) object {
 
 // withConfiguration stamps the workloads among some manifests, and adds the key's Secret if they need it.
 func withConfiguration(objects []object, live state, c *record) []object {
-	if usesOwnSecret(objects) {
+	used := uses(slices.DeleteFunc(slices.Clone(objects), func(u object) bool { return !followsConfiguration(u) }))
+	isUsedSecret := func(u object) bool { return is(u, secretKind) && used[keyOf(u)] != "" }
+	if slices.ContainsFunc(objects, isUsedSecret) {
 		objects = apply.Sorted(append(objects, keySecret(live, c)))
 	}
 	stampConfiguration(objects, c)
 	return objects
-}
-
-// usesOwnSecret reports whether a workload among the objects uses a Secret among them.
-func usesOwnSecret(objects []object) bool {
-	used := uses(slices.DeleteFunc(slices.Clone(objects), func(u object) bool { return !followsConfiguration(u) }))
-	return slices.ContainsFunc(objects, func(u object) bool { return is(u, secretKind) && used[keyOf(u)] != "" })
 }
 
 // followsConfiguration leaves out Jobs, which must not run again because a password has changed.

@@ -95,20 +95,20 @@ func Run(ctx context.Context, files *Project, o Options) error {
 		files.reader = newReader(o.API)
 	}
 	d := newDeployed(files.name, files.reader, o)
-	r := &renderer{Options: o, deployed: d, files: files}
+	r := &renderer{Deployed: d, files: files, version: &version{dir: files.dir, isNamed: files.source.Name != ""}}
 	r.builder = &imagebuild.Builder{Project: files.compose, Pusher: d.images.Pusher, Engine: o.Engine, DryRun: o.DryRun,
-		Allow: files.source.allow, Say: o.say, Progress: o.Progress}
+		Allow: files.source.Allow, Say: o.say, Progress: o.Progress}
 	r.builtAs = r.builder.ResultFor
 	defer r.builder.Close()
 
-	v, err := r.render(ctx)
+	err := r.render(ctx)
 	// The notes come only now, because they depend on the images. They may also explain an error.
 	for _, note := range files.Notes {
 		fmt.Fprintln(o.Progress, "Note:", note)
 	}
 	var p *planner
 	if err == nil {
-		p, err = d.makePlan(ctx, v)
+		p, err = d.makePlan(ctx, r.version)
 	}
 	if err != nil && ctx.Err() != nil {
 		return errors.New("the deploy was interrupted before it changed anything")
@@ -116,22 +116,11 @@ func Run(ctx context.Context, files *Project, o Options) error {
 	if err != nil {
 		return err
 	}
-	checkVolumes := func(ctx context.Context) error { return d.checkPlannedVolumes(ctx, v.objects(), r.plannedVolumes) }
-	return d.carryOut(ctx, p, extras{dir: files.dir, secrets: r.releaseSecrets, push: r.builder.Push, check: checkVolumes})
+	return d.carryOut(ctx, p, r.builder.Push)
 }
 
-// extras are what a deploy has beyond its plan. A rollback has none.
-type extras struct {
-	// dir is where to look for the Git commit.
-	dir string
-	// secrets are those that the converted releases refer to.
-	secrets []object
-	// push runs before the first stage, and check before anything is pruned.
-	push, check func(context.Context) error
-}
-
-// carryOut asks for confirmation of a deploy's or a rollback's plan, and then changes the cluster.
-func (d *Deployed) carryOut(ctx context.Context, p *planner, x extras) error {
+// carryOut asks for confirmation of a deploy's or a rollback's plan, and then changes the cluster. push is nil for a rollback.
+func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.Context) error) error {
 	if proceed, err := d.confirm(); !proceed {
 		return err
 	}
@@ -142,13 +131,14 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, x extras) error {
 	hasBegun := false
 	begin := func(ctx context.Context) error {
 		hasBegun = true
-		return d.begin(ctx, p, x.secrets)
+		return d.begin(ctx, p)
 	}
-	finish := func(ctx context.Context) error { return d.saveRelease(ctx, p, x.dir, len(e.held) == 0) }
+	check := func(ctx context.Context) error { return d.checkPlannedVolumes(ctx, p.objects(), p.plannedVolumes) }
+	finish := func(ctx context.Context) error { return d.saveRelease(ctx, p, len(e.held) == 0) }
 	err := e.applyNamespaces(ctx)
 	if err == nil {
 		// Pruning comes last, so that a failed deploy leaves the objects of the old version in place.
-		err = d.whileLocked(ctx, &p.plan, begin, x.push, e.runStages, e.freeAddresses, e.awaitAddresses, e.verifyAll, x.check, e.prune, finish)
+		err = d.whileLocked(ctx, &p.plan, begin, push, e.runStages, e.freeAddresses, e.awaitAddresses, e.verifyAll, check, e.prune, finish)
 	}
 	if err != nil && ctx.Err() != nil {
 		return errors.New("the rollouts continue despite the interruption: run the command again to finish them")
@@ -194,7 +184,7 @@ func runSteps(ctx context.Context, steps ...func(context.Context) error) error {
 	return nil
 }
 
-// together calls f for all items at once, and returns the first error when all calls have ended.
+// together calls f for all items at once, and returns the first error when all calls have returned.
 func together[T any](items []T, f func(i int, item T) error) error {
 	var group errgroup.Group
 	group.SetLimit(apply.MaxParallel)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -34,12 +35,13 @@ type Deployed struct {
 	Options
 	project
 	*reader
-	images    *imagebuild.Reader
-	diagnoses *diagnoser
+	images *imagebuild.Reader
+	// diagnoses has a recentDiagnosis for each key.
+	diagnoses sync.Map
 }
 
 func newDeployed(name string, r *reader, o Options) *Deployed {
-	d := &Deployed{Options: o, project: project{name: name}, reader: r, diagnoses: &diagnoser{Options: o}}
+	d := &Deployed{Options: o, project: project{name: name}, reader: r}
 	d.images = &imagebuild.Reader{API: o.API, Pusher: push.New(o.API, o.Progress)}
 	if o.Kubeconfig != "" {
 		d.clusterFlags += " --kubeconfig " + shellword.Quote(o.Kubeconfig)
@@ -111,7 +113,9 @@ func identify(s Source, contextNamespace string) (name string, namespaces []stri
 		namespaces = []string{name}
 	default:
 		name = nameOfPath(at.path)
-		namespaces = slices.Concat([]string{contextNamespace}, namespacesOfManifests(s, at.path), []string{name})
+		files := &Project{source: s}
+		_ = files.loadManifests(at.path) // the project may be found without them
+		namespaces = slices.Concat([]string{contextNamespace}, namespacesOf(files.manifests), []string{name})
 	}
 	if s.Namespace != "" {
 		namespaces = []string{s.Namespace}
@@ -119,14 +123,9 @@ func identify(s Source, contextNamespace string) (name string, namespaces []stri
 	return name, namespaces, nil
 }
 
-// namespacesOfManifests returns nothing for files that cannot be read, because the project may be found without them.
-func namespacesOfManifests(s Source, path string) []string {
-	p := &Project{source: s}
-	if p.loadManifests(path) != nil {
-		return nil
-	}
+func namespacesOf(objects []object) []string {
 	namespaces := sets.New[string]()
-	for _, u := range p.manifests {
+	for _, u := range objects {
 		namespaces.Insert(u.GetNamespace())
 	}
 	return sets.List(namespaces.Delete(""))
@@ -134,7 +133,8 @@ func namespacesOfManifests(s Source, path string) []string {
 
 // serviceName returns the name by which the user knows a workload. A Compose service's Job has a suffix.
 func serviceName(u object) string {
-	if name := u.GetLabels()[compose.ServiceLabel]; is(u, jobKind) && strings.HasPrefix(u.GetName(), name+"-") {
+	name := u.GetLabels()[compose.ServiceLabel]
+	if is(u, jobKind) && strings.HasPrefix(u.GetName(), name+"-") {
 		return name
 	}
 	return u.GetName()
@@ -155,7 +155,7 @@ func (p project) workloads(live state, services []string) ([]object, error) {
 	for _, u := range all {
 		known.Insert(serviceName(u))
 	}
-	wanted := sets.New[string]()
+	named := sets.New[string]()
 	for _, service := range services {
 		name := service
 		if !known.Has(name) {
@@ -164,15 +164,16 @@ func (p project) workloads(live state, services []string) ([]object, error) {
 		if !known.Has(name) {
 			return nil, fmt.Errorf("the project %s has no deployed service %.80q: deploy it first, or choose one of %q", p.name, service, sets.List(known))
 		}
-		wanted.Insert(name)
+		named.Insert(name)
 	}
-	return slices.DeleteFunc(all, func(u object) bool { return len(wanted) > 0 && !wanted.Has(serviceName(u)) }), nil
+	return slices.DeleteFunc(all, func(u object) bool { return len(named) > 0 && !named.Has(serviceName(u)) }), nil
 }
 
 // unlistedNotes names the project's kinds that the user may not list.
 func (p project) unlistedNotes(live state) (notes []string) {
 	for _, name := range sets.List(p.record.kinds) {
-		if kind := schema.ParseGroupKind(name); live.forbidden[kind] != nil && !slices.Contains(neverPruned, kind) {
+		kind := schema.ParseGroupKind(name)
+		if live.forbidden[kind] != nil && !slices.Contains(neverPruned, kind) {
 			notes = append(notes, "Note: you are not allowed to list "+kind.Kind+" objects, so any that belong to the project are neither shown nor pruned")
 		}
 	}
@@ -206,31 +207,29 @@ func (d *Deployed) whileLocked(ctx context.Context, p *plan, steps ...func(conte
 	})
 }
 
-// checkUnchanged fails if another deploy has run since the plan was made, or if a workload has been stopped or started.
+// checkUnchanged fails if another deploy has run since the plan was made, or if a workload has been stopped, started or deleted.
 func (d *Deployed) checkUnchanged(ctx context.Context, p *plan) error {
-	// The watches may not have caught up yet, so this asks the server.
 	planned := map[object]object{d.record.object(): d.record.stored, d.history.key(): d.history.stored}
 	for _, s := range p.steps() {
 		if s.live != nil && isStoppable(s.live) {
 			planned[s.live] = s.live
 		}
 	}
-	if err := d.fetch(ctx, slices.Collect(maps.Keys(planned))...); err != nil {
-		return err
-	}
-	live := d.state()
-	for u, before := range planned {
-		now := live.get(u)
-		if now == nil {
-			continue
-		}
-		isSame := before != nil && now.GetResourceVersion() == before.GetResourceVersion()
-		if isStoppable(u) {
-			isSame = isStopped(now) == isStopped(before)
-		}
-		if !isSame {
+	return together(slices.Collect(maps.Keys(planned)), func(_ int, u object) error {
+		now, err := d.get(ctx, u) // the watches may not have caught up yet
+		if err == nil && !isAsPlanned(planned[u], now) {
 			return fmt.Errorf("another command has changed the project %s in the meantime, so nothing was changed: run this one again", d.name)
 		}
+		return err
+	})
+}
+
+func isAsPlanned(before, now object) bool {
+	switch {
+	case before == nil || now == nil:
+		return before == now
+	case isStoppable(now):
+		return isStopped(now) == isStopped(before)
 	}
-	return nil
+	return now.GetResourceVersion() == before.GetResourceVersion()
 }

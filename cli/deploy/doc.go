@@ -19,7 +19,7 @@
 //   - An object belongs to a project if it has the project's label, and holt deploy has applied it.
 //   - A PersistentVolumeClaim is never deleted, not even indirectly by deleting its owner, except by Remove with volumes.
 //   - A deploy succeeds only if each workload still has the pod template that it has applied.
-//   - A rollback writes only restorableKinds, and only in the record's namespace.
+//   - A rollback writes only restorableKinds and the Secrets of the variables that it keeps, and only in the record's namespace.
 //   - The same files and images give the same objects, so an unchanged deploy restarts nothing.
 //
 // One goroutine runs a command and prints. It sends independent requests together, while others watch the objects and renew the

@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/sleep"
@@ -33,7 +31,6 @@ type executor struct {
 	// acceptsOldVersion means that a workload whose guard has rejected its new version may go on with the old one.
 	acceptsOldVersion bool
 	progress          map[*step]*progress
-	pruned            sets.Set[object]
 	// held names the workloads whose own spec keeps them from finishing their rollouts.
 	held []string
 }
@@ -51,7 +48,7 @@ type progress struct {
 }
 
 func (d *Deployed) newExecutor(p *plan, next string) *executor {
-	e := &executor{Deployed: d, plan: p, next: next, progress: map[*step]*progress{}, pruned: sets.New[object]()}
+	e := &executor{Deployed: d, plan: p, next: next, progress: map[*step]*progress{}}
 	e.watcher = watcher{Options: d.Options, changed: d.view.Changed(), state: d.state}
 	for _, s := range p.steps() {
 		e.progress[s] = &progress{stored: s.live, isStarting: s.live == nil || s.replacesPods || len(s.evicts) > 0}
@@ -70,14 +67,9 @@ func (e *executor) runStages(ctx context.Context) error {
 		if err := e.prepare(ctx, stage); err != nil {
 			return err
 		}
-		ranks := map[int][]*step{}
-		for _, s := range stage {
-			if !is(s.object, apply.Namespace) {
-				ranks[rank(s.object)] = append(ranks[rank(s.object)], s)
-			}
-		}
-		for _, number := range slices.Sorted(maps.Keys(ranks)) {
-			if err := together(ranks[number], func(_ int, s *step) error { return e.write(ctx, s) }); err != nil {
+		others := slices.DeleteFunc(slices.Clone(stage), func(s *step) bool { return is(s.object, apply.Namespace) })
+		for _, group := range groupBy(others, rank) {
+			if err := together(group, func(_ int, s *step) error { return e.write(ctx, s) }); err != nil {
 				return err
 			}
 		}
@@ -151,7 +143,8 @@ func (e *executor) write(ctx context.Context, s *step) (err error) {
 	}
 	patches := s.after
 	if s.run != nil {
-		if seen := s.run.annotation(e.state()); seen != done.stored.GetAnnotations()[seenClaimsAnnotation] {
+		seen := s.run.annotation(e.state())
+		if seen != done.stored.GetAnnotations()[seenClaimsAnnotation] {
 			patches = append(slices.Clone(patches), patch{s.object, annotationPatch(map[string]any{seenClaimsAnnotation: seen})})
 		}
 	}
@@ -235,10 +228,12 @@ func (e *executor) verifyAll(ctx context.Context) error {
 
 // freeAddresses prunes, ahead of the others, the leftovers that hold a host or a port that the new version needs.
 func (e *executor) freeAddresses(ctx context.Context) error {
-	wanted := objectsOf(e.plan.steps())
-	return e.pruneIf(ctx, func(old object) bool {
-		return slices.ContainsFunc(wanted, func(u object) bool { return overlap(hostsAndPorts(old), hostsAndPorts(u)) })
+	desired := objectsOf(e.plan.steps())
+	holders := slices.DeleteFunc(e.plan.toPrune(), func(old object) bool {
+		return !slices.ContainsFunc(desired, func(u object) bool { return overlap(hostsAndPorts(old), hostsAndPorts(u)) })
 	})
+	e.plan.leftovers = slices.DeleteFunc(e.plan.leftovers, func(l *step) bool { return slices.Contains(holders, l.live) })
+	return e.pruneNow(ctx, holders)
 }
 
 func (e *executor) prune(ctx context.Context) error {
@@ -248,16 +243,14 @@ func (e *executor) prune(ctx context.Context) error {
 	if err := e.plan.protectLeftovers(live, e.history); err != nil {
 		return err
 	}
-	return e.pruneIf(ctx, func(object) bool { return true })
+	return e.pruneNow(ctx, e.plan.toPrune())
 }
 
-func (e *executor) pruneIf(ctx context.Context, isChosen func(object) bool) error {
-	chosen := slices.DeleteFunc(e.plan.toPrune(), func(old object) bool { return e.pruned.Has(old) || !isChosen(old) })
+func (e *executor) pruneNow(ctx context.Context, chosen []object) error {
 	if err := e.deleteAll(ctx, chosen, metav1.DeletePropagationBackground); err != nil {
 		return fmt.Errorf("the new version is running, but pruning has failed: %w", err)
 	}
 	for _, old := range chosen {
-		e.pruned.Insert(old)
 		e.say("%s is pruned", apply.Name(old))
 	}
 	return nil

@@ -68,10 +68,9 @@ func (s *shop) compose(text string, services ...string) *version {
 	testkit.Must(s.t, err)
 	stages, err := files.Stages(nil)
 	testkit.Must(s.t, err)
-	v := composeVersion(files, stages, selected)
-	v.reruns = services
-	v.isNamed = true
-	return &v
+	v := &version{selection: selected, reruns: services, isNamed: true}
+	v.setCompose(files, stages)
+	return v
 }
 
 func (s *shop) manifests(texts ...string) *version {

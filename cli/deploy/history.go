@@ -46,6 +46,8 @@ type history struct {
 	Running *release `json:"running,omitempty"`
 	// RollingBackTo is the release of a rollback that has begun and not succeeded, so that another rollback has the same target.
 	RollingBackTo int `json:"rollingBackTo,omitempty"`
+	// Attempts counts the plans that have begun to change the project, so that even one that fails makes all other plans outdated.
+	Attempts int `json:"attempts,omitempty"`
 
 	namespace, name string
 	// stored is the ConfigMap that was read, or nil. saved is the JSON that the cluster has.
@@ -55,16 +57,10 @@ type history struct {
 
 // release is a deploy or a rollback after which the whole project was good.
 type release struct {
-	Number int `json:"number,omitempty"`
-	// Restores is the number of the deploy that a rollback has restored.
-	Restores int      `json:"restores,omitempty"`
-	User     string   `json:"user,omitempty"`
-	Commit   string   `json:"commit,omitempty"`
-	Changes  []string `json:"changes,omitempty"`
-	// StableNames is set unless the release is from before Compose services had stable addresses.
+	Summary
+	// StableNames is set unless some of the release is from before Compose services had stable addresses.
 	StableNames bool `json:"stableNames,omitempty"`
 
-	Time    time.Time         `json:"time"`
 	Stages  [][]object        `json:"stages"`
 	Pins    map[string]string `json:"pins,omitempty"`
 	Compose bool              `json:"compose,omitempty"`
@@ -92,7 +88,7 @@ func (h *history) read(live state) error {
 	h.saved, _ = json.Marshal(h) // it was decoded from JSON
 	// A service can finish long after its deploy. It is still the release's version unless another deploy has begun.
 	for _, u := range h.running().objects() {
-		if len(h.Unfinished) == 0 && hasFinished(live.get(u)) && !slices.Contains(h.running().Finished, u.GetName()) {
+		if len(h.Unfinished) == 0 && hasFinished(live.get(u)) && !h.running().hadFinished(u) {
 			h.running().Finished = append(h.running().Finished, u.GetName())
 		}
 	}
@@ -116,6 +112,9 @@ func (h *history) unpack(packed []byte) error {
 		for _, u := range earlier.objects() {
 			if u == nil || !h.mayRestore(u) {
 				return errors.New("it has an object that a rollback must not write")
+			}
+			if earlier.Compose && isStoppable(u) && len(templateOf(u).Spec.Containers) == 0 {
+				return errors.New("it has a workload without containers")
 			}
 		}
 	}
@@ -185,6 +184,9 @@ func (h *history) pack() (object, error) {
 			u.Object["binaryData"] = map[string]any{historyKey: base64.StdEncoding.EncodeToString(packed.Bytes())}
 			return u, nil
 		}
+		if len(h.Releases) == 0 {
+			return nil, fmt.Errorf("%s is too large even without releases: delete it", keyOf(h.key()))
+		}
 		h.Releases = h.Releases[:len(h.Releases)-1]
 		if len(h.Releases) == 0 {
 			h.Running = nil
@@ -196,13 +198,14 @@ func (h *history) pack() (object, error) {
 func (h *history) begin(p *planner) {
 	h.RollingBackTo = 0
 	if p.rollback != nil {
-		h.RollingBackTo = p.rollback.target.Number
+		h.RollingBackTo = p.rollback.Number
 	}
 	begun := []string{wholeProject}
 	if p.selection != nil {
 		begun = slices.Collect(maps.Keys(p.selection))
 	}
 	if !p.changesNothing() {
+		h.Attempts++
 		h.Unfinished = sets.List(sets.New(h.Unfinished...).Insert(begun...))
 	}
 }
@@ -223,7 +226,7 @@ func (h *history) finish(p *planner, live state) *release {
 	previous := h.running()
 	latest.Number = previous.Number + 1
 	latest.Changes = h.changes(p, &latest)
-	goesBack := p.rollback != nil && p.rollback.target.Number != previous.Number
+	goesBack := p.rollback != nil && p.rollback.Number != previous.Number
 	if len(latest.Changes) == 0 && len(h.Releases) > 0 && !goesBack {
 		return nil
 	}
@@ -234,19 +237,15 @@ func (h *history) finish(p *planner, live state) *release {
 
 // newRelease returns what a plan has applied, and the last good versions of the objects that it has left out.
 func (h *history) newRelease(p *planner, live state) release {
-	latest := release{Time: time.Now(), Pins: maps.Clone(p.project.record.pins), Compose: p.isCompose, StableNames: !p.lacksRules}
+	latest := release{Summary: Summary{Time: time.Now()}, Pins: maps.Clone(p.project.record.pins), Compose: p.isCompose, StableNames: !p.lacksRules}
 	if p.rollback != nil {
-		target := p.rollback.target
-		latest.Restores = cmp.Or(target.Restores, target.Number)
-		latest.Commit = target.Commit
-		latest.Omitted = target.Omitted
+		latest.Restores = cmp.Or(p.rollback.Restores, p.rollback.Number)
+		latest.Commit = p.rollback.Commit
+		latest.Omitted = p.rollback.Omitted
 		latest.StableNames = h.running().StableNames
 	}
-	carried := sets.New[key]()
-	for _, l := range p.leftovers {
-		if l.reason == keptForProfile {
-			carried.Insert(keyOf(l.live))
-		}
+	isKeptForProfile := func(u object) bool {
+		return slices.ContainsFunc(p.leftovers, func(l *step) bool { return l.reason == keptForProfile && keyOf(l.live) == keyOf(u) })
 	}
 	applied := byKey(p.objects())
 	latest.Stages = make([][]object, max(len(p.version.stages), len(h.running().Stages)))
@@ -261,9 +260,10 @@ func (h *history) newRelease(p *planner, live state) release {
 	}
 	for i, stage := range h.running().Stages {
 		for _, u := range stage {
-			isLeftOut := p.selection != nil || carried.Has(keyOf(u)) || p.rollback != nil && hasFinished(live.get(u))
+			isLeftOut := p.selection != nil || isKeptForProfile(u) || p.rollback != nil && hasFinished(live.get(u))
 			if applied[keyOf(u)] == nil && isLeftOut {
 				latest.Stages[i] = append(latest.Stages[i], u)
+				latest.StableNames = latest.StableNames && h.running().StableNames
 			}
 		}
 	}
@@ -290,7 +290,7 @@ func (h *history) changes(p *planner, latest *release) (texts []string) {
 		steps = append(steps, s)
 		delete(before, keyOf(u))
 	}
-	for _, u := range (state{objects: before}).where(func(object) bool { return true }) {
+	for _, u := range inOrder(before) {
 		steps = append(steps, &step{action: prunes, object: u})
 	}
 	for _, s := range p.steps() {

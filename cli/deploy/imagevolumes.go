@@ -18,13 +18,18 @@ import (
 // This file protects the data that a container keeps in a VOLUME of its image that has no PVC, as those of v0.3.0 do.
 
 // replacement is a workload whose pods are about to be deleted. next is its new version, if it gets one.
-type replacement struct{ live, next object }
+type replacement struct {
+	live, next object
+	// unkept and err are the results of unkeptVolumes.
+	unkept []string
+	err    error
+}
 
 func (p *plan) replacements() (all []replacement) {
 	for _, s := range slices.Concat(p.steps(), p.leftovers) {
 		switch {
 		case s.action == changes && s.replacesPods:
-			all = append(all, replacement{s.live, s.object})
+			all = append(all, replacement{live: s.live, next: s.object})
 		case s.action == prunes || s.replacesPods:
 			all = append(all, replacement{live: s.live})
 		}
@@ -34,16 +39,14 @@ func (p *plan) replacements() (all []replacement) {
 
 // confirmDiscard asks before a plan deletes such data.
 func (d *Deployed) confirmDiscard(ctx context.Context, p *plan, live state) error {
-	replacements := p.replacements()
-	unkept, failures := d.findUnkept(ctx, replacements, live)
 	var atRisk []string
-	for i, change := range replacements {
-		for _, dir := range unkept[i] {
+	for _, change := range d.findUnkept(ctx, p.replacements(), live) {
+		for _, dir := range change.unkept {
 			d.printRescue(change, dir, live)
 		}
 		// Later versions give each VOLUME a PVC.
-		isUnknownRisk := failures[i] != nil && predatesStages(change.live)
-		if len(unkept[i]) > 0 || isUnknownRisk {
+		isUnknownRisk := change.err != nil && predatesStages(change.live)
+		if len(change.unkept) > 0 || isUnknownRisk {
 			atRisk = append(atRisk, apply.Name(change.live))
 		}
 	}
@@ -57,21 +60,19 @@ func (d *Deployed) confirmDiscard(ctx context.Context, p *plan, live state) erro
 	return d.ConfirmDiscard()
 }
 
-// findUnkept returns the results of unkeptVolumes for each replacement, and warns of the failures.
-func (d *Deployed) findUnkept(ctx context.Context, replacements []replacement, live state) (unkept [][]string, failures []error) {
-	unkept = make([][]string, len(replacements))
-	failures = make([]error, len(replacements))
-	_ = together(replacements, func(i int, change replacement) error {
-		unkept[i], failures[i] = d.unkeptVolumes(ctx, change, live.activePods(change.live))
+// findUnkept completes the replacements with the results of unkeptVolumes, and warns of the failures.
+func (d *Deployed) findUnkept(ctx context.Context, all []replacement, live state) []replacement {
+	_ = together(all, func(i int, change replacement) error {
+		all[i].unkept, all[i].err = d.unkeptVolumes(ctx, change, live.activePods(change.live))
 		return nil
 	})
-	for i, err := range failures {
-		if err != nil {
+	for _, change := range all {
+		if change.err != nil {
 			d.say("Warning: Holt cannot tell whether %s has data in a VOLUME without a PVC, because its image cannot be read: %v",
-				apply.Name(replacements[i].live), err)
+				apply.Name(change.live), change.err)
 		}
 	}
-	return unkept, failures
+	return all
 }
 
 // checkPlannedVolumes fails if a service runs an image with a VOLUME that the plan did not know, and that therefore has no PVC.
@@ -83,9 +84,8 @@ func (d *Deployed) checkPlannedVolumes(ctx context.Context, objects []object, pl
 			running = append(running, replacement{live: live.get(u)})
 		}
 	}
-	unkept, _ := d.findUnkept(ctx, running, live)
-	for i, service := range running {
-		for _, dir := range unkept[i] {
+	for _, service := range d.findUnkept(ctx, running, live) {
+		for _, dir := range service.unkept {
 			if !slices.Contains(planned[service.live.GetName()], dir) {
 				return fmt.Errorf("%s is running, but would lose the data in %s, because its node's version of the image has a VOLUME there "+
 					"that the plan did not see: deploy again with --discard-image-volumes before you use it", apply.Name(service.live), dir)
@@ -104,7 +104,7 @@ func (d *Deployed) unkeptVolumes(ctx context.Context, change replacement, pods [
 	}
 	volumes, err := d.images.VolumesOf(ctx, pods)
 	if err != nil && change.next != nil { // the directories that are about to get a PVC are the likely ones
-		for _, m := range typed[corev1.PodSpec](podSpec(change.next)).Containers[0].VolumeMounts {
+		for _, m := range typedPodSpec(change.next).Containers[0].VolumeMounts {
 			if claimAt(change.next, m.MountPath) != "" {
 				volumes = append(volumes, m.MountPath)
 			}
@@ -129,7 +129,7 @@ func mountAt(u object, dir string) *corev1.VolumeMount {
 	if u == nil {
 		return nil
 	}
-	for _, m := range typed[corev1.PodSpec](podSpec(u)).Containers[0].VolumeMounts {
+	for _, m := range typedPodSpec(u).Containers[0].VolumeMounts {
 		if strings.HasPrefix(dir+"/", path.Clean(m.MountPath)+"/") {
 			return &m
 		}
@@ -143,7 +143,7 @@ func claimAt(u object, dir string) string {
 	if m == nil || path.Clean(m.MountPath) != dir || m.SubPath != "" {
 		return ""
 	}
-	for _, v := range typed[corev1.PodSpec](podSpec(u)).Volumes {
+	for _, v := range typedPodSpec(u).Volumes {
 		if v.Name == m.Name && v.PersistentVolumeClaim != nil {
 			return v.PersistentVolumeClaim.ClaimName
 		}

@@ -21,7 +21,7 @@ import (
 func (r *renderer) inspectImages(ctx context.Context) error {
 	r.dropOutdatedPins()
 	services := r.version.selection.services(r.files.compose)
-	live := r.deployed.state()
+	live := r.state()
 	found := make([]holtapi.ImageSettings, len(services))
 	failures := make([]error, len(services))
 	_ = together(services, func(i int, s compose.Service) error {
@@ -32,10 +32,10 @@ func (r *renderer) inspectImages(ctx context.Context) error {
 		return err
 	}
 	settings := map[string]holtapi.ImageSettings{}
-	r.plannedVolumes = map[string][]string{}
+	r.version.plannedVolumes = map[string][]string{}
 	for i, s := range services {
 		settings[s.Name] = found[i]
-		r.plannedVolumes[s.Workload] = found[i].Volumes
+		r.version.plannedVolumes[s.Workload] = found[i].Volumes
 		if r.updates(s) {
 			r.pinTag(s, found[i].Digest)
 		}
@@ -55,7 +55,7 @@ func (r *renderer) dropOutdatedPins() {
 	for _, s := range r.files.compose.Services() {
 		current[s.Name] = s.Image
 	}
-	maps.DeleteFunc(r.deployed.record.pins, func(service, pinned string) bool {
+	maps.DeleteFunc(r.record.pins, func(service, pinned string) bool {
 		image, isActive := current[service]
 		return isActive && !strings.HasPrefix(pinned, image+"@sha256:")
 	})
@@ -69,12 +69,12 @@ func (r *renderer) updates(s compose.Service) bool {
 
 func (r *renderer) pinTag(s compose.Service, digest string) {
 	pinned := s.Image + "@" + digest
-	if r.deployed.record.pins[s.Name] == pinned {
+	if r.record.pins[s.Name] == pinned {
 		r.say("%s is up to date: %s", s.Name, pinned)
 	} else {
 		r.say("%s will run %s", s.Name, pinned)
 	}
-	r.deployed.record.pins[s.Name] = pinned
+	r.record.pins[s.Name] = pinned
 }
 
 // settingsOf returns the settings of the image that a service is going to run. pods are its present pods.
@@ -86,19 +86,19 @@ func (r *renderer) settingsOf(ctx context.Context, s compose.Service, pods []*co
 	case !strings.Contains(built.Pinned, "@"): // it has never been built, as the note of a dry run says
 		return holtapi.ImageSettings{}, nil
 	default:
-		return r.deployed.images.Settings(ctx, r.files.namespace, imagebuild.Query{Image: built.Pinned})
+		return r.images.Settings(ctx, r.files.namespace, imagebuild.Query{Image: built.Pinned})
 	}
 	if r.updates(s) {
-		return r.deployed.images.Settings(ctx, r.files.namespace, imagebuild.Query{Image: s.Image, Latest: true})
+		return r.images.Settings(ctx, r.files.namespace, imagebuild.Query{Image: s.Image, Latest: true})
 	}
-	q := imagebuild.Query{Image: cmp.Or(r.deployed.record.pins[s.Name], s.Image), Node: s.Node, Latest: s.AlwaysPulls}
+	q := imagebuild.Query{Image: cmp.Or(r.record.pins[s.Name], s.Image), Node: s.Node, Latest: s.AlwaysPulls}
 	if q.Node == "" && len(pods) > 0 {
 		q.Node = pods[0].Spec.NodeName
 	}
-	settings, err := r.deployed.images.Settings(ctx, r.files.namespace, q)
+	settings, err := r.images.Settings(ctx, r.files.namespace, q)
 	// Pods on other nodes may have other versions of the tag. If those cannot be read, checkPlannedVolumes gets another chance.
 	sameTag := slices.DeleteFunc(slices.Clone(pods), func(pod *corev1.Pod) bool { return pod.Spec.Containers[0].Image != q.Image })
-	running, _ := r.deployed.images.VolumesOf(ctx, sameTag)
+	running, _ := r.images.VolumesOf(ctx, sameTag)
 	settings.Volumes = sets.List(sets.New(settings.Volumes...).Insert(running...))
 	return settings, err
 }

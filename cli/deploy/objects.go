@@ -82,6 +82,8 @@ func podSpec(u object) map[string]any {
 	return nil
 }
 
+func typedPodSpec(u object) *corev1.PodSpec { return typed[corev1.PodSpec](podSpec(u)) }
+
 // imageField is the place of an image's name in an object. Writing to parent changes the object.
 type imageField struct {
 	parent map[string]any
@@ -119,7 +121,7 @@ func mapsIn(value any) []map[string]any {
 func isRecreated(u object) bool { return field[string](u, "spec.strategy.type") == "Recreate" }
 
 func mountedClaims(u object) (all []key) {
-	for _, v := range typed[corev1.PodSpec](podSpec(u)).Volumes {
+	for _, v := range typedPodSpec(u).Volumes {
 		if v.PersistentVolumeClaim != nil {
 			all = append(all, key{claimKind, u.GetNamespace(), v.PersistentVolumeClaim.ClaimName})
 		}
@@ -148,10 +150,13 @@ func overlap[T comparable](a, b []T) bool {
 	return slices.ContainsFunc(a, func(item T) bool { return slices.Contains(b, item) })
 }
 
-// podTemplate returns the pod template of a workload without copying it.
+// podTemplate returns the pod template of a workload or a revision without copying it.
 func podTemplate(u object) map[string]any {
-	if is(u, cronJobKind) {
+	switch kindOf(u) {
+	case cronJobKind:
 		return field[map[string]any](u, "spec.jobTemplate.spec.template")
+	case revisionKind:
+		return field[map[string]any](u, "data.spec.template")
 	}
 	return field[map[string]any](u, "spec.template")
 }
@@ -161,15 +166,11 @@ func templateOf(u object) *corev1.PodTemplateSpec {
 }
 
 // setTemplate replaces the pod template of a workload that has one.
-func setTemplate(u object, template *corev1.PodTemplateSpec) error {
-	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(template)
-	if err != nil {
-		return fmt.Errorf("encoding the pod template of %s: %w", keyOf(u), err)
-	}
+func setTemplate(u object, template *corev1.PodTemplateSpec) {
+	content, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(template) // the API's types always encode
 	stored := podTemplate(u)
 	clear(stored)
 	maps.Copy(stored, content)
-	return nil
 }
 
 // podObject returns just enough of a pod to name, patch or delete it.

@@ -43,7 +43,7 @@ func (d *Deployed) RunOnce(ctx context.Context, c Command, start func(*corev1.Po
 	defer func() {
 		cleaning, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		err = errors.Join(err, d.deleteOneOff(cleaning, pod))
+		err = errors.Join(err, d.deleteOneOff(cleaning, podObject(pod)), d.deleteOneOff(cleaning, newObject(policyKind, pod.Namespace, pod.Name)))
 	}()
 	if err := d.isolateLikeService(ctx, pod, serviceName(newest)); err != nil {
 		return err
@@ -64,7 +64,7 @@ func servingVersion(w workload) object {
 
 // oneOffPod returns a pod without the service's labels, so that no Service sends it traffic.
 func (d *Deployed) oneOffPod(workload object, c Command) *corev1.Pod {
-	pod := &corev1.Pod{Spec: *typed[corev1.PodSpec](podSpec(workload))}
+	pod := &corev1.Pod{Spec: *typedPodSpec(workload)}
 	pod.Namespace = workload.GetNamespace()
 	pod.Name = compose.ServiceName(serviceName(workload), "run-"+strings.ToLower(rand.Text()[:5]))
 	pod.Labels = map[string]string{oneOffLabel: d.name, "run": pod.Name}
@@ -124,14 +124,13 @@ func (d *Deployed) isolateLikeService(ctx context.Context, pod *corev1.Pod, serv
 	return d.cluster.Apply(ctx, policy)
 }
 
-func (d *Deployed) deleteOneOff(ctx context.Context, pod *corev1.Pod) error {
-	err := d.fetch(ctx, podObject(pod), newObject(policyKind, pod.Namespace, pod.Name))
-	for _, live := range d.oneOffs(d.state()) {
-		if live.GetName() == pod.Name {
-			err = errors.Join(err, d.cluster.Delete(ctx, live, metav1.DeletePropagationBackground))
-		}
+// deleteOneOff deletes a pod or a policy, if it exists and belongs to a one-off command.
+func (d *Deployed) deleteOneOff(ctx context.Context, u object) error {
+	live, err := d.get(ctx, u)
+	if live == nil || live.GetLabels()[oneOffLabel] != d.name {
+		return err
 	}
-	return err
+	return d.cluster.Delete(ctx, live, metav1.DeletePropagationBackground)
 }
 
 // oneOffs returns the objects of the one-off commands that are running, or whose holt was killed.

@@ -9,7 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/cli/imagebuild"
 	"github.com/holt-project/holt/cli/push"
 	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
@@ -32,7 +31,11 @@ func (r *renderer) pinField(ctx context.Context, u object, f imageField) (err er
 	// A build comes first, because the cluster still has the previous build under the same name.
 	if b, isBuilt := r.builtAs(image); isBuilt {
 		f.parent[f.name] = b.Pinned
-		return r.requirePlatform(u, b)
+		if b.Architecture == "" {
+			return nil
+		}
+		r.say("Note: the nodes have different platforms, so %s runs only on %s.", apply.Name(u), b.Architecture)
+		return unstructured.SetNestedField(podSpec(u), b.Architecture, "nodeSelector", corev1.LabelArchStable)
 	}
 	name, pushed := images.Parse(image)
 	if pushed && name.Digest == "" {
@@ -41,20 +44,12 @@ func (r *renderer) pinField(ctx context.Context, u object, f imageField) (err er
 	return err
 }
 
-func (r *renderer) requirePlatform(u object, b imagebuild.Result) error {
-	if b.Architecture == "" {
-		return nil
-	}
-	r.say("Note: the nodes have different platforms, so %s runs only on %s.", apply.Name(u), b.Architecture)
-	return unstructured.SetNestedField(podSpec(u), b.Architecture, "nodeSelector", corev1.LabelArchStable)
-}
-
 // pin returns the image's name with its digest. If the servers do not have the image, pin returns the name unchanged,
 // because holt image import may have loaded it directly onto the nodes.
 func (r *renderer) pin(ctx context.Context, u object, name images.Reference) (string, error) {
 	err := push.ErrNotFound // a pod can pull only from its own namespace
 	if name.Namespace == u.GetNamespace() {
-		name.Digest, err = r.deployed.images.Pusher.Resolve(ctx, name)
+		name.Digest, err = r.images.Pusher.Resolve(ctx, name)
 	}
 	if errors.Is(err, push.ErrNotFound) {
 		r.say("Warning: %s has not been pushed to the namespace of %s. Run holt push SOURCE, unless the image was already imported on the nodes.", name, keyOf(u))

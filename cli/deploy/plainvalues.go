@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/cli/compose"
@@ -40,29 +39,27 @@ func (s *step) hidePlainValues(fields []holtapi.ChangedField) {
 }
 
 // convertReleases moves the plain values of the saved releases into Secrets, which it returns. It changes nothing in the cluster.
-func (p project) convertReleases(files *compose.Project, live state) (secrets []object, err error) {
+func (p project) convertReleases(files *compose.Project, live state) ([]object, error) {
+	secrets := map[key]object{} // releases often share one
 	for _, u := range p.history.composeObjects() {
-		template := templateOf(u)
-		isDamaged := len(template.Spec.Containers) == 0 // that must not keep anyone from deploying
-		if !mayHavePlainValues(u) || isDamaged {
+		if !mayHavePlainValues(u) {
 			continue
 		}
+		template := templateOf(u)
 		needed, err := files.MoveValuesToSecrets(u.GetName(), template, live.storedData(p.record))
 		if err != nil {
 			return nil, fmt.Errorf("moving the values of the saved %s into Secrets: %w", keyOf(u), err)
 		}
-		if err := setTemplate(u, template); err != nil {
-			return nil, err
-		}
+		setTemplate(u, template)
 		annotations := files.PublicAnnotations(u.GetName(), u.GetAnnotations())
 		annotations[compose.ValuesInSecretsAnnotation] = "true"
 		u.SetAnnotations(annotations)
 		for _, secret := range needed {
 			secret.SetLabels(map[string]string{partOfLabel: p.record.id()})
+			secrets[keyOf(secret)] = secret
 		}
-		secrets = append(secrets, needed...)
 	}
-	return secrets, nil
+	return inOrder(secrets), nil
 }
 
 // findPlainRevisions adds the revisions that may show values to the leftovers. The ConfigMaps that only they use go with them.
@@ -74,18 +71,11 @@ func (p *planner) findPlainRevisions() {
 		}
 		for _, child := range p.live.children[s.live.GetUID()] {
 			isOld := is(child, replicaSetKind, revisionKind) && !hasValuesInSecrets(child)
-			if isOld && p.files.MayShowValues(s.live.GetName(), templateOfRevision(child)) {
+			if isOld && p.files.MayShowValues(s.live.GetName(), templateOf(child)) {
 				p.leftovers = append(p.leftovers, &step{action: prunes, object: child, live: child, reason: reason})
 			}
 		}
 	}
-}
-
-func templateOfRevision(revision object) *corev1.PodTemplateSpec {
-	if is(revision, revisionKind) {
-		return typed[corev1.PodTemplateSpec](field[map[string]any](revision, "data.spec.template"))
-	}
-	return templateOf(revision)
 }
 
 // keepCurrentRevisions protects a leftover revision whose pods are still wanted. That happens if what it has beyond the files was added
@@ -100,7 +90,8 @@ func (p *plan) keepCurrentRevisions(live state) {
 		if workload == nil {
 			continue
 		}
-		if all := live.workload(workload).revisions; len(all) == 0 || all[0].GetUID() == l.live.GetUID() {
+		all := live.workload(workload).revisions
+		if len(all) == 0 || all[0].GetUID() == l.live.GetUID() {
 			l.keepIf("it is the current revision")
 		}
 	}

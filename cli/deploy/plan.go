@@ -52,7 +52,7 @@ type step struct {
 	// evicts are broken pods that would hold the workload up. They are deleted once its controller has seen the writes.
 	evicts []object
 
-	// replacesPods is set if the step ends the object's present pods, and expectsPods if it must not end up scaled to 0.
+	// replacesPods is set if the step stops the object's present pods, and expectsPods if it must not end up scaled to 0.
 	replacesPods, expectsPods bool
 	// mustBeHealthy is set if another service waits for this one's health check, so that finishing is a failure.
 	mustBeHealthy bool
@@ -110,12 +110,19 @@ type version struct {
 	claims map[string][]key
 	// reruns names the Jobs and finished services that the user wants to run again.
 	reruns []string
+	// plannedVolumes has the VOLUMEs that were found in the image of each Compose workload.
+	plannedVolumes map[string][]string
+	// releaseSecrets have the values that convertReleases has taken out of the saved releases.
+	releaseSecrets []object
+	// dir is where to look for the Git commit.
+	dir string
 	// isNamed is set if the user has chosen the project's name.
 	isNamed bool
 	// lacksRules is as in compose.Cluster.
 	lacksRules bool
-	// rollback is nil for a deploy.
-	rollback *restoration
+	// rollback is the release to restore, or nil for a deploy. remarks end the notes of its plan.
+	rollback *release
+	remarks  []string
 	// immutable has the objects that cannot be changed in place, and protected has the error for each Namespace that the user may
 	// not change.
 	immutable sets.Set[key]
@@ -223,10 +230,7 @@ func (p *planner) leavesNamespace(s *step) bool {
 
 // settle drops the writes that would change nothing, and adds those that depend on whether a workload gets new pods.
 func (p *planner) settle(previewed []holtapi.PlannedObject) {
-	results := map[string]holtapi.PlannedObject{}
-	for _, o := range previewed {
-		results[plannedName(o)] = o
-	}
+	results := byName(previewed)
 	for _, s := range p.steps() {
 		if s.action != changes {
 			continue
@@ -247,12 +251,14 @@ func (p *planner) settle(previewed []holtapi.PlannedObject) {
 	}
 	p.restartAddressHolders()
 	evictBrokenPods(p.steps(), p.live)
-	if p.rollback != nil {
-		p.notes = append(p.notes, p.rollback.notes...)
-	}
+	p.notes = append(p.notes, p.remarks...)
 }
 
-// plannedName formats an object of the cluster's preview as key.String does.
-func plannedName(o holtapi.PlannedObject) string {
-	return key{schema.GroupKind{Kind: o.Kind}, o.Namespace, o.Name}.String()
+// byName indexes the objects of the cluster's preview by what key.String returns for them.
+func byName(previewed []holtapi.PlannedObject) map[string]holtapi.PlannedObject {
+	all := map[string]holtapi.PlannedObject{}
+	for _, o := range previewed {
+		all[key{schema.GroupKind{Kind: o.Kind}, o.Namespace, o.Name}.String()] = o
+	}
+	return all
 }

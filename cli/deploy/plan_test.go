@@ -168,3 +168,12 @@ func TestAProxyOfV040FollowsItsBackendUntilTheProjectIsMigrated(t *testing.T) {
 	testkit.Must(t, err)
 	expect(t, order(p, restarts), "deployment/web")
 }
+
+func TestAServiceThatIsStillInTheFileKeepsItsSite(t *testing.T) {
+	text := edited(webAndDB, `"web:1",`, `"web:1", profiles: [site], x-holt: {host: shop.example.com, port: 8080},`, "80:8080", "8080")
+	s := newShop(t)
+	s.options.Profiles = []string{"site"}
+	expect(t, s.deploy(s.compose(text)), "Ingress")
+	s.options.Profiles = nil
+	expect(t, s.deploy(s.compose(text)), "! prune")
+}

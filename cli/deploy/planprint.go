@@ -24,10 +24,10 @@ type line struct {
 // printPlan prints one line for each service that changes, and whatever stands in the way. report is nil for a removal.
 func (d *Deployed) printPlan(p *plan, isCompose bool, report *holtapi.PlanReport) {
 	d.say("The plan for the project %s:", d.name)
+	defer d.sayAll(p.notes)
 	steps := slices.Concat(p.steps(), p.leftovers)
 	if d.Details && report != nil {
 		_ = display.Plan(d.Out, detailed(steps, *report)) // like say, it ignores a closed output
-		d.sayAll(p.notes)
 		return
 	}
 	lines := summarize(steps, isCompose)
@@ -40,7 +40,6 @@ func (d *Deployed) printPlan(p *plan, isCompose bool, report *holtapi.PlanReport
 	if report != nil {
 		_ = display.PlanProblems(d.Out, report)
 	}
-	d.sayAll(p.notes)
 }
 
 // String returns the line without its action.
@@ -71,7 +70,8 @@ func summarize(steps []*step, isCompose bool) (lines []line) {
 	}
 	var networks []line
 	for _, subject := range subjects {
-		switch l := lineFor(subject, groups[subject]); {
+		l := lineFor(subject, groups[subject])
+		switch {
 		case l.action == leavesAlone:
 		case isCompose && strings.HasPrefix(subject, policyKind.Kind+" "):
 			networks = append(networks, l)
@@ -87,7 +87,8 @@ func summarize(steps []*step, isCompose bool) (lines []line) {
 
 func lineFor(subject string, steps []*step) line {
 	main := steps[max(0, slices.IndexFunc(steps, func(s *step) bool { return podSpec(s.object) != nil }))]
-	if at := slices.IndexFunc(steps, func(s *step) bool { return s.action == restarts }); at >= 0 && main.action == leavesAlone {
+	at := slices.IndexFunc(steps, func(s *step) bool { return s.action == restarts })
+	if at >= 0 && main.action == leavesAlone {
 		main = steps[at]
 	}
 	l := line{action: main.action, subject: subject}
@@ -169,14 +170,8 @@ func workDifferences(before, after *corev1.PodTemplateSpec) (all []string) {
 
 // detailed returns the cluster's preview with the plan's own actions and reasons, and with its leftovers.
 func detailed(steps []*step, report holtapi.PlanReport) *holtapi.PlanReport {
-	previewed := map[string]holtapi.PlannedObject{}
-	var refused []holtapi.PlannedObject
-	for _, o := range report.Objects {
-		previewed[plannedName(o)] = o
-		if o.Action == holtapi.ActionRefused {
-			refused = append(refused, o)
-		}
-	}
+	previewed := byName(report.Objects)
+	rejected := slices.DeleteFunc(slices.Clone(report.Objects), func(o holtapi.PlannedObject) bool { return o.Action != holtapi.ActionRefused })
 	report.Objects = nil
 	for _, s := range steps {
 		o := previewed[keyOf(s.object).String()]
@@ -187,6 +182,6 @@ func detailed(steps []*step, report holtapi.PlanReport) *holtapi.PlanReport {
 		report.Objects = append(report.Objects, holtapi.PlannedObject{Kind: s.object.GetKind(), Namespace: s.object.GetNamespace(),
 			Name: s.object.GetName(), Action: holtapi.PlanAction(s.action), Fields: o.Fields, Reason: s.reason, Warnings: o.Warnings})
 	}
-	report.Objects = append(report.Objects, refused...)
+	report.Objects = append(report.Objects, rejected...)
 	return &report
 }

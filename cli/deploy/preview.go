@@ -28,11 +28,7 @@ func (d *Deployed) makePlan(ctx context.Context, v *version) (*planner, error) {
 	if err := p.draft(); err != nil {
 		return nil, err
 	}
-	request, err := p.previewRequest()
-	if err != nil {
-		return nil, err
-	}
-	report, err := d.preview(ctx, request)
+	report, err := d.preview(ctx, p.previewRequest())
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +55,7 @@ func (d *Deployed) makePlan(ctx context.Context, v *version) (*planner, error) {
 
 // readFor adds the kinds and namespaces of a version to the record, and reads them.
 func (d *Deployed) readFor(ctx context.Context, v *version) error {
-	for _, u := range v.objects() {
+	for _, u := range append(v.objects(), v.releaseSecrets...) {
 		d.record.add(u)
 	}
 	if err := d.load(ctx, d.record); err != nil {
@@ -76,16 +72,15 @@ func (d *Deployed) readFor(ctx context.Context, v *version) error {
 			unlisted = append(unlisted, u)
 		}
 	}
-	wanted := byKey(v.objects())
-	mayOwnAnywhere := func(u object) bool {
-		return u.GetNamespace() == "" && wanted[keyOf(u)] == nil && !is(u, neverPruned...)
-	}
-	if slices.ContainsFunc(live.members(d.record), mayOwnAnywhere) { // pruning it could delete a PVC in any namespace
-		if err := d.view.Load(ctx, neighborKinds, []string{""}, ""); err != nil {
+	if v.rollback == nil { // a rollback prunes nothing outside its namespace
+		if err := d.loadDependents(ctx, d.record, byKey(v.objects())); err != nil {
 			return err
 		}
 	}
-	return d.fetch(ctx, unlisted...)
+	return together(unlisted, func(_ int, u object) error {
+		_, err := d.get(ctx, u)
+		return err
+	})
 }
 
 // tryChanges fills v.immutable and v.protected. It ignores all other errors, because the preview meets them again.
@@ -130,21 +125,18 @@ func keepsOldPods(live, changed object) bool {
 	return is(live, replicaSetKind) && !reflect.DeepEqual(podTemplate(live), podTemplate(changed))
 }
 
-func (p *planner) previewRequest() (request holtapi.PlanRequest, err error) {
+func (p *planner) previewRequest() (request holtapi.PlanRequest) {
 	for _, s := range append(p.steps(), &step{applies: p.project.record.object()}) {
 		if s.applies == nil {
 			continue
 		}
-		raw, err := s.asItWillRun().MarshalJSON()
-		if err != nil {
-			return request, err
-		}
+		raw, _ := s.asItWillRun().MarshalJSON() // it was decoded from JSON
 		request.Objects = append(request.Objects, raw)
 		if s.action == replaces {
 			request.Replace = append(request.Replace, s.live.GetUID())
 		}
 	}
-	return request, nil
+	return request
 }
 
 // unknownNodes warns of the Compose services that are pinned to a node that does not exist, which is usually a typo. It says

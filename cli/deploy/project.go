@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -47,13 +46,6 @@ type Source struct {
 	API *client.Client
 }
 
-func (s Source) allow(requests []string) error {
-	if s.Allow == nil {
-		return errors.New(requests[0])
-	}
-	return s.Allow(requests)
-}
-
 // Project is the content of a project's files. It can be passed to Run only once.
 type Project struct {
 	// Notes describe where a Compose file behaves differently in a cluster than in Docker, or which file was not read.
@@ -67,9 +59,8 @@ type Project struct {
 	recalled []string
 	// sources is nil for manifests.
 	sources *compose.Inputs
-	// reader has what loading has read from the cluster, and record the project's record. Both may be nil.
+	// reader has what loading has read from the cluster. It may be nil.
 	reader *reader
-	record *record
 	// namespace is empty if the manifests and the context decide.
 	namespace string
 	compose   *compose.Project // nil for manifests
@@ -87,6 +78,9 @@ type location struct {
 
 // Load reads a project. It needs no engine, and no cluster either. With s.API, it uses the files that the project remembers.
 func Load(ctx context.Context, s Source) (*Project, error) {
+	if s.Allow == nil {
+		s.Allow = func(requests []string) error { return errors.New(requests[0]) }
+	}
 	at, err := locate(s)
 	if err != nil {
 		return nil, err
@@ -118,11 +112,11 @@ func (p *Project) recall(ctx context.Context, at *location) error {
 	if name == "" || p.source.Switch {
 		return nil
 	}
-	p.record, _ = p.reader.findRecord(ctx, name, cmp.Or(p.source.Namespace, name))
-	if p.record == nil || p.record.sources == nil {
+	c, err := p.reader.findRecord(ctx, name, cmp.Or(p.source.Namespace, name))
+	if err != nil || c.sources == nil {
 		return nil
 	}
-	remembered := p.record.sources
+	remembered := c.sources
 	if !at.isCompose { // its Compose file may have an unusual name
 		if len(remembered.Files) == 0 {
 			return nil
@@ -236,22 +230,20 @@ func (p *Project) loadManifests(path string) error {
 	return err
 }
 
-// stages returns the objects, grouped by stage. pinned maps services to images; a Build that is not in it uses its tag.
+// stages returns the objects, grouped by stage. pinned maps services to images; a Build that is not in it is added with its tag.
 func (p *Project) stages(pinned map[string]string) ([][]object, error) {
 	if p.compose == nil {
 		return [][]object{p.manifests}, nil
 	}
-	names := map[string]string{}
-	maps.Copy(names, pinned)
 	for _, b := range p.compose.Builds {
-		names[b.Service] = cmp.Or(pinned[b.Service], imagebuild.Name(p.compose, b).String())
+		pinned[b.Service] = cmp.Or(pinned[b.Service], imagebuild.Name(p.compose, b).String())
 	}
-	return p.compose.Stages(names)
+	return p.compose.Stages(pinned)
 }
 
 // Print writes the objects as YAML, without digests and without the label for pruning.
 func (p *Project) Print(out io.Writer) error {
-	stages, err := p.stages(nil)
+	stages, err := p.stages(map[string]string{})
 	if err != nil {
 		return err
 	}

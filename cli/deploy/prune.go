@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holt-project/holt/cli/apply"
 )
 
@@ -15,15 +17,15 @@ func (p *planner) findLeftovers() error {
 		p.notePostponedReruns(members)
 		return p.checkClaims(p.removedServices(members), members)
 	}
-	wanted := byKey(p.objects())
+	desired := byKey(p.objects())
 	var common []object // in both the cluster and the files, except for the kinds that projects may share
 	for _, live := range members {
 		switch {
-		case is(live, apply.Namespace, apply.Definition) && wanted[keyOf(live)] != nil:
-		case wanted[keyOf(live)] != nil:
+		case is(live, apply.Namespace, apply.Definition) && desired[keyOf(live)] != nil:
+		case desired[keyOf(live)] != nil:
 			common = append(common, live)
 		case p.rollback != nil && !p.rollbackMayPrune(live):
-		case p.files != nil && slices.Contains(p.files.Inactive, serviceOf(live)):
+		case p.files != nil && servesAny(live, sets.New(p.files.Inactive...)):
 			p.leftovers = append(p.leftovers, &step{action: keeps, object: live, live: live, reason: keptForProfile})
 		case p.rollback != nil && is(live, jobKind):
 			p.leftovers = append(p.leftovers, &step{action: prunes, object: live, live: live, reason: "only its failed Job"})

@@ -51,18 +51,26 @@ func (r *reader) load(ctx context.Context, c *record) error {
 	return r.view.Load(ctx, kinds, sets.List(c.namespaces), partOfLabel+"="+c.id())
 }
 
-// fetch reads single objects, which a list may not have included. Those that do not exist are no error.
-func (r *reader) fetch(ctx context.Context, objects ...object) error {
-	return together(objects, func(_ int, u object) error {
-		live, err := r.cluster.Get(ctx, u)
-		if live != nil {
-			r.view.Add(live)
+// loadDependents reads all namespaces if a cluster-scoped object of a project is not wanted, because it could own a PVC in any of them.
+func (r *reader) loadDependents(ctx context.Context, c *record, desired map[key]object) error {
+	for _, u := range r.state().members(c) {
+		if u.GetNamespace() == "" && desired[keyOf(u)] == nil && !is(u, neverPruned...) {
+			return r.view.Load(ctx, neighborKinds, []string{""}, "")
 		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", apply.Name(u), explainForbidden(err))
-		}
-		return nil
-	})
+	}
+	return nil
+}
+
+// get reads an object from the server into the view. It returns nil if the object does not exist.
+func (r *reader) get(ctx context.Context, u object) (object, error) {
+	live, err := r.cluster.Get(ctx, u)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", apply.Name(u), explainForbidden(err))
+	}
+	if live != nil {
+		r.view.Add(live)
+	}
+	return live, nil
 }
 
 // composeCluster returns what a translation needs to know about a namespace.

@@ -21,6 +21,13 @@ import (
 
 // Release describes a saved release. It is also the JSON output of holt project releases.
 type Release struct {
+	Summary
+	// Running is set for the newest release, unless a later deploy has failed or not finished.
+	Running bool `json:"running"`
+}
+
+// Summary says where a release comes from. The history stores it too.
+type Summary struct {
 	Number int       `json:"number"`
 	Time   time.Time `json:"time"`
 	// User, Commit and Changes are empty for a release of v0.4.0. Commit is the one that was checked out, if the files were in Git.
@@ -29,8 +36,6 @@ type Release struct {
 	Changes []string `json:"changes,omitempty"`
 	// Restores is the release that a rollback has restored.
 	Restores int `json:"restores,omitempty"`
-	// Running is set for the newest release, unless a later deploy has failed or not finished.
-	Running bool `json:"running"`
 }
 
 // Releases are a project's saved releases, the newest first.
@@ -40,8 +45,7 @@ type Releases []Release
 func (d *Deployed) Releases() Releases {
 	all := Releases{}
 	for i, r := range d.history.Releases {
-		all = append(all, Release{Number: r.Number, Time: r.Time, User: r.User, Commit: r.Commit, Changes: r.Changes, Restores: r.Restores,
-			Running: i == 0 && len(d.history.Unfinished) == 0})
+		all = append(all, Release{Summary: r.Summary, Running: i == 0 && len(d.history.Unfinished) == 0})
 	}
 	return all
 }
@@ -78,17 +82,14 @@ func (all Releases) Print(out io.Writer) error {
 
 // begin saves the record and the history. The record must list an object's kind and namespace before the object is applied, or a
 // later deploy could not find the object to prune it.
-func (d *Deployed) begin(ctx context.Context, p *planner, releaseSecrets []object) error {
-	for _, secret := range releaseSecrets {
-		d.record.add(secret)
-	}
+func (d *Deployed) begin(ctx context.Context, p *planner) error {
 	if !d.record.isSaved() {
 		if err := d.cluster.Apply(ctx, d.record.object()); err != nil {
 			return err
 		}
 	}
 	// The Secrets must exist before the releases refer to them, or an interruption would lose their values.
-	if err := together(releaseSecrets, func(_ int, secret object) error { return d.cluster.Apply(ctx, secret) }); err != nil {
+	if err := together(p.releaseSecrets, func(_ int, secret object) error { return d.cluster.Apply(ctx, secret) }); err != nil {
 		return err
 	}
 	d.history.begin(p)
@@ -96,14 +97,14 @@ func (d *Deployed) begin(ctx context.Context, p *planner, releaseSecrets []objec
 }
 
 // saveRelease records a plan that has succeeded. One whose rollouts are held back stays unfinished.
-func (d *Deployed) saveRelease(ctx context.Context, p *planner, dir string, isRolledOut bool) error {
+func (d *Deployed) saveRelease(ctx context.Context, p *planner, isRolledOut bool) error {
 	if !isRolledOut {
 		return nil
 	}
 	latest := d.history.finish(p, d.state())
 	if latest != nil {
 		latest.User = d.userName(ctx)
-		latest.Commit = cmp.Or(latest.Commit, gitCommit(ctx, dir))
+		latest.Commit = cmp.Or(latest.Commit, gitCommit(ctx, p.dir))
 	}
 	if err := d.saveHistory(ctx); err != nil {
 		return fmt.Errorf("the new version is running, but could not be saved for a rollback: %w", err)

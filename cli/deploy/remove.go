@@ -9,6 +9,9 @@ import (
 
 // Remove deletes the project's objects. It keeps those that hold data, except for its PVCs if withVolumes is set.
 func (d *Deployed) Remove(ctx context.Context, withVolumes bool) error {
+	if err := d.loadDependents(ctx, d.record, nil); err != nil {
+		return err
+	}
 	live := d.state()
 	p, err := d.planRemoval(live, withVolumes)
 	if err != nil {
@@ -46,7 +49,7 @@ func (p project) planRemoval(live state, withVolumes bool) (*plan, error) {
 	var workloads, others, kept []*step
 	for _, s := range result.leftovers {
 		switch {
-		case withVolumes && is(s.live, claimKind, statefulSetKind):
+		case withVolumes && (is(s.live, claimKind) || is(s.live, statefulSetKind) && s.action == keeps):
 			s.reason = "with all its data"
 		case is(s.live, claimKind):
 			s.reason = "--volumes is not set"
@@ -66,7 +69,7 @@ func (p project) planRemoval(live state, withVolumes bool) (*plan, error) {
 		}
 	}
 	result.leftovers = kept
-	result.stages = byStage(workloads)
+	result.stages = groupBy(workloads, stageOf)
 	slices.Reverse(result.stages)
 
 	// The record stays for as long as it leads to objects.

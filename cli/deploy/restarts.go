@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
-// This file has the cases in which a plan ends or retries pods although their template stays the same.
+// This file has the cases in which a plan restarts or retries pods although their template stays the same.
 
 // restart adds the patch of kubectl rollout restart to a step.
 func restart(s *step, reason string) {
@@ -70,7 +70,7 @@ func (p *planner) restartAddressHolders() {
 		}
 	}
 	if !p.lacksRules {
-		clear(dependencies) // whoever chooses endpoint_mode: dnsrr looks the name up again
+		clear(dependencies) // a client of a service with endpoint_mode: dnsrr looks the name up again
 	}
 	p.followBackends(p.project, p.live, dependencies)
 	// The first stage has the Services.

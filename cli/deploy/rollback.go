@@ -8,7 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
@@ -22,12 +23,6 @@ type RollbackOptions struct {
 	RestoresVariables bool
 }
 
-// restoration is what sets the version of a rollback apart from that of a deploy.
-type restoration struct {
-	target *release
-	notes  []string
-}
-
 // Rollback restores a release.
 func (d *Deployed) Rollback(ctx context.Context, o RollbackOptions) error {
 	v, err := d.restoredVersion(d.state(), o)
@@ -35,12 +30,12 @@ func (d *Deployed) Rollback(ctx context.Context, o RollbackOptions) error {
 		return err
 	}
 	clear(d.record.pins)
-	maps.Copy(d.record.pins, v.rollback.target.Pins)
+	maps.Copy(d.record.pins, v.rollback.Pins)
 	p, err := d.makePlan(ctx, v)
 	if err != nil {
 		return err
 	}
-	return d.carryOut(ctx, p, extras{})
+	return d.carryOut(ctx, p, nil)
 }
 
 // restoredVersion returns a release as a rollback applies it.
@@ -49,13 +44,14 @@ func (p project) restoredVersion(live state, o RollbackOptions) (*version, error
 	if err != nil {
 		return nil, fmt.Errorf("the project %s %w", p.name, err)
 	}
-	r := &restoration{target: target}
-	v := &version{isCompose: target.Compose, isNamed: true, rollback: r}
+	v := &version{isCompose: target.Compose, isNamed: true, rollback: target}
 	running := byKey(p.history.running().objects())
 	for _, stage := range target.Stages {
 		var restored []object
 		for _, u := range stage {
-			if !r.skips(u, live.get(u)) {
+			// A task is left alone. A service that has finished only since is restored, because it may be a broken version of a worker.
+			isSkipped := target.hadFinished(u) && (live.get(u) == nil || hasFinished(live.get(u)))
+			if !isSkipped {
 				restored = append(restored, u.DeepCopy())
 			}
 		}
@@ -69,47 +65,44 @@ func (p project) restoredVersion(live state, o RollbackOptions) (*version, error
 	if target.Compose && !target.StableNames {
 		keepStableNames(v, running)
 	}
-	if target.Compose {
+	if target.Compose && p.history.running().Compose {
 		if err := p.keepVariables(v, running, live, o.RestoresVariables); err != nil {
 			return nil, err
 		}
 	}
 	if len(target.Omitted) > 0 {
-		r.notes = append(r.notes, fmt.Sprintf("Warning: these objects stay as they are: %s.", strings.Join(target.Omitted, ", ")))
+		v.remarks = append(v.remarks, fmt.Sprintf("Warning: these objects stay as they are: %s.", strings.Join(target.Omitted, ", ")))
 	}
 	for _, job := range slices.DeleteFunc(live.members(p.record), func(u object) bool { return !isUnfinishedJob(u) }) {
-		r.notes = append(r.notes, fmt.Sprintf("Warning: %s is still running, and the rollback does not stop it. To stop it, run: %s",
+		v.remarks = append(v.remarks, fmt.Sprintf("Warning: %s is still running, and the rollback does not stop it. To stop it, run: %s",
 			apply.Name(job), p.command("delete", job)))
 	}
-	r.notes = append(r.notes,
+	v.remarks = append(v.remarks,
 		fmt.Sprintf("This restores release %d of %s. It runs no Job or finished service, and keeps all PVCs.",
 			target.Number, target.Time.Local().Format(time.DateTime)),
 		"Warning: data that a newer version has migrated stays migrated, and the older version may not be able to use it.")
 	return v, checkRestorable(v, live)
 }
 
-// skips reports whether a rollback leaves a task alone. A service that has finished only since is restored, because it may be a
-// broken version of a worker.
-func (r *restoration) skips(saved, live object) bool {
-	hadFinished := is(saved, deploymentKind) && slices.Contains(r.target.Finished, saved.GetName())
-	return hadFinished && (live == nil || hasFinished(live))
+func (r *release) hadFinished(u object) bool {
+	return is(u, deploymentKind) && slices.Contains(r.Finished, u.GetName())
 }
 
 // keepStableNames keeps a release from before the stable addresses from taking them away again, which would cut off the proxies.
 func keepStableNames(v *version, running map[key]object) {
 	for i, stage := range v.stages {
-		wanted := byKey(stage)
+		desired := byKey(stage)
 		for _, u := range stage {
 			alias := running[keyOf(u)]
 			if !is(u, serviceKind) || alias == nil || serviceOf(alias) != serviceOf(u) {
 				continue
 			}
 			if address := running[key{serviceKind, u.GetNamespace(), aliasTarget(alias)}]; address != nil {
-				wanted[keyOf(alias)] = alias.DeepCopy()
-				wanted[keyOf(address)] = address.DeepCopy()
+				desired[keyOf(alias)] = alias.DeepCopy()
+				desired[keyOf(address)] = address.DeepCopy()
 			}
 		}
-		v.stages[i] = state{objects: wanted}.where(func(object) bool { return true })
+		v.stages[i] = inOrder(desired)
 	}
 }
 
@@ -118,25 +111,19 @@ func keepStableNames(v *version, running map[key]object) {
 func (p project) keepVariables(v *version, running map[key]object, live state, restores bool) error {
 	namer := &compose.Project{Namespace: p.record.namespace, Key: live.storedData(p.record)(secretKind.Kind, compose.KeySecret)[compose.KeyField]}
 	for _, u := range v.objects() {
+		if !isStoppable(u) || running[keyOf(u)] == nil {
+			continue
+		}
 		saved := variablesOf(u)
-		if running[keyOf(u)] == nil || len(saved.Template.Spec.Containers) == 0 {
-			continue
-		}
-		present := variablesOf(running[keyOf(u)])
-		if len(present.Template.Spec.Containers) == 0 {
-			continue
-		}
-		difference, secrets, err := namer.KeepVariables(saved, present, live.storedData(p.record))
+		difference, secrets, err := namer.KeepVariables(saved, variablesOf(running[keyOf(u)]), live.storedData(p.record))
 		if err != nil {
 			return err
 		}
-		v.rollback.noteVariables(u.GetName(), difference, restores)
+		v.noteVariables(u.GetName(), difference, restores)
 		if restores || len(difference.Changed) == 0 {
 			continue
 		}
-		if err := setTemplate(u, saved.Template); err != nil {
-			return err
-		}
+		setTemplate(u, saved.Template)
 		v.stages[0] = append(v.stages[0], secrets...)
 	}
 	return nil
@@ -146,10 +133,10 @@ func variablesOf(u object) compose.Variables {
 	return compose.Variables{Workload: u.GetName(), Template: templateOf(u), SecretTargets: u.GetAnnotations()[compose.SecretTargetsAnnotation]}
 }
 
-func (r *restoration) noteVariables(service string, d compose.Difference, restores bool) {
+func (v *version) noteVariables(service string, d compose.Difference, restores bool) {
 	note := func(format string, names []string) {
 		if len(names) > 0 {
-			r.notes = append(r.notes, fmt.Sprintf(format, service, strings.Join(names, ", ")))
+			v.remarks = append(v.remarks, fmt.Sprintf(format, service, strings.Join(names, ", ")))
 		}
 	}
 	if restores {
@@ -159,13 +146,13 @@ func (r *restoration) noteVariables(service string, d compose.Difference, restor
 	}
 	note("Note: these variables of %s have been removed since, and come back: %s.", d.Removed)
 	if d.InOtherCommand {
-		r.notes = append(r.notes, "Warning: a command of "+service+" has changed since, so the variables in it get the values that they had then.")
+		v.remarks = append(v.remarks, "Warning: a command of "+service+" has changed since, so the variables in it get the values that they had then.")
 	}
 }
 
 // checkRestorable fails if the old version lacks a PVC, Secret or ConfigMap, or if restoring it would delete PVCs.
 func checkRestorable(v *version, live state) error {
-	wanted := byKey(v.objects())
+	desired := byKey(v.objects())
 	for _, u := range v.objects() {
 		present := live.get(u)
 		shrinks := present != nil && hasReplicas(u) && field[int64](u, "spec.replicas") < field[int64](present, "spec.replicas")
@@ -174,10 +161,13 @@ func checkRestorable(v *version, live state) error {
 		}
 		needed := mountedClaims(u)
 		if v.isCompose {
-			needed = slices.AppendSeq(needed, maps.Keys(uses([]object{withoutOptionalVolumes(u)})))
+			spec := typedPodSpec(u)
+			hasOnlyFilledAVolume := func(v corev1.Volume) bool { return v.Secret != nil && ptr.Deref(v.Secret.Optional, false) }
+			spec.Volumes = slices.DeleteFunc(spec.Volumes, hasOnlyFilledAVolume)
+			needed = append(needed, references(u.GetNamespace(), spec)...)
 		}
 		for _, k := range needed {
-			if live.objects[k] == nil && wanted[k] == nil {
+			if live.objects[k] == nil && desired[k] == nil {
 				return fmt.Errorf("the earlier version of %s needs the %s, which has been deleted: deploy the earlier files instead", apply.Name(u), k)
 			}
 		}
@@ -198,16 +188,4 @@ func (p *planner) rollbackMayPrune(live object) bool {
 	}
 	isContent := p.isCompose && is(live, configMapKind)
 	return p.project.history.mayRestore(live) && !isContent && !hasFinished(live)
-}
-
-// withoutOptionalVolumes leaves out the Secrets that have filled a volume, and are not needed again.
-func withoutOptionalVolumes(u object) object {
-	u = u.DeepCopy()
-	if volumes, ok := podSpec(u)["volumes"].([]any); ok {
-		podSpec(u)["volumes"] = slices.DeleteFunc(volumes, func(volume any) bool {
-			content, _ := volume.(map[string]any)
-			return field[bool](&unstructured.Unstructured{Object: content}, "secret.optional")
-		})
-	}
-	return u
 }

@@ -116,3 +116,30 @@ func TestARollbackToAnOldReleaseKeepsTheStableAddresses(t *testing.T) {
 		t.Errorf("got %v", s.objects)
 	}
 }
+
+func TestARollbackToAPartlyMigratedReleaseKeepsTheStableAddresses(t *testing.T) {
+	s := newShop(t)
+	old := s.compose(edited(webAndDB, `"db:1",`, `"db:0", deploy: {endpoint_mode: dnsrr},`))
+	old.lacksRules = true
+	s.deploy(old)
+	s.deploy(s.compose(edited(webAndDB, "web:1", "web:2"), "web"))
+	s.deploy(s.compose(webAndDB))
+	s.rollback(RollbackOptions{})
+	expect(t, s.image("db")+" "+aliasTarget(s.objects[key{serviceKind, "shop", "db"}]), "db:0 db-vip")
+}
+
+func TestAForgedHistoryCausesNoPanic(t *testing.T) {
+	s := newShop(t)
+	s.deploy(s.compose(webAndDB))
+	s.history.Releases[0].Finished = []string{"web"}
+	s.history.Releases[0].Compose = false
+	s.history.Releases[0].Stages = [][]object{{newObject(deploymentKind, "shop", "web")}}
+	v, err := s.restoredVersion(s.state(), RollbackOptions{To: 1})
+	testkit.Must(t, err)
+	s.plan(v).previewRequest()
+
+	s.history.Unfinished = []string{strings.Repeat("a", maxUnpackedBytes)}
+	s.history.Releases = nil
+	_, err = s.history.pack()
+	expect(t, err, "too large")
+}

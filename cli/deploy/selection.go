@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -71,7 +70,7 @@ func (s selection) filter(files *compose.Project, stages [][]object) {
 		if isShared || servesAny(u, workloads) {
 			kept.Insert(keyOf(u))
 			kept.Insert(mountedClaims(u)...)
-			kept.Insert(slices.Collect(maps.Keys(uses([]object{u})))...)
+			kept.Insert(references(u.GetNamespace(), typedPodSpec(u))...)
 		}
 	}
 	for i, stage := range stages {

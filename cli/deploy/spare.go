@@ -75,7 +75,7 @@ func holdsData(old object, neighbors []object) string {
 		}
 		deletesItsClaims := field[string](u, "spec.persistentVolumeClaimRetentionPolicy.whenDeleted") == "Delete"
 		if is(u, claimKind) || deletesItsClaims {
-			return "its claims would be deleted with it" + next
+			return "its PVCs would be deleted with it" + next
 		}
 	}
 	return ""
@@ -101,12 +101,18 @@ func cascade(neighbors []object, roots ...object) sets.Set[types.UID] {
 func uses(objects []object) map[key]string {
 	all := map[key]string{}
 	for _, u := range objects {
-		pod := &corev1.Pod{Spec: *typed[corev1.PodSpec](podSpec(u))}
-		for _, kind := range []schema.GroupKind{secretKind, configMapKind} {
-			for _, name := range podrules.References(pod, strings.ToLower(kind.Kind)+"s") {
-				k := key{kind, u.GetNamespace(), name}
-				all[k] = cmp.Or(all[k], apply.Name(u)+" still uses it")
-			}
+		for _, k := range references(u.GetNamespace(), typedPodSpec(u)) {
+			all[k] = cmp.Or(all[k], apply.Name(u)+" still uses it")
+		}
+	}
+	return all
+}
+
+// references returns the Secrets and ConfigMaps that a pod needs.
+func references(namespace string, spec *corev1.PodSpec) (all []key) {
+	for _, kind := range []schema.GroupKind{secretKind, configMapKind} {
+		for _, name := range podrules.References(&corev1.Pod{Spec: *spec}, strings.ToLower(kind.Kind)+"s") {
+			all = append(all, key{kind, namespace, name})
 		}
 	}
 	return all

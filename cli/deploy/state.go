@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,16 +47,16 @@ func newState(objects []object) state {
 func (s state) get(u object) object { return s.objects[keyOf(u)] }
 
 // where returns the objects that pass a test, in the order of their kinds and names.
-func (s state) where(test func(object) bool) (all []object) {
-	for _, u := range s.objects {
-		if test(u) {
-			all = append(all, u)
-		}
-	}
-	slices.SortFunc(all, func(a, b object) int {
+func (s state) where(test func(object) bool) []object {
+	passed := maps.Clone(s.objects)
+	maps.DeleteFunc(passed, func(_ key, u object) bool { return !test(u) })
+	return inOrder(passed)
+}
+
+func inOrder(objects map[key]object) []object {
+	return slices.SortedFunc(maps.Values(objects), func(a, b object) int {
 		return cmp.Or(cmp.Compare(a.GetKind(), b.GetKind()), cmp.Compare(a.GetNamespace(), b.GetNamespace()), cmp.Compare(a.GetName(), b.GetName()))
 	})
-	return all
 }
 
 func (s state) ofKind(kind schema.GroupKind) []object {

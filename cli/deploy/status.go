@@ -11,7 +11,6 @@ import (
 	"text/tabwriter"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
@@ -80,7 +79,7 @@ func (d *Deployed) Status(ctx context.Context) (Status, error) {
 	}
 	_ = together(members, func(i int, u object) error {
 		if podSpec(u) != nil || isPublic(u) {
-			o, _ := d.diagnoses.of(ctx, u)
+			o, _ := d.diagnose(ctx, u)
 			diagnoses[i] = o.why
 		}
 		return nil
@@ -145,7 +144,7 @@ func (s *Status) addProblem(live object, d holtapi.Diagnosis) {
 // servingImage returns the image of a workload's first container. While only pods of an earlier revision are ready, as after a
 // failed rollout, it returns theirs.
 func servingImage(w workload) string {
-	container := typed[corev1.PodSpec](podSpec(w.live)).Containers[0]
+	container := typedPodSpec(w.live).Containers[0]
 	oldReady := slices.IndexFunc(w.oldPods, podutil.Ready)
 	if oldReady < 0 || slices.ContainsFunc(w.pods, podutil.Ready) {
 		return container.Image

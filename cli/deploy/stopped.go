@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
 	"github.com/holt-project/holt/cli/compose"
 )
 
@@ -21,7 +23,7 @@ func isScaledToZero(u object) bool { return hasReplicas(u) && field[int64](u, "s
 
 func withReplicas(u object, replicas any) object {
 	u = u.DeepCopy()
-	field[map[string]any](u, "spec")["replicas"] = replicas
+	_ = unstructured.SetNestedField(u.Object, replicas, "spec", "replicas") // the server rejects a spec that is not a map
 	return u
 }
 

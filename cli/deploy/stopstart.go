@@ -32,20 +32,19 @@ func (p project) planStop(live state, services []string) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if at := slices.IndexFunc(workloads, deletesClaimsWhenScaled); at >= 0 {
-		return nil, fmt.Errorf("stopping %s would delete its PVCs, so nothing was stopped: set its whenScaled to Retain, or name the other services",
-			apply.Name(workloads[at]))
-	}
 	result := &plan{}
 	var steps []*step
 	for _, u := range workloads {
 		s := &step{action: stops, object: u, live: u, replacesPods: true}
 		switch {
+		case deletesClaimsWhenScaled(u):
+			return nil, fmt.Errorf("stopping %s would delete its PVCs, so nothing was stopped: set its whenScaled to Retain, or name the other services",
+				apply.Name(u))
 		case isDone(u):
 			continue
 		case !isStoppable(u):
 			if !is(u, jobKind) || statusCount(u, "active") > 0 {
-				result.note("Warning: %s keeps running, because it could not be started again. To end it, delete it.", apply.Name(u))
+				result.note("Warning: %s keeps running, because it could not be started again. To stop it, delete it.", apply.Name(u))
 			}
 			continue
 		case !isStopped(u) && !isScaledToZero(u) && !field[bool](u, "spec.suspend"):
@@ -56,10 +55,10 @@ func (p project) planStop(live state, services []string) (*plan, error) {
 	}
 	for _, u := range p.oneOffs(live) { // they may still be using the volumes
 		if is(u, podKind) && !podrules.HasEnded(typed[corev1.Pod](u.Object)) {
-			result.note("Warning: a one-off command keeps running. To end it, run: %s", p.command("delete", u))
+			result.note("Warning: a one-off command keeps running. To stop it, run: %s", p.command("delete", u))
 		}
 	}
-	result.stages = byStage(steps)
+	result.stages = groupBy(steps, stageOf)
 	slices.Reverse(result.stages)
 	return result, nil
 }
@@ -104,7 +103,7 @@ func (p project) planStart(live state, services []string) (*plan, error) {
 		return nil, errors.New("there is nothing to start: to create the services or run a task, deploy the project")
 	}
 	evictBrokenPods(steps, live)
-	result := &plan{stages: byStage(steps)}
+	result := &plan{stages: groupBy(steps, stageOf)}
 	result.followBackends(p, live, nil)
 	for _, u := range live.members(p.record) { // the others may need it
 		if isStoppable(u) && isStopped(u) && !hasFinished(u) && !slices.Contains(workloads, u) {
@@ -114,16 +113,17 @@ func (p project) planStart(live state, services []string) (*plan, error) {
 	return result, nil
 }
 
-// byStage groups the steps of workloads in the order of depends_on.
-func byStage(steps []*step) (stages [][]*step) {
+// groupBy groups steps by a number of their objects, in ascending order.
+func groupBy(steps []*step, numberOf func(object) int) (groups [][]*step) {
 	numbered := map[int][]*step{}
 	for _, s := range steps {
-		numbered[stageOf(s.object)] = append(numbered[stageOf(s.object)], s)
+		number := numberOf(s.object)
+		numbered[number] = append(numbered[number], s)
 	}
 	for _, number := range slices.Sorted(maps.Keys(numbered)) {
-		stages = append(stages, numbered[number])
+		groups = append(groups, numbered[number])
 	}
-	return stages
+	return groups
 }
 
 // executeStages carries out a plan that needs no confirmation, and leaves the releases alone.

@@ -138,7 +138,7 @@ func (p *planner) claimsBehind(workload string) (claims []key) {
 // a rollback runs no task, and neither should the changes that a newer Holt makes to the template of v0.4.0.
 func (p *planner) staysFinished(s *step) bool {
 	if p.rollback != nil {
-		return is(s.object, deploymentKind) && slices.Contains(p.rollback.target.Finished, s.object.GetName())
+		return p.rollback.hadFinished(s.object)
 	}
 	if is(s.live, jobKind) {
 		return s.live.GetAnnotations()[parkedAnnotation] != ""

@@ -59,10 +59,10 @@ func (p *planner) checkHostPaths(s *step) error {
 	return nil
 }
 
-func pinnedNode(u object) string { return compose.PinnedNode(typed[corev1.PodSpec](podSpec(u))) }
+func pinnedNode(u object) string { return compose.PinnedNode(typedPodSpec(u)) }
 
 func hostDirectories(u object) (dirs []string) {
-	for _, v := range typed[corev1.PodSpec](podSpec(u)).Volumes {
+	for _, v := range typedPodSpec(u).Volumes {
 		isDirectory := v.HostPath != nil && ptr.Equal(v.HostPath.Type, new(corev1.HostPathDirectory))
 		if isDirectory && !slices.Contains(dirs, v.HostPath.Path) {
 			dirs = append(dirs, v.HostPath.Path)

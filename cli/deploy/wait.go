@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/holt-project/holt/cli/apply"
@@ -179,9 +178,9 @@ func (r watcher) report(w *waiter, waited time.Duration) bool {
 		}
 		return true
 	}
-	if progress := w.last.progress; progress != "" && !w.reported[progress] {
-		w.reported[progress] = true
-		r.say("%s %s", apply.Name(w.object), progress)
+	if w.last.progress != "" && !w.reported[w.last.progress] {
+		w.reported[w.last.progress] = true
+		r.say("%s %s", apply.Name(w.object), w.last.progress)
 	}
 	urgent := !w.starting() && time.Since(w.faultySince) >= steady
 	worthPrinting := urgent || waited >= quietWait
@@ -189,7 +188,8 @@ func (r watcher) report(w *waiter, waited time.Duration) bool {
 	if !worthPrinting || len(findings) == 0 {
 		return false
 	}
-	if cause := elapsedTime.ReplaceAllString(findings[0].Cause, ""); !w.reported[cause] {
+	cause := elapsedTime.ReplaceAllString(findings[0].Cause, "")
+	if !w.reported[cause] {
 		w.reported[cause] = true
 		r.say("%s is waiting: %s", apply.Name(w.object), findings[0].Reason())
 	}
@@ -206,32 +206,25 @@ func goal(u object) string {
 	return "ready"
 }
 
-// diagnoser asks holt why about objects, but not again while the answer is fresh. Any goroutine may use it.
-type diagnoser struct {
-	Options
-	// recent has a recentDiagnosis for each key.
-	recent sync.Map
-}
-
 type recentDiagnosis struct {
 	holtapi.Diagnosis
 	resourceVersion string
 	at              time.Time
 }
 
-// of returns an observation that is faulty if holt why finds an error. If the diagnosis itself fails, ok is false,
-// and the deploy continues.
-func (r *diagnoser) of(ctx context.Context, u object) (o observation, ok bool) {
-	stored, _ := r.recent.Load(keyOf(u))
+// diagnose returns an observation that is faulty if holt why finds an error. It does not ask again while the answer is fresh, and any
+// goroutine may call it. If the diagnosis itself fails, ok is false, and the deploy continues.
+func (d *Deployed) diagnose(ctx context.Context, u object) (o observation, ok bool) {
+	stored, _ := d.diagnoses.Load(keyOf(u))
 	recent, _ := stored.(recentDiagnosis)
 	if recent.resourceVersion != u.GetResourceVersion() || time.Since(recent.at) > diagnosisAge {
-		d, err := r.Diagnose(ctx, r.API, strings.ToLower(u.GetKind()), u.GetNamespace(), u.GetName())
+		fresh, err := d.Diagnose(ctx, d.API, strings.ToLower(u.GetKind()), u.GetNamespace(), u.GetName())
 		if err != nil {
 			state := "has no diagnosis: " + plaintext.ShortLine(err.Error(), holtapi.MaxDiagnosisText)
 			return observation{why: holtapi.Diagnosis{Object: apply.Name(u), State: state}}, false
 		}
-		recent = recentDiagnosis{d, u.GetResourceVersion(), time.Now()}
-		r.recent.Store(keyOf(u), recent)
+		recent = recentDiagnosis{fresh, u.GetResourceVersion(), time.Now()}
+		d.diagnoses.Store(keyOf(u), recent)
 	}
 	recent.Findings = slices.Clone(recent.Findings)
 	return observation{why: recent.Diagnosis, faulty: hasError(recent.Diagnosis)}, true

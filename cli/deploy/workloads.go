@@ -162,7 +162,7 @@ func (e *executor) rejected(ctx context.Context, w workload) (o observation) {
 	if !isRejected(w.live) {
 		return o
 	}
-	o, _ = e.diagnoses.of(ctx, w.live)
+	o, _ = e.diagnose(ctx, w.live)
 	o.failed = true
 	o.faulty = true
 	return o
@@ -191,7 +191,7 @@ func failure(live object, state string, finding holtapi.Finding) observation {
 
 // remainingProblems returns what holt status would list for a workload that has rolled out.
 func (e *executor) remainingProblems(ctx context.Context, live object) holtapi.Diagnosis {
-	o, _ := e.diagnoses.of(ctx, live)
+	o, _ := e.diagnose(ctx, live)
 	o.why.Findings = slices.DeleteFunc(o.why.Findings, func(f holtapi.Finding) bool { return !f.NeedsAttention() })
 	return o.why
 }
@@ -204,18 +204,18 @@ func (e *executor) examine(ctx context.Context, w workload) (o observation) {
 	failed := hasFailed(w.live)
 	switch {
 	case failed || is(w.live, jobKind):
-		o, _ = e.diagnoses.of(ctx, w.live)
+		o, _ = e.diagnose(ctx, w.live)
 		o.failed = failed
 		if failed && o.faulty && is(w.live, jobKind) {
 			o.why.Findings[0].Next = nextAfterFailedJob
 		}
 		return o
 	case len(unready) > 0:
-		o, _ = e.diagnoses.of(ctx, podObject(worst(unready)))
+		o, _ = e.diagnose(ctx, podObject(worst(unready)))
 	case is(w.live, deploymentKind) && len(w.revisions) > 0:
-		o, _ = e.diagnoses.of(ctx, w.revisions[0])
+		o, _ = e.diagnose(ctx, w.revisions[0])
 	default:
-		o, _ = e.diagnoses.of(ctx, w.live)
+		o, _ = e.diagnose(ctx, w.live)
 	}
 	resolvesItself := o.faulty && o.why.Findings[0].ResolvesItself
 	inTransition := w.terminating || !observed(w.live) || resolvesItself

@@ -91,7 +91,8 @@ func (r *Builder) Results() map[string]Result {
 // ResultFor returns the built image to which a reference leads, with or without its digest.
 func (r *Builder) ResultFor(image string) (Result, bool) {
 	b := r.buildProducing(image)
-	if at := slices.IndexFunc(r.builds, func(b *build) bool { return b.pinned == image }); at >= 0 {
+	at := slices.IndexFunc(r.builds, func(b *build) bool { return b.pinned == image })
+	if at >= 0 {
 		b = r.builds[at]
 	}
 	if b == nil {
@@ -134,11 +135,11 @@ func (r *Builder) choosePlatforms(ctx context.Context) error {
 	return nil
 }
 
-func choosePlatform(wanted, nodes []string) string {
-	if len(wanted) == 0 {
+func choosePlatform(requested, nodes []string) string {
+	if len(requested) == 0 {
 		return slices.Min(nodes)
 	}
-	for _, platform := range wanted {
+	for _, platform := range requested {
 		if slices.ContainsFunc(nodes, func(node string) bool { return architecture(node) == architecture(platform) }) {
 			return platform
 		}

@@ -133,11 +133,11 @@ func routeURLs(ctx context.Context, cluster *apply.Applier, route *gatewayv1.HTT
 		hosts = append(hosts, string(host))
 	}
 	for _, parent := range route.Spec.ParentRefs {
-		wanted := &unstructured.Unstructured{}
-		wanted.SetGroupVersionKind(schema.GroupVersionKind{Group: gatewayv1.GroupName, Version: "v1", Kind: "Gateway"})
-		wanted.SetNamespace(cmp.Or(string(ptr.Deref(parent.Namespace, "")), route.Namespace))
-		wanted.SetName(string(parent.Name))
-		stored, _ := cluster.Get(ctx, wanted)
+		reference := &unstructured.Unstructured{}
+		reference.SetGroupVersionKind(schema.GroupVersionKind{Group: gatewayv1.GroupName, Version: "v1", Kind: "Gateway"})
+		reference.SetNamespace(cmp.Or(string(ptr.Deref(parent.Namespace, "")), route.Namespace))
+		reference.SetName(string(parent.Name))
+		stored, _ := cluster.Get(ctx, reference)
 		if stored == nil {
 			all = append(all, hosts...)
 			continue
