@@ -51,6 +51,8 @@ func (d *Deployed) confirmDiscard(ctx context.Context, p *plan, live state) erro
 		}
 	}
 	switch {
+	case live.forbidden[podKind] != nil && len(p.replacements()) > 0: // neither their data nor their exit could be seen
+		return explainForbidden(live.forbidden[podKind])
 	case len(atRisk) == 0 || d.DryRun:
 		return nil
 	case d.ConfirmDiscard == nil:

@@ -1,8 +1,11 @@
 package deploy
 
 import (
+	"errors"
 	"strings"
 	"testing"
+
+	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/testkit"
@@ -176,4 +179,20 @@ func TestAServiceThatIsStillInTheFileKeepsItsSite(t *testing.T) {
 	expect(t, s.deploy(s.compose(text)), "Ingress")
 	s.options.Profiles = nil
 	expect(t, s.deploy(s.compose(text)), "! prune")
+}
+
+func TestANamespaceThatLeavesTheFilesIsNotPruned(t *testing.T) {
+	s := newShop(t)
+	s.deploy(s.manifests("{apiVersion: v1, kind: Namespace, metadata: {name: extra}}"))
+	expect(t, s.deploy(s.manifests()), "it may hold data", "! prune")
+}
+
+func TestPodsThatCannotBeListedDoNotCountAsStopped(t *testing.T) {
+	s := newShop(t)
+	s.deploy(s.compose(webAndDB))
+	live := s.state()
+	live.forbidden = map[schema.GroupKind]error{podKind: errors.New("pods are forbidden")}
+	p, err := s.planStop(live, nil)
+	testkit.Must(t, err)
+	expect(t, (&Deployed{}).confirmDiscard(t.Context(), p, live), "pods are forbidden")
 }

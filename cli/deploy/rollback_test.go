@@ -143,3 +143,12 @@ func TestAForgedHistoryCausesNoPanic(t *testing.T) {
 	_, err = s.history.pack()
 	expect(t, err, "too large")
 }
+
+func TestTheSecretsOfSavedReleasesAreNotPruned(t *testing.T) {
+	s := newShop(t)
+	for _, password := range []string{"first", "second", "third"} {
+		s.deploy(s.compose(edited(webAndDB, "old", password)))
+	}
+	s.rollback(RollbackOptions{To: 1, RestoresVariables: true})
+	expect(t, s.variable("web", "PASSWORD"), "first")
+}

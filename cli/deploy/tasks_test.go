@@ -112,3 +112,16 @@ func TestAServiceThatMustBeHealthyMustNotFinish(t *testing.T) {
 		t.Errorf("got %+v", o)
 	}
 }
+
+func TestOneVersionOfAJobRunsAtATime(t *testing.T) {
+	text := edited(seeded, `"seed:1",`, `"seed:1", deploy: {mode: replicated-job},`)
+	s := newShop(t)
+	s.deploy(s.compose(text))
+	s.setStatus(s.state().ofKind(jobKind)[0], `{conditions: [{type: Complete, status: "True"}]}`)
+	s.fail(s.compose(edited(text, "seed:1", "seed:2")))
+	p := s.fail(s.compose(text))
+	expect(t, printed(&p.plan, true), "runs again because another version has run since")
+	for _, job := range s.state().ofKind(jobKind) {
+		expect(t, job, "seed:1")
+	}
+}
