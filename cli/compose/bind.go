@@ -70,6 +70,10 @@ func (s *service) bindProjectPath(at key, v types.ServiceVolumeConfig, relative 
 		s.bindData(at, v, relative)
 		return
 	}
+	if outer := s.t.dataAround(v.Source); outer != "" && !staysCopy {
+		s.bindInsideData(at, v, outer)
+		return
+	}
 	if _, err := os.Lstat(v.Source); errors.Is(err, fs.ErrNotExist) {
 		mustExist := v.Bind != nil && !bool(v.Bind.CreateHostPath)
 		if looksLikeFile(v) || mustExist || !s.t.isWritten(v.Source) {

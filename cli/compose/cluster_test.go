@@ -146,3 +146,10 @@ func TestAProjectWithErrorsStillHasAName(t *testing.T) {
 		}
 	}
 }
+
+func TestADeployedServiceWithoutAProfileStaysInItsNetwork(t *testing.T) {
+	dir := shop(t, "services: {app: {image: x}, debug: {image: x, profiles: [debug]}}")
+	deployed := clusterWith(t, load(t, Options{Dir: dir, Profiles: []string{"debug"}}))
+	expect(t, objects(t, load(t, inCluster(dir, deployed))), "NetworkPolicy network-default ...debug")
+	expect(t, objects(t, load(t, Options{Dir: dir})), "! debug")
+}

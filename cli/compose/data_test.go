@@ -189,3 +189,13 @@ func TestDevicesNeedConsent(t *testing.T) {
 	_, err := Load(t.Context(), Options{Dir: shop(t, "services: {a: {image: x, devices: [/dev/fuse]}}")})
 	expect(t, fmt.Sprint(err), "gives the service a the device /dev/fuse of its node")
 }
+
+func TestADirectoryInsideDataIsPartOfItsVolume(t *testing.T) {
+	dir := shop(t, `services:
+  app: {image: x, volumes: ['./files:/data'], x-holt: {data: [/data]}}
+  web: {image: x, volumes: ['./files/public:/www:ro', './files/site.conf:/etc/site.conf:ro']}
+-- files/public/index.html --
+-- files/site.conf --`)
+	expect(t, objects(t, load(t, Options{Dir: dir})), "Deployment web ...seed-volumes:...subPath:public...claimName:files\nSecret web-site-conf\n! Secret web-www")
+}
+

@@ -37,10 +37,11 @@ func (s *service) isInternal() bool {
 // networks lets the members of each network accept all pods of the namespace, except the other services.
 // That way a debugging pod works, and a service that was removed from the files keeps working until it is pruned.
 func (t *translation) networks() {
+	services := t.networksByService()
 	members := map[string][]string{}
-	for _, s := range t.services {
-		for name := range s.Networks {
-			members[name] = append(members[name], s.w.name)
+	for _, service := range sorted(services) {
+		for _, name := range services[service] {
+			members[name] = append(members[name], label(service))
 		}
 	}
 	for _, name := range sorted(members) {
@@ -53,9 +54,9 @@ func (t *translation) networks() {
 			at.at("name").noteIgnored("other projects cannot join the network")
 		}
 		var others []string
-		for _, s := range t.services {
-			if !slices.Contains(members[name], s.w.name) {
-				others = append(others, s.w.name)
+		for _, service := range sorted(services) {
+			if !slices.Contains(services[service], name) {
+				others = append(others, label(service))
 			}
 		}
 		t.addPolicy(at, "network-"+label(name), networkingv1.NetworkPolicySpec{
@@ -63,6 +64,24 @@ func (t *translation) networks() {
 			Ingress:     []networkingv1.NetworkPolicyIngressRule{{From: peers{{PodSelector: selectServices(metav1.LabelSelectorOpNotIn, others)}}}},
 		})
 	}
+}
+
+// networksByService includes the services that are deployed although no profile selects them, because they keep running.
+func (t *translation) networksByService() map[string][]string {
+	networks := map[string][]string{}
+	for _, s := range t.services {
+		networks[s.Name] = sorted(s.Networks)
+	}
+	for name, inactive := range t.in.DisabledServices {
+		if t.cluster.newestPod(label(name)) == nil {
+			continue
+		}
+		networks[name] = sorted(inactive.Networks)
+		if inactive.NetworkMode == "bridge" || inactive.NetworkMode == "default" {
+			networks[name] = []string{"default"}
+		}
+	}
+	return networks
 }
 
 func selectServices(operator metav1.LabelSelectorOperator, names []string) *metav1.LabelSelector {

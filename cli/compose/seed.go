@@ -66,6 +66,34 @@ func (s *service) bindData(at key, v types.ServiceVolumeConfig, relative string)
 	}
 }
 
+// dataAround returns the outermost mounted directory above a source that holds data, or "". A single file in such a directory does not
+// count, because it is usually configuration that is mounted over the data.
+func (t *translation) dataAround(source string) (outer string) {
+	if info, err := os.Stat(source); err == nil && !info.IsDir() {
+		return ""
+	}
+	for _, s := range t.services {
+		for _, v := range s.Volumes {
+			relative, err := filepath.Rel(t.in.WorkingDir, v.Source)
+			isAbove := v.Type == types.VolumeTypeBind && err == nil && isBelow(filepath.ToSlash(source), filepath.ToSlash(v.Source))
+			isData := t.isListedAsData(v.Source) || t.options.answers[v.Source] || t.wasSeeded(filepath.ToSlash(relative))
+			if isAbove && isData && t.foreign(v.Source) == "" && (outer == "" || len(v.Source) < len(outer)) {
+				outer = v.Source
+			}
+		}
+	}
+	return outer
+}
+
+// bindInsideData mounts a part of the PVC of a directory with data, so that the service sees what others write there.
+func (s *service) bindInsideData(at key, v types.ServiceVolumeConfig, outer string) {
+	relative, _ := filepath.Rel(s.t.in.WorkingDir, outer) // dataAround has checked that
+	inner, _ := filepath.Rel(outer, v.Source)
+	v.Source = outer
+	v.Volume = &types.ServiceVolumeVolume{Subpath: filepath.ToSlash(inner)}
+	s.bindData(at, v, filepath.ToSlash(relative))
+}
+
 // wasSeeded reports whether a path in the project has a PVC that is filled from it.
 func (t *translation) wasSeeded(relative string) bool { return t.storage.Seeded[label(relative)] != "" }
 
