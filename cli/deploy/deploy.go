@@ -162,7 +162,7 @@ func (p *planner) result(held []string) string {
 		return fmt.Sprintf("The project %s is applied, but not fully rolled out in %s.", name, strings.Join(held, ", "))
 	case p.rollback != nil && p.changesNothing():
 		return fmt.Sprintf("No service has changed, because the project %s differed from that release only in what a rollback leaves alone, "+
-			"such as variables, Jobs and PVCs. Another rollback goes back one more.", name)
+			"such as variables, Jobs and PVCs.", name)
 	case p.rollback != nil:
 		return fmt.Sprintf("The project %s is rolled back. Your files are unchanged, so the next deploy applies them again.", name)
 	case p.selection != nil:

@@ -50,8 +50,6 @@ func (o Options) explain(ctx context.Context, w workload, why holtapi.Diagnosis)
 		o.say("The last version of %s that was ready is asleep, and has not been replaced.", apply.Name(w.live))
 	case slices.ContainsFunc(w.oldPods, podutil.Ready):
 		o.say("The old version of %s keeps running.", apply.Name(w.live))
-	case len(w.revisions) > 1 && !mayFinish(w.live):
-		o.say("The old pods of %s have stopped.", apply.Name(w.live))
 	}
 }
 

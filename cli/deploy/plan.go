@@ -183,6 +183,9 @@ func (p *planner) draftStep(s *step) error {
 	case s.live == nil:
 		s.action = creates
 		p.followPreviousJob(s)
+		if p.rollback != nil && p.rollback.hadFinished(u) {
+			park(s)
+		}
 	case p.mustReplace(s):
 		s.action = replaces
 		s.removes = []object{s.live}

@@ -50,7 +50,7 @@ func (p project) restoredVersion(live state, o RollbackOptions) (*version, error
 		var restored []object
 		for _, u := range stage {
 			// A task is left alone. A service that has finished only since is restored, because it may be a broken version of a worker.
-			isSkipped := target.hadFinished(u) && (live.get(u) == nil || hasFinished(live.get(u)))
+			isSkipped := target.hadFinished(u) && hasFinished(live.get(u))
 			if !isSkipped {
 				restored = append(restored, u.DeepCopy())
 			}

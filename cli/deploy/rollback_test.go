@@ -152,3 +152,10 @@ func TestTheSecretsOfSavedReleasesAreNotPruned(t *testing.T) {
 	s.rollback(RollbackOptions{To: 1, RestoresVariables: true})
 	expect(t, s.variable("web", "PASSWORD"), "first")
 }
+
+func TestTheKeyOfTheSecretsLastsAsLongAsTheirReleases(t *testing.T) {
+	s := newShop(t)
+	s.deploy(s.compose(webAndDB))
+	s.deploy(s.compose(edited(webAndDB, "PASSWORD: old", "")))
+	expect(t, s.objects, "holt-compose")
+}

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -45,7 +46,8 @@ func (p *plan) protectLeftovers(live state, h *history) error {
 	usedEarlier := uses(h.composeObjects())
 	for _, l := range p.leftovers {
 		l.keepIf(used[keyOf(l.live)])
-		if usedEarlier[keyOf(l.live)] != "" {
+		namesTheirSecrets := len(usedEarlier) > 0 && is(l.live, secretKind) && l.live.GetName() == compose.KeySecret
+		if usedEarlier[keyOf(l.live)] != "" || namesTheirSecrets {
 			l.keepIf("a rollback would need it")
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -188,20 +189,13 @@ func mayFinish(u object) bool {
 func park(s *step) {
 	s.expectsPods = false
 	s.outcome = skippedOutcome(s.object)
+	s.applies = s.object.DeepCopy()
+	s.applies.SetAnnotations(labels.Merge(s.object.GetAnnotations(), labels.Set{parkedAnnotation: "true"}))
+	count := "replicas"
 	if is(s.object, jobKind) {
-		s.applies = s.object.DeepCopy()
-		s.applies.SetAnnotations(labels.Merge(s.object.GetAnnotations(), labels.Set{parkedAnnotation: "true"}))
-		field[map[string]any](s.applies, "spec")["completions"] = int64(0)
-		return
+		count = "completions"
 	}
-	if hasReplicas(s.object) {
-		s.applies = withReplicas(s.object, int64(0))
-	}
-	if !isParked(s.live) {
-		content := annotationPatch(map[string]any{parkedAnnotation: "true"})
-		content["spec"] = map[string]any{"replicas": int64(0)}
-		s.before = append(s.before, patch{s.live, content})
-	}
+	_ = unstructured.SetNestedField(s.applies.Object, int64(0), "spec", count) // the API rejects a spec that is no map
 }
 
 func skippedOutcome(u object) string {

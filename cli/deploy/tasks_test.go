@@ -125,3 +125,12 @@ func TestOneVersionOfAJobRunsAtATime(t *testing.T) {
 		expect(t, job, "seed:1")
 	}
 }
+
+func TestARollbackBringsBackAFinishedServiceWithoutRunningIt(t *testing.T) {
+	s := newSeededShop(t)
+	s.deploy(s.compose(edited(seeded, `"seed:1",`, `"seed:1", x-holt: {schedule: "@daily"},`)))
+	s.rollback(RollbackOptions{})
+	if seed := s.deployment("seed"); seed == nil || !isParked(seed) {
+		t.Errorf("got %v", seed)
+	}
+}

@@ -53,6 +53,9 @@ func (e *executor) awaitWorkloads(ctx context.Context, stage []*step, isLast boo
 			e.say("%s is still starting.", apply.Name(w.object))
 		case !w.last.ready || !w.starting(): // a crashing container may happen to be ready at this moment
 			e.explain(ctx, live.workload(cmp.Or(live.get(w.object), w.object)), w.why)
+			if s := steps[w.object]; s.replacesPods && isRecreated(s.object) {
+				e.say("The old pods of %s have stopped.", apply.Name(w.object))
+			}
 		}
 	}
 	if len(pending) > 0 {
