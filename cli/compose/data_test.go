@@ -198,4 +198,3 @@ func TestADirectoryInsideDataIsPartOfItsVolume(t *testing.T) {
 -- files/site.conf --`)
 	expect(t, objects(t, load(t, Options{Dir: dir})), "Deployment web ...seed-volumes:...subPath:public...claimName:files\nSecret web-site-conf\n! Secret web-www")
 }
-
