@@ -75,7 +75,7 @@ func (p *planner) checkName(common []object) error {
 // so a database that was renamed would otherwise run twice on the same volume. A Job is exempt if a Job among the members has shared the PVC.
 func (p *planner) checkClaims(removed, members []object) error {
 	for _, old := range removed {
-		if !isRecreated(old) || field[int64](old, "spec.replicas") == 0 {
+		if !isRecreated(old) || isScaledToZero(old) || hasFinished(old) {
 			continue
 		}
 		for _, u := range objectsOf(p.steps(), creates) {

@@ -134,3 +134,13 @@ func TestARollbackBringsBackAFinishedServiceWithoutRunningIt(t *testing.T) {
 		t.Errorf("got %v", seed)
 	}
 }
+
+func TestAFinishedServiceDoesNotHoldItsVolume(t *testing.T) {
+	text := edited(seeded, `"seed:1",`, `"seed:1", volumes: ["second:/data"],`)
+	s := newShop(t)
+	s.deploy(s.compose(text))
+	s.finish("seed")
+	if _, err := s.tryPlan(s.compose(edited(text, `"seed:1",`, `"seed:1", x-holt: {schedule: "@daily"},`))); err != nil {
+		t.Error(err)
+	}
+}
