@@ -66,7 +66,7 @@ type patch struct {
 	content map[string]any
 }
 
-// plan is everything that a command does to a project. Nothing that makes a plan talks to the cluster.
+// plan is everything that a command does to a project.
 type plan struct {
 	// stages are carried out in order, and the steps of each together.
 	stages [][]*step
