@@ -60,14 +60,16 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		defaultsSupport := controllers.NewAgreement()
 		standInSupport := controllers.NewAgreement()
 		composeSupport := controllers.NewAgreement()
+		verdictSupport := controllers.NewAgreement()
 		agreements := map[consensus.Feature]*controllers.Agreement{
 			consensus.SafeDefaults: defaultsSupport, consensus.StandIns: standInSupport, consensus.ComposeRules: composeSupport,
+			consensus.Verdicts: verdictSupport,
 		}
 		wg.Go(func() { detector.Run(ctx) })
 		wg.Go(func() { followSupport(ctx, m.raft, agreements) })
 		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, c.agentPool)...)
 		run(newWriter(chain.Builtin()), upgradedefaults.New(defaultsSupport), agreedfeatures.New(features.StandIns, standInSupport),
-			agreedfeatures.New(features.ComposeRules, composeSupport))
+			agreedfeatures.New(features.ComposeRules, composeSupport), agreedfeatures.New(features.Verdicts, verdictSupport))
 		run(newWriter(chain), workloadControllers(m.kinds)...)
 		run(waker.Writer, sleepwake.New(ctx, waker, c.usage.Activity, newNextPodCheck(ctx, diagnoses)))
 		run(newWriter(chain), otherControllers(ctx, cfg, m.kinds, issuer, chain.Dynamic, c, meters.Scheduler())...)

@@ -82,6 +82,8 @@ type PlanReport struct {
 	SecretArguments bool `json:"secretArguments,omitempty"`
 	// ComposeRules says that all servers and nodes have what composepod.RulesSupportAnnotation stands for.
 	ComposeRules bool `json:"composeRules,omitempty"`
+	// Verdicts says that all servers understand guard.Automatic, and can check a project's sites.
+	Verdicts bool `json:"verdicts,omitempty"`
 }
 
 // PlannedObject is the result for one object.

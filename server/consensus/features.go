@@ -20,9 +20,13 @@ const StandIns Feature = "stand-ins"
 // ComposeRules means that a server has what composepod.RulesSupportAnnotation stands for, and does not replace a finished pod.
 const ComposeRules Feature = "compose-rules"
 
+// Verdicts means that a server understands guard.Automatic, remembers a rejection for a pod's spec, holds the ConfigMaps and
+// Secrets of a kept version, and checks sites for holt deploy.
+const Verdicts Feature = "verdicts"
+
 // features are the features of this build. No rule here waits for those that v0.4.0 has, but they must stay in the list,
 // because a leader of v0.4.0 turns a rule off when a server does not report it. For example, it wakes all sleeping apps.
-var features = slices.Concat(released.Features, []Feature{SafeDefaults, StandIns, ComposeRules})
+var features = slices.Concat(released.Features, []Feature{SafeDefaults, StandIns, ComposeRules, Verdicts})
 
 // Knows reports whether the server has the feature.
 func (h *Health) Knows(feature Feature) bool {

@@ -150,6 +150,7 @@ func newReport(view fsm.View) *holtapi.PlanReport {
 		Pods:            []holtapi.PlannedPod{},
 		SecretArguments: allNodesSupport(view, composepod.SupportAnnotation),
 		ComposeRules:    features.Known(view, features.ComposeRules) && allNodesSupport(view, composepod.RulesSupportAnnotation),
+		Verdicts:        features.Known(view, features.Verdicts),
 	}
 }
 

@@ -13,6 +13,9 @@ const StandIns = "stand-ins"
 // ComposeRules means that a server applies the rules of package composepod. The name is stored too.
 const ComposeRules = "compose-rules"
 
+// Verdicts means that a server applies all rules of package guard. The name is stored too.
+const Verdicts = "verdicts"
+
 // Key identifies the ConfigMap, whose keys are the features.
 var Key = fsm.Key{Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: "holt-features"}
 

@@ -27,6 +27,14 @@ const (
 	OtherFailure      Outcome = "5xx"
 )
 
+// The failures that follow a status below 500.
+const (
+	// BrokenBody means that the program's response ended before its body did.
+	BrokenBody Outcome = "broken-body"
+	// GRPCFailed means that a gRPC call ended with a status that blames the server.
+	GRPCFailed Outcome = "grpc-error"
+)
+
 // The outcomes that do not count as failures, because a client may be at fault.
 const (
 	NotFound      Outcome = "404"
@@ -45,7 +53,7 @@ const (
 
 var (
 	failures = []Outcome{NoEndpoint, ConnectionRefused, Unreachable, Timeout, TLSFailed, HeadersTooLarge, BadResponse, AuthFailed,
-		RateLimited, Overloaded, Misconfigured, OtherFailure, "500", "502", "503", "504"}
+		RateLimited, Overloaded, Misconfigured, OtherFailure, BrokenBody, GRPCFailed, "500", "502", "503", "504"}
 	rejections = []Outcome{NotFound, Unauthorized, NoRoute, SourceDenied, WrongPassword, AuthDenied, BodyTooLarge, Abandoned, RedirectLoop,
 		OtherRejection, "400", "403", "405", "413", "421", "429"}
 )
@@ -65,7 +73,7 @@ func OutcomeOf(status int) Outcome {
 	return OtherFailure
 }
 
-// IsFailure reports whether the outcome comes with a 5xx status.
+// IsFailure reports whether the program or the proxy is to blame for the outcome.
 func (o Outcome) IsFailure() bool { return slices.Contains(failures, o) }
 
 // IsRejection reports whether the outcome is a known one that is not a failure.

@@ -69,11 +69,21 @@ type Traffic struct {
 // IsIdle reports whether no client has come.
 func (t Traffic) IsIdle() bool { return t.Total+t.Failed == 0 && len(t.Outcomes) == 0 }
 
+// Open is the load that proxies have on an endpoint.
+type Open struct {
+	// Requests counts the requests through sites that have not ended.
+	Requests uint64 `json:"requests,omitempty"`
+	// Connections counts the clients' connections through Services.
+	Connections uint64 `json:"connections,omitempty"`
+}
+
 // Counter is the Traffic since the creation of a counter. A new counter of the same Target has another ID.
 type Counter struct {
 	ID uint64
-	// Started is set only for an endpoint. Unlike Total, it includes the requests that are still waiting for their response.
+	// Started is set only for an endpoint. It is Total plus the requests that are still waiting for the head of their response.
 	Started uint64 `json:",omitempty"`
+	// Open is set only for an endpoint. It describes the present.
+	Open Open `json:",omitzero"`
 	Traffic
 }
 

@@ -11,6 +11,11 @@ import (
 const (
 	// Annotation says for how long a Deployment's new pod is watched.
 	Annotation = "holt.dev/guard"
+	// Automatic is the value of Annotation that holt deploy sets by default. Such a trial ends as soon as the evidence is enough,
+	// and is skipped if the cluster has no room for its pod.
+	Automatic = "auto"
+	// ChecksAnnotation of a Deployment turns off Holt's own requests to its pods, if it is "false".
+	ChecksAnnotation = "holt.dev/guard-requests"
 	// DefaultWindow applies to any value of Annotation that is neither a positive duration nor "false", so that a typo does not
 	// turn the guard off.
 	DefaultWindow = time.Minute
@@ -37,6 +42,8 @@ const (
 	Rejected State = "Rejected"
 	// Undecided lets the rollout continue, although the new pod has not worked, because the old ones have not either.
 	Undecided State = "Undecided"
+	// Skipped lets the rollout continue without a trial, because no node had room for the pod of an Automatic one.
+	Skipped State = "Skipped"
 )
 
 // StateOf returns the state in a ReplicaSet's annotations.
@@ -56,6 +63,11 @@ func HasRejected(d *appsv1.Deployment) bool {
 func IsRequested(annotations map[string]string) bool {
 	value, isSet := annotations[Annotation]
 	return isSet && value != "false"
+}
+
+// AllowsChecks reports whether a workload's annotations let Holt send its own requests to the pods.
+func AllowsChecks(annotations map[string]string) bool {
+	return annotations[ChecksAnnotation] != "false"
 }
 
 // Window returns how long the new pod is watched, and whether the annotation is valid.

@@ -1,0 +1,27 @@
+package nodestats
+
+import "net/netip"
+
+// CheckPath answers a server's POST of a Check with a list of CheckResult. An agent of v0.4.0 answers 404.
+const CheckPath = "/stats/check"
+
+// Check asks a node to send one GET request of its own for each path that the sites of a namespace declare.
+type Check struct {
+	Namespace string `json:"namespace"`
+	// Pods get one request each for every path that leads to them. Without any, a path gets one request, which goes to an
+	// endpoint as a visitor's would.
+	Pods []netip.Addr `json:"pods,omitempty"`
+	// SkippedServices names the Services that get no request.
+	SkippedServices []string `json:"skippedServices,omitempty"`
+}
+
+// CheckResult says how one request of a Check has ended.
+type CheckResult struct {
+	Target
+	// Service is the name of the Service that the path leads to.
+	Service string `json:"service"`
+	// Pod is invalid if the path has no endpoint.
+	Pod netip.Addr `json:"pod,omitzero"`
+	// Outcome is empty if the request was served or redirected.
+	Outcome Outcome `json:"outcome,omitempty"`
+}

@@ -1,0 +1,43 @@
+// Package collector gathers what the agents measure.
+package collector
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+)
+
+// Endpoint is what the proxies of all nodes have sent to one address.
+type Endpoint struct {
+	// Traffic counts the requests that have ended since the subscriber's previous round. It has no Target and no Latency.
+	Traffic nodestats.Traffic
+	// Waiting counts the requests that have no head of a response yet. Hanging counts those that have waited for more than HangTime.
+	Waiting, Hanging uint64
+	Open             nodestats.Open
+}
+
+// HangTime is how long a request may wait for its response before it counts as hanging.
+const HangTime = 10 * time.Second
+
+// TrafficRound is what has happened to the requests in one namespace since the subscriber's previous round. A subscriber's first
+// round only describes the present, so it has no finished requests.
+type TrafficRound struct {
+	Time time.Time
+	// Endpoints has the key at which proxies dial a pod. See Addresses.
+	Endpoints map[netip.Addr]Endpoint
+	// Routes has the visitors' requests for each host and path of the namespace's sites.
+	Routes map[nodestats.Target]nodestats.Traffic
+	// Silent names the ready nodes that did not answer. Their requests are in a later round.
+	Silent []string
+}
+
+// TrafficSource is the part of a Collector that judges of requests need.
+type TrafficSource interface {
+	// FollowTraffic calls deliver with one round at a time until ctx is canceled, and returns after the last call. The first
+	// round begins at once. Later ones come at the given interval, or less often in a large cluster.
+	FollowTraffic(ctx context.Context, namespace string, interval time.Duration, deliver func(TrafficRound))
+	// Check has one ready node send Holt's own requests. It fails if no node can do that.
+	Check(ctx context.Context, check nodestats.Check) ([]nodestats.CheckResult, error)
+}
