@@ -21,6 +21,9 @@ func Endpoints(counters func(namespace string) ([]nodestats.Counter, error), log
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
+		if all == nil {
+			all = []nodestats.Counter{}
+		}
 		w.Header().Set("Content-Type", "application/json")
 		if err := json.NewEncoder(w).Encode(all); err != nil {
 			log.Debug("cannot send the counters of endpoints", "error", err)

@@ -16,6 +16,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/httpserver"
 )
 
@@ -126,7 +127,7 @@ func (r *request) serveErrorPage(status int) bool {
 		r.proxy.warn("cannot fetch a site's error page", rule.spec.Source, err)
 		return false
 	}
-	defer page.Body.Close()
+	defer page.close()
 	page.StatusCode = status
 	r.relay(page)
 	return true
@@ -154,8 +155,8 @@ func (r *request) responseHeadersFor(answer *http.Response) http.Header {
 
 // relay streams a response to the client. It flushes only when it is about to wait for the backend, so a short response
 // takes a single write.
-func (r *request) relay(answer *http.Response) {
-	h := r.responseHeadersFor(answer)
+func (r *request) relay(answer *response) {
+	h := r.responseHeadersFor(answer.Response)
 	if answer.ContentLength < 0 || len(answer.Trailer) > 0 {
 		delete(h, "Content-Length")
 	}
@@ -165,7 +166,7 @@ func (r *request) relay(answer *http.Response) {
 	var out io.Writer = r
 	var compressor *gzip.Writer
 	if r.settings.Compress || r.route.rule.spec.Compress {
-		compressor = startCompression(r, answer, h)
+		compressor = startCompression(r, answer.Response, h)
 		if compressor != nil {
 			defer releaseCompressor(compressor, r.route.rule.share)
 			out = compressor
@@ -183,7 +184,7 @@ func (r *request) relay(answer *http.Response) {
 	buffer := buffers.Get().(*[bufferSize]byte)
 	defer buffers.Put(buffer)
 	for {
-		n, readErr := answer.Body.Read(buffer[:])
+		n, readErr := answer.Read(buffer[:])
 		var writeErr error
 		if n > 0 {
 			_, writeErr = out.Write(buffer[:n])
@@ -208,9 +209,10 @@ func (r *request) relay(answer *http.Response) {
 }
 
 // switchProtocols turns both connections into a tunnel.
-func (r *request) switchProtocols(answer *http.Response) {
+func (r *request) switchProtocols(answer *response) {
 	protocol := first(answer.Header, "Upgrade")
 	if protocol == "" || !httpguts.HeaderValuesContainsToken([]string{r.out.upgrade}, protocol) {
+		answer.outcome = nodestats.BadResponse
 		r.fail(errors.New("the backend switched to a protocol that the client did not ask for"))
 		return
 	}
@@ -220,7 +222,7 @@ func (r *request) switchProtocols(answer *http.Response) {
 		backend.unwatch() // the request's timeout does not apply to the tunnel
 	}
 	// If Upgrade fails, the client has gone and there is nobody to tell. The caller closes the backend's connection.
-	client, fromClient, err := r.w.(httpserver.Upgrader).Upgrade(protocol, r.responseHeadersFor(answer))
+	client, fromClient, err := r.w.(httpserver.Upgrader).Upgrade(protocol, r.responseHeadersFor(answer.Response))
 	if err == nil {
 		fromBackend := io.MultiReader(io.LimitReader(backend.reader, int64(backend.reader.Buffered())), backend.conn)
 		r.sent = tunnel(r.proxy.clients.server.Closing(), tunnelEnd{client, fromClient}, tunnelEnd{backend.conn, fromBackend}, r.out.timeouts.Read)

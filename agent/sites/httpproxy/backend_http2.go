@@ -179,7 +179,11 @@ func (b *http2Body) expire() {
 func (b *http2Body) Read(p []byte) (int, error) {
 	b.startTimer()
 	defer b.stopTimer()
-	return b.body.Read(p)
+	n, err := b.body.Read(p)
+	if err != nil && err != io.EOF && b.ctx.Err() != nil {
+		err = context.Cause(b.ctx)
+	}
+	return n, err
 }
 
 // Close cancels the stream first, because closing the body would otherwise wait for the client to finish its upload.

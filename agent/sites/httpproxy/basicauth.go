@@ -61,7 +61,7 @@ func checkPassword(ctx context.Context, r *request, spec *routing.BasicAuth) boo
 			r.user = name
 			return true
 		}
-		r.ownOutcome = nodestats.WrongPassword
+		r.outcome = nodestats.WrongPassword
 	}
 	realm := strings.ReplaceAll(strings.ReplaceAll(spec.Realm, `\`, `\\`), `"`, `\"`)
 	r.ownHeader().Set("Www-Authenticate", `Basic realm="`+realm+`"`)

@@ -28,36 +28,6 @@ func (p *Proxy) Counters() iter.Seq[nodestats.Counter] {
 	}
 }
 
-// EndpointCounters yields the attempts to send a request to each endpoint in a namespace. An attempt has failed if it got no
-// response or a 5xx status, even if another endpoint then served the request.
-func (p *Proxy) EndpointCounters(namespace string) iter.Seq[nodestats.Counter] {
-	return func(yield func(nodestats.Counter) bool) {
-		for key, s := range p.endpoints.services.all() {
-			if key.Namespace != namespace {
-				continue
-			}
-			for _, e := range s.endpoints {
-				c := nodestats.Counter{ID: e.counterID}
-				c.Host = e.addr.Addr().String()
-				// In this order, no count can exceed the next one.
-				c.Failed = e.failures.Load()
-				c.Total = e.attempts.Load()
-				c.Started = e.started.Load()
-				if !yield(c) {
-					return
-				}
-			}
-		}
-	}
-}
-
-func (e *endpoint) count(failed bool) {
-	e.attempts.Add(1)
-	if failed {
-		e.failures.Add(1)
-	}
-}
-
 func (t *table) routeStats() map[*routeStats]bool {
 	distinct := map[*routeStats]bool{}
 	t.eachRoute(func(r route) { distinct[r.stats] = true })
@@ -71,12 +41,10 @@ func (s *routeStats) counter() nodestats.Counter {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.Outcomes = maps.Clone(s.outcomes)
+	c.Failed = c.Outcomes.Sum(nodestats.Outcome.IsFailure)
 	for i := range s.series {
 		one := &s.series[i]
 		c.Total += one.requests
-		if one.labels.status/100 == 5 {
-			c.Failed += one.requests
-		}
 		for bucket, n := range one.total.counts {
 			c.Latency[bucket] += n
 		}
@@ -87,10 +55,15 @@ func (s *routeStats) counter() nodestats.Counter {
 func (s *routeStats) count(outcome nodestats.Outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.outcomes == nil {
-		s.outcomes = nodestats.Outcomes{}
+	s.outcomes = withOneMore(s.outcomes, outcome)
+}
+
+func withOneMore(all nodestats.Outcomes, outcome nodestats.Outcome) nodestats.Outcomes {
+	if all == nil {
+		all = nodestats.Outcomes{}
 	}
-	s.outcomes[outcome]++
+	all[outcome]++
+	return all
 }
 
 // statsOfOverload returns the counters for a request that got 503 before its route was known.

@@ -41,6 +41,7 @@ type endpoints struct {
 	mu        sync.Mutex // also serializes changes of services
 	externals map[externalKey]*endpoint
 	retired   map[routing.EndpointsKey]*time.Timer
+	former    []formerEndpoint // the oldest first
 }
 
 type service struct {
@@ -61,10 +62,8 @@ type endpoint struct {
 	overtakenAt atomic.Int64
 	pool        pool
 	spare       atomic.Pointer[net.Conn] // see dialSpare
-	open        *atomic.Int64            // see activities.ofPod
-	// These count the attempts to send a request. counterID tells them from those of an earlier pod with the same address.
-	started, attempts, failures atomic.Uint64
-	counterID                   uint64
+	openOfPod   *atomic.Int64            // see activities.ofPod
+	stats       endpointStats
 	// These are set for an external name.
 	namespace string
 	expires   time.Time
@@ -73,8 +72,8 @@ type endpoint struct {
 func (s *endpoints) newEndpoint(address string, addr netip.AddrPort, key routing.EndpointsKey) *endpoint {
 	id := sha256.Sum256([]byte(key.Namespace + "/" + key.Service + "/" + address))
 	e := &endpoint{config: s.config, address: address, addr: addr, id: hex.EncodeToString(id[:12]), seed: binary.BigEndian.Uint64(id[:])}
-	e.counterID = rand.Uint64()
-	e.open = s.activities.ofPod(addr.Addr())
+	e.stats.id = rand.Uint64()
+	e.openOfPod = s.activities.ofPod(addr.Addr())
 	e.pool.share = s.shares.of(key.Namespace)
 	e.listed, e.unlist = context.WithCancel(context.Background())
 	return e
@@ -143,6 +142,7 @@ func (s *endpoints) setLocked(key routing.EndpointsKey, addrs []netip.AddrPort) 
 	for _, e := range old {
 		e.unlist()
 		e.pool.close()
+		s.keepCounts(key.Namespace, e)
 	}
 }
 

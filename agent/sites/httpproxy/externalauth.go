@@ -29,9 +29,9 @@ func checkExternally(ctx context.Context, r *request, spec *routing.ExternalAuth
 		r.fail(fmt.Errorf("%w: %w", errAuthFailed, err))
 		return false
 	}
-	defer discard(answer)
+	defer answer.discard()
 	if answer.StatusCode == http.StatusForbidden {
-		r.ownOutcome = nodestats.AuthDenied
+		r.outcome = nodestats.AuthDenied
 	}
 	h := r.ownHeader()
 	switch status := answer.StatusCode; {
@@ -70,8 +70,8 @@ func checkExternally(ctx context.Context, r *request, spec *routing.ExternalAuth
 	return false
 }
 
-// askAuthServer sends the subrequest. Any response is a success, whatever its status, and the caller must close its body.
-func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, original string) (*http.Response, error) {
+// askAuthServer sends the subrequest. Any response is a success, whatever its status, and the caller must close it.
+func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, original string) (*response, error) {
 	b := r.route.rule.auth
 	o := &outbound{method: r.in.Method, host: r.in.Host, target: r.target(), hops: r.out.hops}
 	if prefix := strings.Trim(spec.PathPrefix, "/"); prefix != "" {

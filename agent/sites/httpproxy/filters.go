@@ -126,7 +126,7 @@ func mirror(r *request) {
 				ctx, cancel := context.WithTimeout(p.background, subrequestTimeout)
 				defer cancel()
 				if answer, _, err := p.endpoints.send(ctx, b, &o, nil); err == nil {
-					discard(answer)
+					answer.discard()
 				}
 			}()
 		}

@@ -85,11 +85,11 @@ func (s *routeStats) observe(r *request, end time.Time) {
 	if r.backend != nil {
 		labels.service = r.backend.spec.Endpoints.Service
 	}
-	if outcome := r.outcome(); outcome != "" {
-		s.count(outcome)
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if r.outcome != "" {
+		s.outcomes = withOneMore(s.outcomes, r.outcome)
+	}
 	found := s.find(labels)
 	found.requests++
 	found.received += received

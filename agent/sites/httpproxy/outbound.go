@@ -34,6 +34,7 @@ type outbound struct {
 	retry                *routing.Retry
 	turn                 *dialTurn // nil unless the request has waited for its app
 	fallback             fallback  // of the current attempt
+	response             response  // of the current attempt; it is kept here to save an allocation
 }
 
 func (o *outbound) add(name, value string) { o.header = append(o.header, field{name, value}) }

@@ -1,11 +1,13 @@
 package httpproxy
 
 import (
-	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"syscall"
 
@@ -14,16 +16,60 @@ import (
 
 // rejectAs is like reject, and also records the proxy's reason, so that holt status does not blame the program.
 func (r *request) rejectAs(outcome nodestats.Outcome, status int, reason string) {
-	r.ownOutcome = outcome
+	r.outcome = outcome
 	r.reject(status, reason)
 }
 
-// outcome returns why a finished request was not served, or "".
-func (r *request) outcome() nodestats.Outcome {
-	if r.status < http.StatusMultipleChoices {
-		return ""
+// wasAbandoned reports whether the client has gone or has broken off its body, or the proxy is shutting down. The endpoint is
+// not to blame for the errors that follow.
+func (r *response) wasAbandoned() bool {
+	return errors.Is(r.ctx.Err(), context.Canceled) || r.request.body.broken()
+}
+
+// outcomeWithoutHead classifies an attempt that got no response.
+func (r *response) outcomeWithoutHead(err error) nodestats.Outcome {
+	if r.wasAbandoned() {
+		return nodestats.Abandoned
 	}
-	return cmp.Or(r.ownOutcome, nodestats.OutcomeOf(r.status))
+	return outcomeOfError(err)
+}
+
+// classifyHead sets the outcome that the request has unless its body changes it.
+func (r *response) classifyHead() {
+	if r.StatusCode != http.StatusOK {
+		r.outcome = nodestats.OutcomeOf(r.StatusCode)
+	} else if status := first(r.Header, "Grpc-Status"); status != "" { // a trailers-only response
+		r.outcome = outcomeOfGRPC(status)
+	} else {
+		r.owesGRPCStatus = hasGRPCType(r.Header)
+	}
+}
+
+// outcomeAtEnd classifies a response whose body has ended with err.
+func (r *response) outcomeAtEnd(err error) nodestats.Outcome {
+	// A stream may be silent on purpose, and a slow client can use up the route's time for the whole request.
+	isIdleStream := r.ContentLength < 0 && errors.Is(err, os.ErrDeadlineExceeded)
+	switch {
+	case err == io.EOF && r.owesGRPCStatus:
+		return outcomeOfGRPC(first(r.Trailer, "Grpc-Status"))
+	case err == io.EOF, r.outcome.IsFailure(), r.wasAbandoned(), isIdleStream, r.ctx.Err() != nil:
+		return r.outcome
+	}
+	return nodestats.BrokenBody
+}
+
+// outcomeOfGRPC classifies the status of a gRPC call. The codes that blame the server are those of OpenTelemetry's conventions,
+// except that a call to an unknown method is like a request for an unknown path.
+func outcomeOfGRPC(status string) nodestats.Outcome {
+	switch status {
+	case "2", "4", "13", "14", "15": // UNKNOWN, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE, DATA_LOSS
+		return nodestats.GRPCFailed
+	case "": // clients report a missing status as UNKNOWN or INTERNAL
+		return nodestats.GRPCFailed
+	case "12": // UNIMPLEMENTED
+		return nodestats.NotFound
+	}
+	return ""
 }
 
 // outcomeOfError classifies an error that kept a request from getting the backend's response.
@@ -55,7 +101,7 @@ func outcomeOfError(err error) nodestats.Outcome {
 
 // redirectsToItself reports whether a response sends a browser to the URL that it has just asked for. A response that sets a
 // cookie does not count, because the next request will differ.
-func (r *request) redirectsToItself(answer *http.Response) bool {
+func (r *request) redirectsToItself(answer *response) bool {
 	if answer.StatusCode/100 != 3 || r.in.Method != http.MethodGet || answer.Header["Set-Cookie"] != nil {
 		return false
 	}

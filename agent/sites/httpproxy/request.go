@@ -56,7 +56,7 @@ type request struct {
 
 	header       http.Header // what the proxy adds to the response; may be nil
 	status       int
-	ownOutcome   nodestats.Outcome // set if the status alone does not say why the request was not served
+	outcome      nodestats.Outcome // why the request was not served; until its end, empty if the status says that
 	sent         int64
 	backendStart time.Time
 }
@@ -99,6 +99,7 @@ func (p *Proxy) serveHTTP(ctx context.Context, c *clientConn, w httpserver.Write
 		stats = r.statsOfOverload(t)
 	}
 	r.out.body.finish()
+	r.outcome = cmp.Or(r.outcome, nodestats.OutcomeOf(r.status))
 	end := time.Now()
 	stats.observe(r, end)
 	if r.settings.AccessLog != nil && (r.route == nil || !r.route.rule.spec.NoAccessLog) {
@@ -153,9 +154,11 @@ func (r *request) parse() bool {
 // target returns the path and the query before any rewrite.
 func (r *request) target() string { return r.path.escaped + r.query }
 
-func (r *request) isGRPC() bool {
-	kind := first(r.in.Header, "Content-Type")
-	return r.in.ProtoMajor == 2 && (kind == "application/grpc" || strings.HasPrefix(kind, "application/grpc+"))
+func (r *request) isGRPC() bool { return r.in.ProtoMajor == 2 && hasGRPCType(r.in.Header) }
+
+func hasGRPCType(h http.Header) bool {
+	kind := first(h, "Content-Type")
+	return kind == "application/grpc" || strings.HasPrefix(kind, "application/grpc+")
 }
 
 // findRoute sets r.route and returns true, or sends a response and returns false.
@@ -234,7 +237,7 @@ func (r *request) serveRule(rule *rule) {
 	copyRequestHeaders(r)
 
 	if r.out.hops >= maxHops {
-		r.ownOutcome = nodestats.Misconfigured
+		r.outcome = nodestats.Misconfigured
 		r.writeText(http.StatusLoopDetected, "The request is looping, because the route's backend points back to the same route.\n")
 		return
 	}
@@ -370,20 +373,19 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 		r.fail(err)
 		return
 	}
-	defer answer.Body.Close()
-	e.open.Add(1) // the leader asks twice before a sleep, so the moment since the attempt's count does no harm
-	defer e.open.Add(-1)
+	defer answer.close()
 	if rule.spec.Sticky != nil && e != pinned {
 		r.session = newSession(rule.spec.Sticky, e)
 	}
 	if r.redirectsToItself(answer) {
-		r.ownOutcome = nodestats.RedirectLoop
+		answer.outcome = nodestats.RedirectLoop
 	}
 	if answer.StatusCode == http.StatusSwitchingProtocols {
 		r.switchProtocols(answer)
 	} else if !r.serveErrorPage(answer.StatusCode) {
 		r.relay(answer)
 	}
+	r.outcome = answer.outcome
 }
 
 // fail sends the response for an error. The client learns only the kind of error, and the details go to the log.
@@ -396,12 +398,12 @@ func (r *request) fail(err error) {
 		r.reject(http.StatusRequestTimeout, "The body came too slowly.")
 	case r.ctx.Err() != nil:
 		r.status = statusClientClosed
-		r.ownOutcome = nodestats.Abandoned
+		r.outcome = nodestats.Abandoned
 	case body.broken():
 		r.reject(http.StatusBadRequest, "The body is malformed.")
 	default:
 		r.proxy.warn("a request to a site failed", r.route.rule.spec.Source, err)
-		r.ownOutcome = outcomeOfError(err)
+		r.outcome = outcomeOfError(err)
 		if mustRetryLater(err) {
 			r.ownHeader().Set("Retry-After", "5")
 		}

@@ -3,7 +3,6 @@ package httpproxy
 import (
 	"context"
 	"errors"
-	"io"
 	"net"
 	"net/http"
 
@@ -20,8 +19,8 @@ func isTimeout(err error) bool {
 	return ok && netErr.Timeout()
 }
 
-// send is like sendNow, but waits for the backend's app if that is asleep or starting.
-func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, preferred *endpoint) (answer *http.Response, e *endpoint, err error) {
+// send is like sendNow, but waits for the backend's app if that is asleep or starting. The caller must close the response.
+func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, preferred *endpoint) (answer *response, e *endpoint, err error) {
 	b.activity.begin()
 	defer b.activity.end()
 	err = s.whenAwake(ctx, b, o.client, func(t *dialTurn) (repeatable bool, err error) {
@@ -37,7 +36,7 @@ func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, preferred
 
 // sendNow returns a backend's response and the endpoint that was tried last. It begins with e, if that is set. After a failed
 // attempt, retryState decides whether to try again. Only the last attempt's response or error is returned.
-func (s *endpoints) sendNow(ctx context.Context, b *backend, o *outbound, e *endpoint) (*http.Response, *endpoint, error) {
+func (s *endpoints) sendNow(ctx context.Context, b *backend, o *outbound, e *endpoint) (*response, *endpoint, error) {
 	if b.spec.Invalid {
 		return nil, nil, errInvalidBackend
 	}
@@ -55,14 +54,12 @@ func (s *endpoints) sendNow(ctx context.Context, b *backend, o *outbound, e *end
 			all: s, backend: b, tried: tried, isPinned: e == pinned,
 			mayRedial: o.body.replayable(), mayResend: o.body.inMemory() && state.mayResend(),
 		}
-		e.started.Add(1)
 		answer, err := e.attempt(ctx, b, o)
 		state.err = err
 		state.status = 0
 		if err == nil {
 			state.status = answer.StatusCode
 		}
-		e.count(err != nil || state.status >= http.StatusInternalServerError)
 		state.repeatable = ctx.Err() == nil && !o.body.broken() && o.body.replayable()
 		if state.final() { // check before pick, which advances the round robin
 			return answer, e, err
@@ -84,7 +81,7 @@ func (s *endpoints) sendNow(ctx context.Context, b *backend, o *outbound, e *end
 				return answer, e, err
 			}
 			if answer != nil {
-				answer.Body.Close()
+				answer.close()
 			}
 			if !sleep.For(ctx, backoff) {
 				return nil, e, ctx.Err()
@@ -103,22 +100,26 @@ func (s *endpoints) pickAfter(err error, b *backend, tried []*endpoint) *endpoin
 	return s.pick(b, tried)
 }
 
-// attempt sends the request once, within the timeout for one backend request. After a success, that timeout runs until the
-// caller closes the body.
-func (e *endpoint) attempt(ctx context.Context, b *backend, o *outbound) (*http.Response, error) {
-	e.open.Add(1)
-	defer e.open.Add(-1)
-	if o.timeouts.BackendRequest <= 0 || o.upgrade != "" {
-		return e.roundTrip(ctx, b, o)
+// attempt sends the request once, within the timeout for one backend request. After a success, the request stays open and that
+// timeout runs until the caller closes the response.
+func (e *endpoint) attempt(ctx context.Context, b *backend, o *outbound) (*response, error) {
+	r := &o.response
+	*r = response{endpoint: e, request: o, ctx: ctx}
+	if o.timeouts.BackendRequest > 0 && o.upgrade == "" {
+		r.ctx, r.cancel = context.WithTimeout(ctx, o.timeouts.BackendRequest)
 	}
-	ctx, cancel := context.WithTimeout(ctx, o.timeouts.BackendRequest)
-	answer, err := e.roundTrip(ctx, b, o)
+	e.addOpen(1)
+	e.stats.waiting.Add(1)
+	answer, err := e.roundTrip(r.ctx, b, o)
+	e.stats.waiting.Add(-1)
 	if err != nil {
-		cancel()
+		r.outcome = r.outcomeWithoutHead(err)
+		r.end()
 		return nil, err
 	}
-	answer.Body = cancellingBody{answer.Body, cancel}
-	return answer, nil
+	r.Response = answer
+	r.classifyHead()
+	return r, nil
 }
 
 // roundTrip sends the request with the backend's protocol. If it fails because the host is dead, the endpoint is avoided
@@ -143,20 +144,4 @@ func (e *endpoint) roundTrip(ctx context.Context, b *backend, o *outbound) (answ
 		e.retryAt.Store(0)
 	}
 	return answer, nil
-}
-
-type cancellingBody struct {
-	io.ReadCloser
-	cancel context.CancelFunc
-}
-
-func (b cancellingBody) Close() error {
-	defer b.cancel()
-	return b.ReadCloser.Close()
-}
-
-// discard reads a short response to its end, so that the connection can be used again.
-func discard(answer *http.Response) {
-	io.CopyN(io.Discard, answer.Body, maxReplay) // after an error, the connection is just not reused
-	answer.Body.Close()
 }

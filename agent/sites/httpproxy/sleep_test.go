@@ -62,7 +62,7 @@ func TestARequestWakesTheAppAndIsServed(t *testing.T) {
 		s.endpoints("web", refusingAddr(t))
 		s.proxy.SetMark(webService, appsleep.MarkAwake)
 		silent := s.proxy.endpoints.services.get(web[0].Endpoints).endpoints[0]
-		eventually(t, "the pod has refused several dials", func() bool { return silent.attempts.Load() > 6 })
+		eventually(t, "the pod has refused several dials", func() bool { return silent.counter().Total > 6 })
 		equal(t, "the requests that have kept their places", s.waiters(), 2)
 		equal(t, "refused before the pod listens", s.activity().Refused, true)
 		s.pods("web", echo("new"))

@@ -46,8 +46,8 @@ func (p *Proxy) serveStream(c *clientConn, stream net.Conn) error {
 		p.warn("cannot connect a TLS stream to any backend", spec.Source, err)
 		return err
 	}
-	e.open.Add(1)
-	defer e.open.Add(-1)
+	e.addOpen(1)
+	defer e.addOpen(-1)
 	tunnel(p.background, tunnelEnd{stream, stream}, tunnelEnd{conn, conn}, spec.Timeouts.Read)
 	return nil
 }

@@ -39,6 +39,8 @@ func TestWhatAnOutcomeSays(t *testing.T) {
 	}{
 		"the program's own error":     {"503", 9, false, down + "the program answered .* with the status 503, and Holt does not know why.*last words"},
 		"a timeout":                   {nodestats.Timeout, 9, false, down + "status 504, because the program did not answer .*proxy-read-timeout.*last words"},
+		"a broken body":               {nodestats.BrokenBody, 9, false, down + "were not served, because the program's responses broke off .*last words"},
+		"gRPC errors":                 {nodestats.GRPCFailed, 9, false, down + "were not served, because the program ended the gRPC calls .*last words"},
 		"the wrong protocol":          {nodestats.TLSFailed, 9, false, down + "handshake with the program failed .*backend-protocol"},
 		"the proxy's 503":             {nodestats.NoEndpoint, 9, false, down + "status 503, because the Service had no ready endpoint" + ofRoute},
 		"a rate limit":                {nodestats.RateLimited, 3, false, "^error degraded .*exceed the route's rate limit" + ofRoute},

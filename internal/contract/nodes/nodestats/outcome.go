@@ -37,6 +37,7 @@ const (
 
 // The outcomes that do not count as failures, because a client may be at fault.
 const (
+	// NotFound also stands for the gRPC status UNIMPLEMENTED.
 	NotFound      Outcome = "404"
 	Unauthorized  Outcome = "401"
 	NoRoute       Outcome = "no-route"
@@ -65,7 +66,7 @@ func OutcomeOf(status int) Outcome {
 	}
 	exact := Outcome(strconv.Itoa(status))
 	switch {
-	case exact.IsFailure(), exact.IsRejection():
+	case exact.IsKnown():
 		return exact
 	case status < http.StatusInternalServerError:
 		return OtherRejection
@@ -79,13 +80,16 @@ func (o Outcome) IsFailure() bool { return slices.Contains(failures, o) }
 // IsRejection reports whether the outcome is a known one that is not a failure.
 func (o Outcome) IsRejection() bool { return slices.Contains(rejections, o) }
 
+// IsKnown reports whether this version knows the outcome.
+func (o Outcome) IsKnown() bool { return o.IsFailure() || o.IsRejection() }
+
 // Outcomes counts requests by their outcome.
 type Outcomes map[Outcome]uint64
 
 // Add adds the other counts. It leaves out the outcomes that this version does not know, which also bounds the map.
 func (all *Outcomes) Add(other Outcomes) {
 	for outcome, count := range other {
-		if !outcome.IsFailure() && !outcome.IsRejection() {
+		if !outcome.IsKnown() {
 			continue
 		}
 		if *all == nil {

@@ -7,7 +7,8 @@ import "time"
 const SamplePath = "/stats/sample"
 
 // EndpointsPath answers a server's GET with a list of Counter. They count the requests that the node's sites have sent to each
-// endpoint in the namespace that the parameter namespace names. Host is the endpoint's IP address.
+// endpoint in the namespace that the parameter namespace names. Host is the endpoint's IP address. An address may have several
+// counters, and those of a removed endpoint stay in the list for a minute.
 const EndpointsPath = "/stats/endpoints"
 
 // MaxWindow is the longest time that a Sample covers.
