@@ -31,7 +31,7 @@ func newScreens(cfg *Config, m *member, site sites.Sites, reporter *status.Repor
 		Listeners:          listeners,
 		Members:            func() []live.Member { return liveMembers(m) },
 		Servers:            func(ctx context.Context) []holtapi.ServerStatus { return reporter.Servers(ctx, servers) },
-		Measure:            c.usage.Visit,
+		Measure:            c.collector.Summaries,
 		Sites:              site.FeedSources(),
 		Diagnoses:          diagnoses,
 		Webhooks:           c.services,

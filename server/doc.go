@@ -16,6 +16,7 @@
 //	auth         authentication and authorization
 //	audit        the audit log
 //	transport    the listener, the forwarder, and connections to other servers, agents and webhooks
+//	collector    the one poller of what agents measure
 //	admission    the checks that the leader runs on a write
 //	controllers  the leader's control loops
 //	scheduler    the placement of pods

@@ -7,7 +7,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/consensus/disk"
@@ -30,7 +29,7 @@ func newReports(cfg *Config, m *member, site sites.Sites, reporter *status.Repor
 		HostClaims:   site.HostClaims(),
 		DNS:          cfg.ranges().DNSAddress(),
 		Listens:      c.services.Listens,
-		Mounted:      c.usage.Volumes,
+		Mounted:      c.collector.Volumes,
 		Observed:     observed.New(),
 		Logs:         logs,
 		Kinds:        m.kinds,
@@ -54,10 +53,10 @@ func newNextPodCheck(ctx context.Context, cfg diagnosis.Config) sleepwake.NextPo
 }
 
 // newObserver returns the service that fills the record of symptoms.
-func newObserver(cfg *Config, m *member, site sites.Sites, record *observed.Record) service {
+func newObserver(cfg *Config, m *member, site sites.Sites, record *observed.Record, c *clients) service {
 	o := observer.Observer{Record: record, Store: m.store, Kinds: m.kinds, Listeners: listenersOf(site), Log: cfg.Log}
 	if !cfg.NoControllers { // a restore drill must not contact the nodes in its backup
-		o.Agents = m.agents(client.Follow(m.identity.PeerTLS, withoutIdleConnections))
+		o.Collector = c.collector
 	}
 	return o.Run
 }

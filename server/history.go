@@ -18,9 +18,9 @@ import (
 )
 
 // newHistory adds the history's routes to own, and returns the services that record changes and sample metrics.
-func newHistory(cfg *Config, m *member, authz auth.Rules, podLogs *logs.Handler, own handlers) (record, sample service) {
+func newHistory(cfg *Config, m *member, c *clients, authz auth.Rules, podLogs *logs.Handler, own handlers) (record, sample service) {
 	past := newChanges(cfg, m, authz)
-	metrics := newSeries(cfg, m, authz)
+	metrics := newSeries(cfg, m, c, authz)
 	own[holtapi.PathChanges] = forward.Handler{Serve: past.Serve}
 	own[series.Path] = forward.Handler{Serve: metrics.Serve}
 	own[series.CopyPath] = forward.Handler{Serve: metrics.ServeCopy}
@@ -45,7 +45,7 @@ func newChanges(cfg *Config, m *member, authz auth.Rules) *changes.History {
 		Keys: m.keys, Kinds: m.kinds, Store: m.store, Cluster: m.raft, Servers: servers, Authz: authz, Log: cfg.Log})
 }
 
-func newSeries(cfg *Config, m *member, authz auth.Rules) *series.History {
+func newSeries(cfg *Config, m *member, c *clients, authz auth.Rules) *series.History {
 	others := func() []string {
 		members := slices.Clone(m.raft.Members())
 		members = slices.DeleteFunc(members, func(s consensus.Member) bool { return s.Name == cfg.Name })
@@ -58,7 +58,7 @@ func newSeries(cfg *Config, m *member, authz auth.Rules) *series.History {
 		Keys:      m.keys.Ring,
 		View:      m.store.View,
 		Authz:     authz,
-		Agents:    m.agents(client.Follow(m.identity.PeerTLS, withoutIdleConnections)),
+		Collector: c.collector,
 		Peers:     others,
 		Transport: client.Follow(m.identity.ClientTLS, withoutIdleConnections),
 		Now:       time.Now,

@@ -71,7 +71,7 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		run(newWriter(chain.Builtin()), upgradedefaults.New(defaultsSupport), agreedfeatures.New(features.StandIns, standInSupport),
 			agreedfeatures.New(features.ComposeRules, composeSupport), agreedfeatures.New(features.Verdicts, verdictSupport))
 		run(newWriter(chain), workloadControllers(m.kinds)...)
-		run(waker.Writer, sleepwake.New(ctx, waker, c.usage.Activity, newNextPodCheck(ctx, diagnoses)))
+		run(waker.Writer, sleepwake.New(ctx, waker, c.collector.Activity, newNextPodCheck(ctx, diagnoses)))
 		run(newWriter(chain), otherControllers(ctx, cfg, m.kinds, issuer, chain.Dynamic, c, meters.Scheduler())...)
 		run(newWriter(chain.Builtin()), externalhosts.New(externalhosts.Config{SitesOff: site.Off,
 			Servers: func() []netip.Addr { return serverAddresses(m.raft.Members(), cfg.sharedIP()) }}))

@@ -26,6 +26,7 @@ import (
 	"github.com/holt-project/holt/server/cluster/credentials"
 	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/cluster/upgrades"
+	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers/gateway"
 	"github.com/holt-project/holt/server/controllers/horizontalpodautoscaler"
@@ -99,7 +100,7 @@ func runWithHooks(ctx context.Context, cfg Config, hooks testHooks) error {
 // rejects the server. The caller must close m and observed, whether or not serve fails.
 func serve(ctx context.Context, cfg *Config, creds credentials.Credentials, m *member, issuers *oidc.Authenticator,
 	observed *observability, hooks testHooks) error {
-	c := newClients(m, cfg.Log)
+	c := newClients(ctx, m, cfg.Log)
 	defer c.services.Close()
 	site := newSites(cfg, m.kinds)
 	siteFeed := sitefeed.New(m.store, m.raft.Linearize, site.FeedSources(), cfg.Log)
@@ -153,7 +154,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials.Credentials, m *m
 		Agents: c.agents, TLS: m.identity.PeerTLS, Log: cfg.Log})
 	podLogs := newLogs(cfg, m, users.authz, c.agents)
 	reports := newReports(cfg, m, site, reporter, c, podLogs, chain)
-	observeApps := newObserver(cfg, m, site, reports.Diagnoses.Observed)
+	observeApps := newObserver(cfg, m, site, reports.Diagnoses.Observed, c)
 	own := newHandlers(cfg, m, site, siteFeed, reports, plans, upgrader, observed.metrics.Handler(cfg.Log), users, c)
 	kubeconfig := credentials.NewKubeconfig(cfg.self(), m.store, m.raft.Members)
 	renewal := credentials.NewRenewal(cfg.self(), m.store, m.identity, kubeconfig)
@@ -164,7 +165,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials.Credentials, m *m
 	// A webhook may itself depend on a sleeping app, so these writes do not pass webhooks.
 	waker := sleepwake.NewWaker(m.store.View, m.newWriter(chain.Builtin(), fields))
 	own[appsleep.WakePath] = forward.Plain(waker)
-	recordChanges, sampleMetrics := newHistory(cfg, m, users.authz, podLogs, own)
+	recordChanges, sampleMetrics := newHistory(cfg, m, c, users.authz, podLogs, own)
 	consolePort := newConsolePort(cfg, m, users, own)
 	keepImages := newRegistry(cfg, m, users.authz, own)
 	volumeBackups, err := newVolumeBackups(cfg, m, c.agents, users.authz, own)
@@ -312,15 +313,18 @@ type clients struct {
 	// customMetrics reads the metrics of other API servers for the autoscaler. purger deletes their objects in a namespace.
 	customMetrics *horizontalpodautoscaler.Fetcher
 	purger        *aggregator.Purger
-	// usage gathers the CPU and memory use of nodes and pods.
+	// collector gathers what the agents measure.
+	collector *collector.Collector
+	// usage presents the CPU and memory use of nodes and pods.
 	usage *usage.Gatherer
 }
 
-func newClients(m *member, log *slog.Logger) *clients {
+func newClients(ctx context.Context, m *member, log *slog.Logger) *clients {
 	agentPool := peers.NewAgentPool(m.gossip, m.raft, &m.tunnels)
 	agents := m.agents(peers.Transport(m.identity.PeerTLS))
 	services := serviceclient.New(m.store.View, agents)
 	apiServers := aggregator.New(m.store, m.kinds, services, log)
+	measured := collector.New(ctx, m.agents(peers.PollingTransport(m.identity.PeerTLS)), m.store.View, log)
 	return &clients{
 		agentPool:     agentPool,
 		agents:        agents,
@@ -328,7 +332,8 @@ func newClients(m *member, log *slog.Logger) *clients {
 		apiServers:    apiServers,
 		customMetrics: horizontalpodautoscaler.NewFetcher(apiServers),
 		purger:        aggregator.NewPurger(apiServers),
-		usage:         usage.New(m.agents(peers.PollingTransport(m.identity.PeerTLS)), log),
+		collector:     measured,
+		usage:         usage.New(measured),
 	}
 }
 

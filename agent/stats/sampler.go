@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// Each server has two readers, and new ones after each restart.
+	// Each server has one reader (two in v0.4.0), and a new one after each restart.
 	maxReaders    = 32
 	maxReaderName = 64
 )
@@ -53,7 +53,7 @@ func (s *Sampler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	summary := &nodestats.Summary{}
+	var summary *nodestats.Summary
 	if query.Get("use") != "false" {
 		summary = s.summary()
 	}
@@ -62,13 +62,17 @@ func (s *Sampler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// sample returns a sample for the named reader. If the counters cannot be read, it logs that and leaves out the traffic.
+// sample returns a sample for the named reader, with only the traffic if summary is nil. If the counters cannot be read, it logs that
+// and leaves out the traffic.
 func (s *Sampler) sample(name string, summary *nodestats.Summary, idle bool) *nodestats.Sample {
 	counters, err := s.counters()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.reader(name)
-	out := r.use(summary)
+	out := &nodestats.Sample{}
+	if summary != nil {
+		out = r.use(summary)
+	}
 	if err != nil {
 		s.log.Warn("cannot read the traffic counters, so the servers will miss this node's traffic", "error", err)
 		return out
@@ -97,7 +101,7 @@ func (s *Sampler) reader(name string) *reader {
 	return s.readers[name]
 }
 
-// use averages the CPU over the time since the previous request. A summary's own rates may cover only ten seconds of that
+// use averages the CPU over the time since the previous request for it. A summary's own rates may cover only ten seconds of that
 // time.
 func (r *reader) use(summary *nodestats.Summary) *nodestats.Sample {
 	previous := r.cpu
@@ -148,22 +152,8 @@ func (r *reader) advance(counters []nodestats.Counter, idle bool) (all []nodesta
 }
 
 func difference(now, before nodestats.Counter) nodestats.Traffic {
-	reset := now.ID != before.ID
-	minus := func(a, b uint64) uint64 {
-		reset = reset || a < b
-		return a - b
-	}
-	t := nodestats.Traffic{Target: now.Target, Total: minus(now.Total, before.Total), Failed: minus(now.Failed, before.Failed)}
-	for outcome, count := range now.Outcomes {
-		if count != before.Outcomes[outcome] {
-			t.Outcomes.Add(nodestats.Outcomes{outcome: minus(count, before.Outcomes[outcome])})
-		}
-	}
-	for i := range t.Latency {
-		t.Latency[i] = minus(now.Latency[i], before.Latency[i])
-	}
-	if reset {
+	if now.ID != before.ID {
 		return nodestats.Traffic{Target: now.Target, Reset: true}
 	}
-	return t
+	return now.Since(before.Traffic)
 }

@@ -8,7 +8,7 @@ import (
 
 // serverLayers lists the directories of server/ from the bottom up. Each may import only those before it.
 var serverLayers = []string{
-	"kinds", "objects", "consensus", "routes", "auth", "audit", "transport", "admission", "controllers", "scheduler", "api",
+	"kinds", "objects", "consensus", "routes", "auth", "audit", "transport", "collector", "admission", "controllers", "scheduler", "api",
 	"sites", "cluster", "backup", "registry", "diagnosis", "monitoring", "console",
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/console/consoletest"
 	"github.com/holt-project/holt/server/console/live"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -52,7 +53,10 @@ func newFixture(t testing.TB) *fixture {
 			<-ctx.Done()
 			return nil
 		},
-		Measure: func(ctx context.Context, _ []*corev1.Node, _ func(string, *nodestats.Summary)) { <-ctx.Done() }}
+		Measure: func(ctx context.Context, _ []*corev1.Node, _ collector.Detail) map[string]*nodestats.Summary {
+			<-ctx.Done()
+			return nil
+		}}
 	return f
 }
 
@@ -61,15 +65,17 @@ func (f *fixture) answer() {
 	f.cfg.Servers = func(context.Context) []holtapi.ServerStatus {
 		return []holtapi.ServerStatus{{Name: "s1", Alive: true, BackupError: "disk full"}, {Name: "s2", Alive: true}}
 	}
-	f.cfg.Measure = func(_ context.Context, nodes []*corev1.Node, visit func(string, *nodestats.Summary)) {
+	f.cfg.Measure = func(_ context.Context, nodes []*corev1.Node, _ collector.Detail) map[string]*nodestats.Summary {
+		all := map[string]*nodestats.Summary{}
 		for _, n := range nodes {
 			s := &nodestats.Summary{Node: nodestats.Node{FS: &nodestats.FS{UsedBytes: new(uint64(1)), CapacityBytes: new(uint64(4))}}}
 			for o := range f.Store.View().ByIndex("pods", kinds.ByNode, n.Name) {
 				s.Pods = append(s.Pods, nodestats.Pod{PodRef: nodestats.PodRef{UID: o.Value.GetUID()},
 					Containers: []nodestats.Container{{Memory: &nodestats.Memory{WorkingSetBytes: new(uint64(1000))}}}})
 			}
-			visit(n.Name, s)
+			all[n.Name] = s
 		}
+		return all
 	}
 }
 

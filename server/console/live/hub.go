@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/overview"
 	"github.com/holt-project/holt/server/diagnosis/summary"
@@ -45,7 +46,7 @@ type Config struct {
 	// Members must answer at once, in a stable order. Servers and Measure ask other machines.
 	Members func() []Member
 	Servers func(context.Context) []holtapi.ServerStatus
-	Measure func(context.Context, []*corev1.Node, func(node string, s *nodestats.Summary))
+	Measure func(context.Context, []*corev1.Node, collector.Detail) map[string]*nodestats.Summary
 	// Sites, Diagnoses and Webhooks are as in overview.Input.
 	Sites     []sitefeed.Source
 	Diagnoses diagnosis.Config

@@ -3,7 +3,6 @@ package live
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,14 +13,14 @@ import (
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/overview"
 	"github.com/holt-project/holt/server/diagnosis/summary"
 )
 
 const (
-	// pollInterval is how often agents measure.
-	pollInterval   = 10 * time.Second
+	pollInterval   = collector.MeasuringInterval
 	serverInterval = 2 * time.Second
 	// pollFactor is the delay after a slow poll, as a multiple of its duration.
 	pollFactor = 10
@@ -43,13 +42,10 @@ func (r *run) measure(ctx context.Context) {
 			reachable = append(reachable, n)
 		}
 	}
-	var mu sync.Mutex
 	usage := summary.Usage{}
-	r.Measure(ctx, reachable, func(node string, s *nodestats.Summary) {
-		mu.Lock()
-		defer mu.Unlock()
+	for node, s := range r.Measure(ctx, reachable, collector.WithDisks) {
 		usage[node] = summary.UsageOf(s)
-	})
+	}
 	r.usage.Store(&usage)
 }
 

@@ -3,22 +3,18 @@ package observer
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/holtapi"
-	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/diagnosis/observed"
 	"github.com/holt-project/holt/server/diagnosis/summary"
-	"github.com/holt-project/holt/server/monitoring/usage"
-	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 const (
@@ -27,24 +23,22 @@ const (
 	alertDelay = 10 * time.Second
 	// usageInterval is the shortest time between two measurements of memory and volumes.
 	usageInterval = 50 * time.Second
-	// nodeDelay spaces the requests in a cluster of more than smallCluster nodes.
-	smallCluster  = 50
-	nodeDelay     = 100 * time.Millisecond
-	maxConcurrent = 8
-	agentTimeout  = 5 * time.Second
+	// maxSkew is how far a node's sample may begin before the round does, and still count as part of it.
+	maxSkew = 5 * time.Second
 )
 
 // sample asks the nodes in rounds until ctx is canceled.
 func (o Observer) sample(ctx context.Context) {
-	reader := rand.Text()
+	subscription := o.Collector.Subscribe(collector.Interest{})
+	defer subscription.Close()
 	var previous, measured time.Time
 	for {
-		r := &round{Observer: o, reader: reader, from: previous, until: time.Now(), traffic: map[nodestats.Target]observed.Window{}}
+		r := &round{Observer: o, from: previous, until: time.Now(), traffic: map[nodestats.Target]observed.Window{}}
 		r.withUsage = time.Since(measured) >= usageInterval
 		if r.withUsage {
 			measured = r.until
 		}
-		r.askAll(ctx)
+		subscription.Round(ctx, func(reading collector.Reading) { r.add(ctx, reading) })
 		delay := calmDelay
 		// An agent's first answer covers all the time since it started, so it says nothing about the present.
 		if !previous.IsZero() && o.Record.AddTraffic(withServedElsewhere(r.traffic), o.locator()) {
@@ -58,10 +52,9 @@ func (o Observer) sample(ctx context.Context) {
 	}
 }
 
-// round asks each ready node once.
+// round sums up one reading of each node.
 type round struct {
 	Observer
-	reader      string
 	from, until time.Time
 	withUsage   bool
 
@@ -69,47 +62,24 @@ type round struct {
 	traffic map[nodestats.Target]observed.Window
 }
 
-func (r *round) askAll(ctx context.Context) {
-	var names []string
-	for o := range r.Store.View().List("nodes", "") {
-		names = append(names, o.Name)
+func (r *round) add(ctx context.Context, reading collector.Reading) {
+	if reading.Node == nil || reading.IsSilent {
+		return
 	}
-	var group errgroup.Group
-	group.SetLimit(maxConcurrent)
-	for _, name := range names {
-		if len(names) > smallCluster && !sleep.For(ctx, nodeDelay) {
-			break
-		}
-		group.Go(func() error { return r.ask(ctx, name) })
+	r.addTraffic(&reading.Sample)
+	if !r.withUsage {
+		return
 	}
-	if err := group.Wait(); err != nil {
-		r.Log.Debug("cannot get the traffic or the usage of some nodes", "error", err)
+	if err := r.measure(ctx, reading.Node); err != nil {
+		r.Log.Debug("cannot get the usage of a node", "error", err)
 	}
-}
-
-func (r *round) ask(ctx context.Context, name string) error {
-	node := volumeutil.Node(r.Store.View(), name)
-	if node == nil || !podrules.NodeReady(node) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
-	defer cancel()
-	sample, err := usage.Traffic(ctx, r.Agents, node, r.reader)
-	if err != nil {
-		return err
-	}
-	r.addTraffic(sample)
-	if r.withUsage {
-		return r.measure(ctx, node)
-	}
-	return nil
 }
 
 func (r *round) addTraffic(sample *nodestats.Sample) {
 	// If the node has missed a round, its sample reaches further back than the round does.
 	from := r.from
 	began := r.until.Add(-sample.Window)
-	if from.Sub(began) > agentTimeout {
+	if from.Sub(began) > maxSkew {
 		from = began
 	}
 	r.mu.Lock()

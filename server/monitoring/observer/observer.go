@@ -7,18 +7,18 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/sites/routing"
+	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/diagnosis/observed"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/monitoring/usage"
 )
 
-// Observer watches one server's state and samples the nodes. All fields but Agents are required.
+// Observer watches one server's state and samples the nodes. All fields but Collector are required.
 type Observer struct {
 	Record *observed.Record
 	Store  *fsm.Store
 	Kinds  *kinds.Registry
-	// Agents is nil if the server must not contact the nodes.
-	Agents usage.Agents
+	// Collector is nil if the server must not contact the nodes.
+	Collector *collector.Collector
 	// Listeners translates the sites.
 	Listeners func(fsm.View) []routing.Listener
 	Log       *slog.Logger
@@ -28,7 +28,7 @@ type Observer struct {
 func (o Observer) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { o.watch(ctx) })
-	if o.Agents != nil {
+	if o.Collector != nil {
 		wg.Go(func() { o.sample(ctx) })
 	}
 	wg.Wait()

@@ -10,10 +10,10 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/observed"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/monitoring/usage"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -22,7 +22,7 @@ import (
 func (r *round) measure(ctx context.Context, node *corev1.Node) error {
 	view := r.Store.View()
 	limits := map[observed.Container]uint64{}
-	withDisks := false
+	detail := collector.CPUAndMemory
 	for o := range view.ByIndex(pods, kinds.ByNode, node.Name) {
 		pod := o.Value.(*corev1.Pod)
 		for c := range podrules.ContainersAndSidecars(&pod.Spec) {
@@ -30,13 +30,15 @@ func (r *round) measure(ctx context.Context, node *corev1.Node) error {
 				limits[observed.Container{Pod: pod.UID, Name: c.Name}] = uint64(limit.Value())
 			}
 		}
-		withDisks = withDisks || hasOwnFileSystem(view, pod)
+		if hasOwnFileSystem(view, pod) {
+			detail = collector.WithDisks
+		}
 	}
-	if len(limits) == 0 && !withDisks {
+	if len(limits) == 0 && detail != collector.WithDisks {
 		r.Record.SetUsage(node.Name, observed.Usage{})
 		return nil
 	}
-	summary, err := usage.Summary(ctx, r.Agents, node, withDisks)
+	summary, err := r.Collector.Summary(ctx, node, detail)
 	if err != nil {
 		return err
 	}

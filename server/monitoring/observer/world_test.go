@@ -25,6 +25,7 @@ import (
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth/rights"
+	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/console/consoletest"
 	"github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -59,8 +60,9 @@ func withShop(t *testing.T, test func(*world)) {
 			ref := &corev1.SecretKeySelector{LocalObjectReference: corev1.LocalObjectReference{Name: "db"}, Key: "password"}
 			spec.Containers[0].Env = []corev1.EnvVar{{Name: "PASSWORD", ValueFrom: &corev1.EnvVarSource{SecretKeyRef: ref}}}
 		})
-		o := observer.Observer{Record: w.cfg.Observed, Store: w.Store, Kinds: w.Kinds, Agents: w,
-			Listeners: w.Sites.Gateways.Reader.Listeners, Log: slog.New(slog.DiscardHandler)}
+		log := slog.New(slog.DiscardHandler)
+		o := observer.Observer{Record: w.cfg.Observed, Store: w.Store, Kinds: w.Kinds, Collector: collector.New(t.Context(), w, w.Store.View, log),
+			Listeners: w.Sites.Gateways.Reader.Listeners, Log: log}
 		go o.Run(t.Context())
 		w.elapse(5 * time.Minute)
 		w.wantProblems()

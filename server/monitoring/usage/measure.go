@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/server/collector"
 )
 
 const (
@@ -36,16 +37,16 @@ func (g *Gatherer) Nodes(ctx context.Context, v fsm.View, _, name string) []fsm.
 		}
 		all = []*corev1.Node{o.Value.(*corev1.Node)}
 	}
-	g.Refresh(ctx, all)
+	summaries := g.collector.Summaries(ctx, all, collector.CPUAndMemory)
 	var out []fsm.Value
 	for _, node := range all {
-		s := g.lastSummary(node.Name)
+		s := summaries[node.Name]
 		if s == nil {
 			continue
 		}
 		if used, ok := resourceList(s.Node.CPU, s.Node.Memory); ok {
 			out = append(out, &metricsv1beta1.NodeMetrics{ObjectMeta: metricsMeta(node), Timestamp: s.Node.CPU.Time,
-				Window: metav1.Duration{Duration: cacheTTL}, Usage: used})
+				Window: metav1.Duration{Duration: collector.MeasuringInterval}, Usage: used})
 		}
 	}
 	return out
@@ -62,10 +63,9 @@ func (g *Gatherer) Pods(ctx context.Context, v fsm.View, namespace, name string)
 			ask = append(ask, o.Value.(*corev1.Node))
 		}
 	}
-	g.Refresh(ctx, ask)
 	stats := map[string]map[string]*nodestats.Pod{} // by node and UID
-	for node := range places {
-		stats[node] = byUID(g.lastSummary(node))
+	for node, summary := range g.collector.Summaries(ctx, ask, collector.CPUAndMemory) {
+		stats[node] = byUID(summary)
 	}
 	var out []fsm.Value
 	for _, pod := range selected {
@@ -76,7 +76,7 @@ func (g *Gatherer) Pods(ctx context.Context, v fsm.View, namespace, name string)
 	return out
 }
 
-// Known returns the cached usage of a pod, or nil. It makes no request.
+// Known returns the usage of a pod that Follow has last seen, or nil. It makes no request.
 func (g *Gatherer) Known(pod *corev1.Pod) *metricsv1beta1.PodMetrics {
 	s := g.lastSummary(pod.Spec.NodeName)
 	if s == nil {
@@ -106,10 +106,8 @@ func selectPods(v fsm.View, namespace, name string) []*corev1.Pod {
 
 func byUID(s *nodestats.Summary) map[string]*nodestats.Pod {
 	found := map[string]*nodestats.Pod{}
-	if s != nil {
-		for i := range s.Pods {
-			found[string(s.Pods[i].PodRef.UID)] = &s.Pods[i]
-		}
+	for i := range s.Pods {
+		found[string(s.Pods[i].PodRef.UID)] = &s.Pods[i]
 	}
 	return found
 }
@@ -119,7 +117,7 @@ func measured(pod *corev1.Pod, s *nodestats.Pod) *metricsv1beta1.PodMetrics {
 	if s == nil || len(s.Containers) == 0 {
 		return nil
 	}
-	m := &metricsv1beta1.PodMetrics{ObjectMeta: metricsMeta(pod), Window: metav1.Duration{Duration: cacheTTL}}
+	m := &metricsv1beta1.PodMetrics{ObjectMeta: metricsMeta(pod), Window: metav1.Duration{Duration: collector.MeasuringInterval}}
 	for _, c := range s.Containers {
 		used, ok := resourceList(c.CPU, c.Memory)
 		if !ok {

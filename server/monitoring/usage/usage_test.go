@@ -21,6 +21,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/server/collector"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/monitoring/usage"
 )
@@ -45,12 +46,12 @@ func inWorld(t *testing.T, test func(*world)) {
 			p.Spec.NodeName = "n" + place
 			w.Create(p)
 		}
-		w.g = usage.New(w, slog.New(slog.DiscardHandler))
+		w.g = usage.New(collector.New(t.Context(), w, w.Store.View, slog.New(slog.DiscardHandler)))
 		test(w)
 	})
 }
 
-// Agent implements usage.Agents.
+// Agent implements collector.Agents.
 func (w *world) Agent(node *corev1.Node) (*url.URL, http.RoundTripper, error) {
 	return &url.URL{Scheme: "https", Host: node.Name}, w, nil
 }

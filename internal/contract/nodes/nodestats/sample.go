@@ -70,6 +70,39 @@ type Traffic struct {
 // IsIdle reports whether no client has come.
 func (t Traffic) IsIdle() bool { return t.Total+t.Failed == 0 && len(t.Outcomes) == 0 }
 
+// Plus returns the sum, with the Target of t. It modifies neither.
+func (t Traffic) Plus(other Traffic) Traffic {
+	sum := Traffic{Target: t.Target, Total: t.Total + other.Total, Failed: t.Failed + other.Failed, Reset: t.Reset || other.Reset}
+	sum.Outcomes.Add(t.Outcomes)
+	sum.Outcomes.Add(other.Outcomes)
+	for i := range sum.Latency {
+		sum.Latency[i] = t.Latency[i] + other.Latency[i]
+	}
+	return sum
+}
+
+// Since returns what was added to a counter after an earlier reading. If a count has fallen, the result only says Reset.
+func (t Traffic) Since(before Traffic) Traffic {
+	reset := false
+	minus := func(a, b uint64) uint64 {
+		reset = reset || a < b
+		return a - b
+	}
+	added := Traffic{Target: t.Target, Total: minus(t.Total, before.Total), Failed: minus(t.Failed, before.Failed)}
+	for outcome, count := range t.Outcomes {
+		if count != before.Outcomes[outcome] {
+			added.Outcomes.Add(Outcomes{outcome: minus(count, before.Outcomes[outcome])})
+		}
+	}
+	for i := range added.Latency {
+		added.Latency[i] = minus(t.Latency[i], before.Latency[i])
+	}
+	if reset {
+		return Traffic{Target: t.Target, Reset: true}
+	}
+	return added
+}
+
 // Open is the load that proxies have on an endpoint.
 type Open struct {
 	// Requests counts the requests through sites that have not ended.

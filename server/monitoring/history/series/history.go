@@ -2,7 +2,6 @@ package series
 
 import (
 	"context"
-	"crypto/rand"
 	"log/slog"
 	"net/http"
 	"sync"
@@ -14,30 +13,28 @@ import (
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/monitoring/history/series/table"
-	"github.com/holt-project/holt/server/monitoring/usage"
 	"github.com/holt-project/holt/server/transport/fairness"
 )
 
 const (
-	// A cluster of at most smallCluster nodes is sampled every livePeriod, until liveFor has passed since the last query.
-	smallCluster = 50
-	livePeriod   = 10 * time.Second
-	liveFor      = 30 * time.Second
-	// In a larger cluster the server waits nodeDelay between nodes, and the period is one minute for every nodesPerMinute.
+	// A small cluster is sampled every livePeriod, until liveFor has passed since the last query.
+	livePeriod = 10 * time.Second
+	liveFor    = 30 * time.Second
+	// The collector spaces the requests in a larger cluster, whose period is one minute for every nodesPerMinute.
 	nodesPerMinute = 600
-	nodeDelay      = 80 * time.Millisecond
 )
 
 // Config configures a History. All fields but Off are required.
 type Config struct {
 	// Off makes Run only remove the file, and the handlers answer 404.
-	Off    bool
-	File   string
-	Keys   func() encryption.Ring
-	View   func() fsm.View
-	Authz  auth.Rules
-	Agents usage.Agents
+	Off       bool
+	File      string
+	Keys      func() encryption.Ring
+	View      func() fsm.View
+	Authz     auth.Rules
+	Collector *collector.Collector
 	// Peers lists the base URLs of the other servers, and Transport reaches them.
 	Peers     func() []string
 	Transport http.RoundTripper
@@ -51,7 +48,6 @@ type History struct {
 	cfg     Config
 	table   *table.Table
 	gate    *fairness.Gate
-	reader  string // the name of this process at the agents
 	queried atomic.Pointer[time.Time]
 	last    atomic.Pointer[outcome]
 	// wake signals a query. missed signals a gap that another server may be able to fill.
@@ -73,7 +69,7 @@ type outcome struct {
 
 // New returns an empty History.
 func New(cfg Config) *History {
-	h := &History{cfg: cfg, table: table.New(cfg.Now()), gate: fairness.New(limits), reader: rand.Text(),
+	h := &History{cfg: cfg, table: table.New(cfg.Now()), gate: fairness.New(limits),
 		wake: make(chan struct{}, 1), missed: make(chan struct{}, 1)}
 	h.queried.Store(new(time.Time))
 	h.last.Store(new(outcome))
@@ -91,7 +87,9 @@ func (h *History) Run(ctx context.Context) {
 	var copying sync.WaitGroup
 	defer copying.Wait()
 	copying.Go(func() { h.copyFromPeers(ctx) })
-	for h.sample(ctx) && h.awaitRound(ctx) {
+	subscription := h.cfg.Collector.Subscribe(collector.Interest{Use: true, IdleRoutes: true})
+	defer subscription.Close()
+	for h.sample(ctx, subscription) && h.awaitRound(ctx) {
 	}
 }
 
@@ -105,7 +103,7 @@ func (h *History) awaitRound(ctx context.Context) bool {
 	for {
 		period := restingPeriod(last.nodes)
 		wake := h.wake
-		if last.nodes > smallCluster {
+		if last.nodes > collector.SmallCluster {
 			wake = nil
 		} else if time.Since(*h.queried.Load()) < liveFor {
 			period = livePeriod
@@ -126,7 +124,7 @@ func (h *History) awaitRound(ctx context.Context) bool {
 }
 
 // sample makes one round. It returns false if ctx is canceled.
-func (h *History) sample(ctx context.Context) bool {
+func (h *History) sample(ctx context.Context, subscription *collector.Subscription) bool {
 	last := h.last.Load()
 	r := &round{History: h, wasBusy: last.busy, span: time.Since(last.began),
 		outcome: outcome{began: time.Now(), until: h.cfg.Now().Round(time.Second), busy: map[string]bool{}}}
@@ -138,7 +136,8 @@ func (h *History) sample(ctx context.Context) bool {
 	if from.Sub(last.until).Abs() <= time.Second { // the clock has not jumped
 		from = last.until
 	}
-	r.askAll(ctx, r.begin())
+	r.begin()
+	subscription.Round(ctx, r.add)
 	if ctx.Err() != nil {
 		return false
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/collector"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/monitoring/history/series"
 	"github.com/holt-project/holt/server/monitoring/history/series/table"
@@ -135,7 +136,7 @@ func (w *world) start(changes ...func(*series.Config)) *server {
 	testkit.Must(w.t, err)
 	s := &server{w: w}
 	s.cfg = series.Config{File: filepath.Join(w.t.TempDir(), "history", "metrics"), Keys: encryption.NewHolder(ring).Ring, View: w.Store.View,
-		Authz: w, Agents: w, Peers: func() []string { return nil }, Now: time.Now, Log: slog.New(slog.NewTextHandler(&s.log, nil))}
+		Authz: w, Peers: func() []string { return nil }, Now: time.Now, Log: slog.New(slog.NewTextHandler(&s.log, nil))}
 	for _, change := range changes {
 		change(&s.cfg)
 	}
@@ -144,8 +145,9 @@ func (w *world) start(changes ...func(*series.Config)) *server {
 }
 
 func (s *server) run() {
-	s.History = series.New(s.cfg)
 	ctx, cancel := context.WithCancel(s.w.t.Context())
+	s.cfg.Collector = collector.New(ctx, s.w, s.w.Store.View, s.cfg.Log)
+	s.History = series.New(s.cfg)
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(ctx) })
 	s.stop = func() {

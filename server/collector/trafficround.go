@@ -1,4 +1,3 @@
-// Package collector gathers what the agents measure.
 package collector
 
 import (

@@ -1,0 +1,144 @@
+package collector_test
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/server/collector"
+)
+
+var pod = netip.MustParseAddr("10.1.0.5")
+
+func (w *world) count(node string, id, started, total, failed uint64) {
+	c := nodestats.Counter{ID: id, Started: started, Open: nodestats.Open{Requests: started - total}}
+	c.Traffic = nodestats.Traffic{Target: nodestats.Target{Host: pod.String()}, Total: total, Failed: failed}
+	w.on(node, func(a *agent) { a.endpoints = []nodestats.Counter{c} })
+}
+
+func TestSubscribersAtAnyRateCountTheSameRequests(t *testing.T) {
+	inWorld(t, func(w *world) {
+		charts := w.Subscribe(collector.Interest{Use: true})
+		status := w.Subscribe(collector.Interest{})
+		rounds := w.follow()
+		<-rounds
+		var ofStatus, ofTrial nodestats.Traffic
+		for second := range 60 {
+			w.visit("n1", shop, 3, 1)
+			w.visit("n2", shop, 2, 0)
+			w.visit("n2", nodestats.Target{Kind: "Ingress", Namespace: "other"}, 1, 1)
+			routes := (<-rounds).Routes
+			if len(routes) != 1 {
+				t.Fatalf("the namespace has the routes %v", routes)
+			}
+			ofTrial = ofTrial.Plus(routes[shop])
+			if second%20 == 19 {
+				ofStatus = ofStatus.Plus(sum(w.t.Context(), status))
+			}
+		}
+		ofCharts := sum(w.t.Context(), charts)
+		got := []uint64{ofTrial.Total, ofTrial.Failed, ofStatus.Total, ofStatus.Failed, ofCharts.Total, ofCharts.Failed}
+		if want := []uint64{300, 60, 360, 120, 360, 120}; !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}
+
+func TestManyFollowersCostAboutAsMuchAsOne(t *testing.T) {
+	inWorld(t, func(w *world) {
+		<-time.After(time.Hour)
+		if asked := w.asked("n1", nodestats.SamplePath); asked > 0 {
+			t.Fatalf("%d requests without a subscriber", asked)
+		}
+		for range 20 {
+			w.follow()
+			<-time.After(47 * time.Millisecond)
+		}
+		before := w.asked("n1", nodestats.EndpointsPath) + w.asked("n1", nodestats.SamplePath)
+		<-time.After(time.Minute)
+		if asked := w.asked("n1", nodestats.EndpointsPath) + w.asked("n1", nodestats.SamplePath) - before; asked > 4*60 {
+			t.Errorf("%d requests in a minute", asked)
+		}
+	})
+}
+
+func TestASubscriberThatGivesUpLosesNothing(t *testing.T) {
+	inWorld(t, func(w *world) {
+		charts := w.Subscribe(collector.Interest{Use: true})
+		w.visit("n1", shop, 7, 7)
+		w.on("n1", func(a *agent) { a.delay = 2 * time.Second })
+		ctx, cancel := context.WithTimeout(w.t.Context(), time.Second)
+		defer cancel()
+		sum(ctx, w.Subscribe(collector.Interest{}))
+		if got := sum(w.t.Context(), charts); got.Failed != 7 {
+			t.Errorf("the charts have %d failures", got.Failed)
+		}
+	})
+}
+
+func TestEndpointsCountFromTheFirstAnswerOfEachNode(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.count("n1", 1, 102, 100, 50)
+		w.count("n2", 1, 900, 900, 900)
+		w.on("n2", func(a *agent) { a.delay = time.Hour })
+		rounds := w.follow()
+		first := <-rounds
+		if e := first.Endpoints[pod]; e.Traffic.Total != 0 || e.Waiting != 2 || e.Open.Requests != 2 || !slices.Equal(first.Silent, []string{"n2"}) {
+			t.Fatalf("the first round is %+v", first)
+		}
+		var all nodestats.Traffic
+		addRounds := func() {
+			for range 5 {
+				all = all.Plus((<-rounds).Endpoints[pod].Traffic)
+			}
+		}
+		w.on("n2", func(a *agent) { a.delay = 0 })
+		w.count("n1", 1, 110, 110, 51)
+		addRounds()
+		w.on("n2", func(a *agent) { a.delay = time.Hour })
+		w.count("n2", 1, 904, 904, 902)
+		w.count("n1", 2, 200, 200, 0) // its site process has restarted
+		addRounds()
+		w.on("n2", func(a *agent) { a.delay = 0 })
+		addRounds()
+		if all.Total != 214 || all.Failed != 3 {
+			t.Errorf("%d of %d requests failed, want 3 of 214", all.Failed, all.Total)
+		}
+	})
+}
+
+func TestOnlyOldRequestsHang(t *testing.T) {
+	inWorld(t, func(w *world) {
+		rounds := w.follow()
+		<-rounds
+		for second := range uint64(30) {
+			w.count("n1", 1, 5*second+8, 5*second, 0) // slow, but each gets its answer
+			w.count("n2", 1, second+1, 0, 0)
+			want := second + 1 - min(second+1, 10)
+			if got := (<-rounds).Endpoints[pod].Hanging; got != want {
+				t.Fatalf("after %d s, %d requests hang, want %d", second, got, want)
+			}
+		}
+	})
+}
+
+func TestACheckFindsANodeThatCanMakeIt(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.on("n1", func(a *agent) { a.isOld = true })
+		for range 20 {
+			if results, err := w.Check(w.t.Context(), nodestats.Check{}); err != nil || results[0].Service != "n2" {
+				t.Fatal(results, err)
+			}
+		}
+		if asked := w.asked("n1", nodestats.CheckPath); asked > 1 {
+			t.Errorf("the old node was asked %d times", asked)
+		}
+		w.on("n2", func(a *agent) { a.isOld = true })
+		if _, err := w.Check(w.t.Context(), nodestats.Check{}); err == nil {
+			t.Error("no error")
+		}
+	})
+}
