@@ -195,6 +195,10 @@ func (v visit) replicaSet(s *appsv1.ReplicaSet) {
 		return
 	}
 	r := replicas{v.desired(s.Spec.Replicas), s.Status.ReadyReplicas, 0, s.Status.ObservedGeneration}
+	if replicaset.IsHeldBack(v.View, s) {
+		v.note("its pods count as ready only once they have passed the guard of its Deployment")
+		r.observed = s.Generation
+	}
 	v.workload(s, r, controlled[*corev1.Pod](v, pods, s), func() { v.refusedChildren(s, replicaset.New) })
 }
 

@@ -22,7 +22,7 @@ const burst = 500
 // New returns the controller of ReplicaSets.
 func New() controllers.Controller {
 	c := replicaSets.controller()
-	c.Watches[sleeping.Deployments] = setsOfSleeper
+	c.Watches[sleeping.Deployments] = controllers.Either(setsOfSleeper, unprovenSets)
 	return c
 }
 

@@ -8,5 +8,7 @@
 // A pod that has finished by the rule of package composepod is recorded in its ReplicaSet. From then on, that replica needs no pod
 // and counts as available, even if the ReplicaSet is scaled to 0 and back.
 //
+// While a guard tries a ReplicaSet or has rejected it, the status counts none of its pods as ready.
+//
 // The controllers hold no state.
 package replicaset

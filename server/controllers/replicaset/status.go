@@ -56,6 +56,7 @@ func (r *replicas) currentStatus() appsv1.ReplicaSetStatus {
 			r.plan.At(at)
 		}
 	}
+	r.hideTrial(&s)
 	return s
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/objects/owners"
 )
 
 const (
@@ -52,9 +53,18 @@ func NewOptimist() controllers.Controller {
 	return newController(plan)
 }
 
-// newController watches only ReplicaSets, because their status changes when a pod becomes ready.
+// newController also watches pods, because the status of a ReplicaSet does not show that its pod on trial has become ready.
 func newController(plan func(fsm.View, fsm.Key, time.Time) controllers.Plan) controllers.Controller {
-	return controllers.Controller{Name: name, Plan: plan, Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{replicaSets: ifTrying}}
+	watches := map[string]func(fsm.View, *fsm.Object) []fsm.Key{replicaSets: ifTrying, "pods": trialOfPod}
+	return controllers.Controller{Name: name, Plan: plan, Watches: watches}
+}
+
+func trialOfPod(v fsm.View, pod *fsm.Object) []fsm.Key {
+	set := owners.ReplicaSetOf(v, pod.Value.(*corev1.Pod))
+	if set == nil || guard.StateOf(set.Annotations) != guard.Trying {
+		return nil
+	}
+	return []fsm.Key{{Resource: replicaSets, Namespace: set.Namespace, Name: set.Name}}
 }
 
 func ifTrying(_ fsm.View, o *fsm.Object) []fsm.Key {
