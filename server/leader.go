@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/acme"
 	"github.com/holt-project/holt/server/controllers/agreedfeatures"
+	"github.com/holt-project/holt/server/controllers/configkeeper"
 	"github.com/holt-project/holt/server/controllers/externalhosts"
 	"github.com/holt-project/holt/server/controllers/nodehealth"
 	"github.com/holt-project/holt/server/controllers/sleepwake"
@@ -70,6 +71,8 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, c.agentPool)...)
 		run(newWriter(chain.Builtin()), upgradedefaults.New(defaultsSupport), agreedfeatures.New(features.StandIns, standInSupport),
 			agreedfeatures.New(features.ComposeRules, composeSupport), agreedfeatures.New(features.Verdicts, verdictSupport))
+		// A policy could reject a copy, because that has none of the labels of its original.
+		run(newWriter(chain.Builtin()), configkeeper.New())
 		run(newWriter(chain), workloadControllers(m.kinds)...)
 		run(waker.Writer, sleepwake.New(ctx, waker, c.collector.Activity, newNextPodCheck(ctx, diagnoses)))
 		run(newWriter(chain), otherControllers(ctx, cfg, m.kinds, issuer, chain.Dynamic, c, meters.Scheduler())...)

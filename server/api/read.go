@@ -24,6 +24,9 @@ type reader struct {
 func (rd *reader) get(ctx context.Context, r *request) (response, error) {
 	version := r.query.Get("resourceVersion")
 	o, err := rd.store.Get(ctx, r.key(), version)
+	if errors.Is(err, fsm.ErrNotFound) {
+		o, err = rd.getKeptConfig(r)
+	}
 	// Check the kind even if the read failed. If its CRD is gone, the client must learn that, not that one object is missing.
 	if kindErr := refreshKind(rd.kinds, r); kindErr != nil {
 		return response{}, kindErr

@@ -138,6 +138,9 @@ func (wr *writer) carryOut(ctx context.Context, r *request, v fsm.View, old *fsm
 	if a.Mutated { // the finalizers may have changed
 		c.remove = writepath.Removable(c.object)
 	}
+	if err := wr.keepConfig(ctx, r, a, old, c.remove); err != nil {
+		return outcome{}, false, err
+	}
 	if dry {
 		return outcome{object: preview(old, c.object), removed: c.remove}, false, nil
 	}

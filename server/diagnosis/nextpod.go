@@ -19,6 +19,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 	"github.com/holt-project/holt/server/admission/podsecurity"
 	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/objects/keptconfig"
 )
 
 const (
@@ -105,7 +106,7 @@ func (v visit) risk(cause, next, command string) {
 // source checks a Secret or a ConfigMap, and the key that the pod needs from it.
 func (v visit) source(need podrules.Source) {
 	at := v.at(need.Resource, v.key.Namespace, need.Name)
-	o, exists := v.View.Get(at.key)
+	o, exists := keptconfig.ForPods(v.View, at.key)
 	fine := exists && (need.Key == "" || hasKey(o.Value, need.Key))
 	// holt why asks even if all is fine, because its list of what it has not checked would otherwise reveal the answer.
 	if fine && v.Survey {

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/server/controllers/replicaset"
 	"github.com/holt-project/holt/server/controllers/statefulset"
 	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/server/objects/keptconfig"
 	"github.com/holt-project/holt/server/objects/sleeping"
 )
 
@@ -91,6 +92,13 @@ func TestTheVersionsThatAnAppWouldWakeWithAreChecked(t *testing.T) {
 				if couldStart := x.NextPodCouldStart(t.Context(), app); couldStart == isNeeded {
 					t.Errorf("without the ConfigMap %s, the next pod could start: %v", missing, couldStart)
 				}
+				original := &fsm.Object{Key: fsm.Key{Resource: keptconfig.ConfigMaps, Namespace: "default", Name: missing}, Value: &corev1.ConfigMap{}}
+				c.Create(keptconfig.NewCopy(original, nil))
+				x.View = c.Store.View()
+				if !x.NextPodCouldStart(t.Context(), app) {
+					t.Errorf("the next pod could not start with a copy of the ConfigMap %s", missing)
+				}
+				c.Remove(ct.Get[*corev1.ConfigMap](c, keptconfig.CopyKey(original.Key).Name))
 				c.Remove(ct.Get[*corev1.ConfigMap](c, present))
 			}
 		})
