@@ -49,6 +49,7 @@ func statsHandler(meter *stats.Meter, services *proxy.Proxy, routes *sites.Sites
 		return append(counters, services.Counters()...), err
 	}, log))
 	mux.Handle(nodestats.EndpointsPath, stats.Endpoints(routes.EndpointCounters, log))
+	mux.Handle(nodestats.CheckPath, stats.Check(routes.Check, log))
 	mux.Handle(appsleep.ActivityPath, stats.Activity(services.Activity, routes.Activity, log))
 	return mux
 }

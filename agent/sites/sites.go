@@ -270,6 +270,14 @@ func (s *Sites) EndpointCounters(namespace string) ([]nodestats.Counter, error) 
 	return nil, nil
 }
 
+// Check sends Holt's own requests to the sites of a namespace.
+func (s *Sites) Check(check nodestats.Check) ([]nodestats.CheckResult, error) {
+	if p := s.process.Load(); p != nil {
+		return p.Check(check)
+	}
+	return nil, nil
+}
+
 // Activity returns how much the sites use each target. An entry is nil if they do not use the target at all.
 func (s *Sites) Activity(targets []appsleep.Target) ([]*appsleep.Activity, error) {
 	if p := s.process.Load(); p != nil {

@@ -124,6 +124,7 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 		mux.Handle("GET /stats/sample", cfg.Stats)
 		mux.Handle("GET /stats/endpoints", cfg.Stats)
 		mux.Handle("POST /stats/activity", cfg.Stats)
+		mux.Handle("POST /stats/check", cfg.Stats)
 		mux.Handle("GET /metrics/resource", cfg.Stats)
 		mux.Handle("GET /metrics/cadvisor", cfg.Stats)
 	}

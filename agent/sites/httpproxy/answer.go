@@ -104,7 +104,7 @@ func grpcStatus(status int) string {
 // serveErrorPage sends the rule's error page for a status. It returns false if there is none or it cannot be fetched. If
 // the page breaks off while it is being sent, the client gets an incomplete response, and the result is still true.
 func (r *request) serveErrorPage(status int) bool {
-	if r.route == nil {
+	if r.route == nil || r.isCheck {
 		return false
 	}
 	rule := r.route.rule

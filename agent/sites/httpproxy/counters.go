@@ -34,10 +34,13 @@ func (t *table) routeStats() map[*routeStats]bool {
 	return distinct
 }
 
+func (l routeLabels) target() nodestats.Target {
+	return nodestats.Target{Kind: l.source.Kind, Namespace: l.source.Namespace, Name: l.source.Name, Host: l.host, Path: l.path}
+}
+
 func (s *routeStats) counter() nodestats.Counter {
 	c := nodestats.Counter{ID: s.id}
-	source := s.labels.source
-	c.Target = nodestats.Target{Kind: source.Kind, Namespace: source.Namespace, Name: source.Name, Host: s.labels.host, Path: s.labels.path}
+	c.Target = s.labels.target()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.Outcomes = maps.Clone(s.outcomes)

@@ -22,13 +22,13 @@ func (r *request) rejectAs(outcome nodestats.Outcome, status int, reason string)
 
 // wasAbandoned reports whether the client has gone or has broken off its body, or the proxy is shutting down. The endpoint is
 // not to blame for the errors that follow.
-func (r *response) wasAbandoned() bool {
-	return errors.Is(r.ctx.Err(), context.Canceled) || r.request.body.broken()
+func wasAbandoned(ctx context.Context, o *outbound) bool {
+	return errors.Is(ctx.Err(), context.Canceled) || o.body.broken()
 }
 
-// outcomeWithoutHead classifies an attempt that got no response.
-func (r *response) outcomeWithoutHead(err error) nodestats.Outcome {
-	if r.wasAbandoned() {
+// outcomeOfAttempt classifies an attempt that got no response.
+func outcomeOfAttempt(ctx context.Context, o *outbound, err error) nodestats.Outcome {
+	if wasAbandoned(ctx, o) {
 		return nodestats.Abandoned
 	}
 	return outcomeOfError(err)
@@ -52,7 +52,7 @@ func (r *response) outcomeAtEnd(err error) nodestats.Outcome {
 	switch {
 	case err == io.EOF && r.owesGRPCStatus:
 		return outcomeOfGRPC(first(r.Trailer, "Grpc-Status"))
-	case err == io.EOF, r.outcome.IsFailure(), r.wasAbandoned(), isIdleStream, r.ctx.Err() != nil:
+	case err == io.EOF, r.outcome.IsFailure(), wasAbandoned(r.ctx, r.request), isIdleStream, r.ctx.Err() != nil:
 		return r.outcome
 	}
 	return nodestats.BrokenBody
@@ -99,12 +99,14 @@ func outcomeOfError(err error) nodestats.Outcome {
 	return nodestats.BadResponse
 }
 
-// redirectsToItself reports whether a response sends a browser to the URL that it has just asked for. A response that sets a
-// cookie does not count, because the next request will differ.
-func (r *request) redirectsToItself(answer *response) bool {
+// markRedirectLoop sets the outcome of a response that sends a browser to the URL that it has just asked for. A response that
+// sets a cookie does not count, because the next request will differ.
+func (r *request) markRedirectLoop(answer *response) {
 	if answer.StatusCode/100 != 3 || r.in.Method != http.MethodGet || answer.Header["Set-Cookie"] != nil {
-		return false
+		return
 	}
 	location := first(answer.Header, "Location")
-	return strings.TrimPrefix(location, r.origin.scheme+"://"+r.in.Host) == r.target()
+	if strings.TrimPrefix(location, r.origin.scheme+"://"+r.in.Host) == r.target() {
+		answer.outcome = nodestats.RedirectLoop
+	}
 }

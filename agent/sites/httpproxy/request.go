@@ -34,6 +34,7 @@ type request struct {
 	w        httpserver.Writer
 	in       *http.Request
 	start    time.Time
+	isCheck  bool // Holt's own request, which stops at a protected rule and does not count toward limits
 
 	host       string // without a port
 	path       requestPath
@@ -180,11 +181,7 @@ func (r *request) findRoute(t *table) bool {
 			r.reject(http.StatusMisdirectedRequest, "This connection cannot be reused for this host. Open a new connection.")
 			return false
 		}
-		var err error
-		found := l.route(r.host, func(candidate *rule) (matches bool) {
-			matches, err = r.matchesInTurn(candidate)
-			return matches || err != nil // stop after an error, because a later rule may be less protected
-		})
+		found, err := r.match(l)
 		if err != nil {
 			r.rejectAs(nodestats.Overloaded, http.StatusServiceUnavailable, tooManyMatches)
 			return false
@@ -196,6 +193,15 @@ func (r *request) findRoute(t *table) bool {
 		r.reject(http.StatusNotFound, "No route matches this host and path.")
 	}
 	return r.route != nil
+}
+
+// match returns the listener's first route that matches the request, or nil. The route is meaningless after an error.
+func (r *request) match(l *listener) (found *route, err error) {
+	found = l.route(r.host, func(candidate *rule) (matches bool) {
+		matches, err = r.matchesInTurn(candidate)
+		return matches || err != nil // stop after an error, because a later rule may be less protected
+	})
+	return found, err
 }
 
 func admits(spec *routing.Rule, client netip.Addr) bool {
@@ -216,18 +222,29 @@ func (r *request) serveInShare(rule *rule) {
 	r.serveRule(rule)
 }
 
-// serveRule applies a rule in the order that routing.Rule documents, and stops at the first step that sends a response.
 func (r *request) serveRule(rule *rule) {
-	if r.rejectIfInvalid(rule) {
-		return
-	}
-	spec := rule.spec
 	ctx := r.ctx
-	if spec.Timeouts.Request > 0 {
+	if timeout := rule.spec.Timeouts.Request; timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, spec.Timeouts.Request)
+		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
+	done, mayForward := r.applyRule(ctx, rule)
+	defer done()
+	if mayForward {
+		r.forward(ctx, rule)
+	}
+}
+
+func doNothing() {}
+
+// applyRule applies a rule in the order that routing.Rule documents, and stops at the first step that sends a response. The
+// caller must call done when the request has ended.
+func (r *request) applyRule(ctx context.Context, rule *rule) (done func(), mayForward bool) {
+	if r.rejectIfInvalid(rule) {
+		return doNothing, false
+	}
+	spec := rule.spec
 	r.filters[0] = rule.filters
 	r.out.timeouts = spec.Timeouts
 	r.out.retry = spec.Retry
@@ -239,19 +256,16 @@ func (r *request) serveRule(rule *rule) {
 	if r.out.hops >= maxHops {
 		r.outcome = nodestats.Misconfigured
 		r.writeText(http.StatusLoopDetected, "The request is looping, because the route's backend points back to the same route.\n")
-		return
+		return doNothing, false
 	}
 	if rule.guards != nil && !r.passGuards(ctx, rule) {
-		return
+		return doNothing, false
 	}
 	done, admitted := r.admit(rule)
 	if !admitted {
-		return
+		return doNothing, false
 	}
-	defer done()
-	if r.authenticate(ctx, rule) && rule.filters.apply(r) {
-		r.forward(ctx, rule)
-	}
+	return done, r.authenticate(ctx, rule) && rule.filters.apply(r)
 }
 
 func (r *request) rejectIfInvalid(rule *rule) bool {
@@ -267,6 +281,9 @@ func (r *request) rejectIfInvalid(rule *rule) bool {
 // request stops counting toward the limits. Otherwise it has sent the response.
 func (r *request) admit(rule *rule) (done func(), admitted bool) {
 	spec := rule.spec
+	if r.isCheck && isProtected(spec) {
+		return nil, false
+	}
 	if rule.snippets != nil && runSnippets(r, rule.snippets) {
 		return nil, false
 	}
@@ -281,8 +298,8 @@ func (r *request) admit(rule *rule) (done func(), admitted bool) {
 	if answerPreflight(r, spec.Filters.CORS) {
 		return nil, false
 	}
-	if spec.Limits == nil {
-		return func() {}, true
+	if spec.Limits == nil || r.isCheck {
+		return doNothing, true
 	}
 	done = rule.share.limiter.admit(spec.Limits, spec.Source.Name, r.origin.addr)
 	if done == nil {
@@ -377,9 +394,7 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 	if rule.spec.Sticky != nil && e != pinned {
 		r.session = newSession(rule.spec.Sticky, e)
 	}
-	if r.redirectsToItself(answer) {
-		answer.outcome = nodestats.RedirectLoop
-	}
+	r.markRedirectLoop(answer)
 	if answer.StatusCode == http.StatusSwitchingProtocols {
 		r.switchProtocols(answer)
 	} else if !r.serveErrorPage(answer.StatusCode) {

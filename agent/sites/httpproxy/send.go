@@ -113,7 +113,7 @@ func (e *endpoint) attempt(ctx context.Context, b *backend, o *outbound) (*respo
 	answer, err := e.roundTrip(r.ctx, b, o)
 	e.stats.waiting.Add(-1)
 	if err != nil {
-		r.outcome = r.outcomeWithoutHead(err)
+		r.outcome = outcomeOfAttempt(r.ctx, o, err)
 		r.end()
 		return nil, err
 	}

@@ -108,6 +108,8 @@ func (c *child) handleOrders(drain func()) error {
 			go c.answer(file, func(encoder *cbor.Encoder) { c.writeCounters(encoder, o.EndpointsOf) })
 		case o.ActivityOf != nil:
 			go c.answer(file, func(encoder *cbor.Encoder) { c.writeActivity(encoder, o.ActivityOf) })
+		case o.Check != nil:
+			go c.answer(file, func(encoder *cbor.Encoder) { c.writeResults(encoder, *o.Check) })
 		case o.Dialed != nil:
 			c.dialer.finish(*o.Dialed, file)
 		case o.Drain:

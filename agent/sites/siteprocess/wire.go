@@ -18,6 +18,7 @@ import (
 
 	"github.com/holt-project/holt/agent/silence"
 	"github.com/holt-project/holt/agent/sites/httpproxy"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
@@ -35,6 +36,8 @@ type order struct {
 	EndpointsOf string `cbor:",omitempty"`
 	// ActivityOf asks for the activity of these targets. A socket for the answer comes with the message.
 	ActivityOf []appsleep.Target `cbor:",omitempty"`
+	// Check asks for Holt's own requests. A socket for the results comes with the message.
+	Check *nodestats.Check `cbor:",omitempty"`
 }
 
 // update has the changes since the last update. An entry without data removes its key.

@@ -151,9 +151,11 @@ func (b *ruleBuilder) backend(ref v1.BackendObjectReference) routing.Backend {
 		return invalid(problemf(v1.RouteReasonBackendNotFound, "The Service %s has no TCP port %d: use the Service's port, not its targetPort.", name, number))
 	}
 	port := service.Spec.Ports[i]
+	isGRPC := b.route.kind == grpcKind || text(port.AppProtocol) == "grpc"
 	out := routing.Backend{
 		Endpoints: routing.EndpointsKey{Namespace: name.Namespace, Service: name.Name, Port: strconv.Itoa(int(number))},
-		HTTP2:     b.route.kind == grpcKind || slices.Contains([]string{"kubernetes.io/h2c", "grpc"}, text(port.AppProtocol)),
+		HTTP2:     isGRPC || text(port.AppProtocol) == "kubernetes.io/h2c",
+		GRPC:      isGRPC,
 	}
 	if policy := b.policies.of(name, port.Name); policy != nil {
 		tls := policy.tls

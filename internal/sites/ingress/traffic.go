@@ -156,8 +156,10 @@ func (s *site) readBackend(cas CAs) {
 		s.backend.TLS = tls
 	case "GRPC":
 		s.backend.HTTP2 = true
+		s.backend.GRPC = true
 	case "GRPCS":
 		s.backend.HTTP2 = true
+		s.backend.GRPC = true
 		s.backend.TLS = tls
 	default:
 		a.ignore("backend-protocol", "use HTTP, HTTPS, GRPC or GRPCS")

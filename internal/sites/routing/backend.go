@@ -13,6 +13,7 @@ type Backend struct {
 	Invalid   bool  // its part of the requests gets 500
 	Canary    bool  // while it has no endpoints, the rule's first backend gets its requests
 	HTTP2     bool  // for gRPC and h2c; with TLS it is h2
+	GRPC      bool  // it serves only gRPC calls
 	TLS       *BackendTLS
 	Filters   Filters // applied after the rule's filters
 }

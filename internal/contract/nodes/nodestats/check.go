@@ -5,11 +5,21 @@ import "net/netip"
 // CheckPath answers a server's POST of a Check with a list of CheckResult. An agent of v0.4.0 answers 404.
 const CheckPath = "/stats/check"
 
+// CheckUserAgent marks the requests of a Check.
+const CheckUserAgent = "holt-guard/1"
+
+// A Check requests at most this many paths, from the first of its Pods that are endpoints. If a pod is slow, its later paths get
+// no result.
+const (
+	MaxCheckedPaths = 32
+	MaxCheckedPods  = 32
+)
+
 // Check asks a node to send one GET request of its own for each path that the sites of a namespace declare.
 type Check struct {
 	Namespace string `json:"namespace"`
-	// Pods get one request each for every path that leads to them. Without any, a path gets one request, which goes to an
-	// endpoint as a visitor's would.
+	// Pods get one request each for every path that leads to them. Without any, a path gets one request for each of its
+	// Services, which goes to an endpoint as a visitor's would.
 	Pods []netip.Addr `json:"pods,omitempty"`
 	// SkippedServices names the Services that get no request.
 	SkippedServices []string `json:"skippedServices,omitempty"`
