@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"net/http"
 	"net/netip"
 	"testing"
 
@@ -52,7 +51,7 @@ func BenchmarkRequest(b *testing.B) {
 	site := listen(func(conn net.Conn) { p.ServeConn(conn, netip.MustParseAddrPort("127.0.0.1:80")) })
 
 	client := must(net.Dial("tcp", site.String()))
-	const request = http.MethodGet + " / HTTP/1.1\r\nHost: a.test\r\n\r\n"
+	const request = "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n"
 	b.ReportAllocs()
 	io.WriteString(client, request)
 	answerEach(client, []byte(request), func() bool { return !b.Loop() })

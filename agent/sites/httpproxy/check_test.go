@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -14,7 +13,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 
@@ -227,13 +225,7 @@ func TestACheckLeavesNoTrace(t *testing.T) {
 
 func TestACheckOfManyPathsCoversEachService(t *testing.T) {
 	s := newSite(t, Config{})
-	var open, mostOpen atomic.Int32
-	s.pods("large", func(w http.ResponseWriter, _ *http.Request) {
-		mostOpen.Store(max(mostOpen.Load(), open.Add(1)))
-		time.Sleep(time.Millisecond)
-		open.Add(-1)
-		io.WriteString(w, "ok")
-	})
+	s.pods("large", echo("a"))
 	s.pods("small", echo("a"))
 	rules := []*routing.Rule{pathTo("/the/longest/path", "small")}
 	for i := range 1000 {
@@ -244,8 +236,25 @@ func TestACheckOfManyPathsCoversEachService(t *testing.T) {
 	for _, r := range s.proxy.Check(nodestats.Check{}) {
 		counts[r.Service]++
 	}
-	if !maps.Equal(counts, map[string]int{"small": 1, "large": nodestats.MaxCheckedPaths - 1}) || mostOpen.Load() > checkLanes {
-		t.Errorf("the Services got %v requests, and one had %d at a time", counts, mostOpen.Load())
+	if !maps.Equal(counts, map[string]int{"small": 1, "large": nodestats.MaxCheckedPaths - 1}) {
+		t.Errorf("the Services got %v requests", counts)
 	}
 	equal(t, "the next check", s.check(nodestats.Check{}), s.check(nodestats.Check{}))
+}
+
+func TestAHangingPodGetsFewRequestsAndDoesNotHoldUpOthers(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, Config{})
+	hang := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+	s.endpoints("web", s.podAt(1, hang), s.podAt(2, echo("a")))
+	var rules []*routing.Rule
+	for i := range 10 {
+		rules = append(rules, pathTo(fmt.Sprint("/", i), "web"))
+	}
+	s.route(rules...)
+	counts := map[nodestats.Outcome]int{}
+	for _, r := range s.proxy.Check(nodestats.Check{Pods: []netip.Addr{loopback(1), loopback(2)}}) {
+		counts[r.Outcome]++
+	}
+	equal(t, "outcomes", fmt.Sprint(counts), fmt.Sprint(map[nodestats.Outcome]int{"": len(rules), nodestats.Timeout: checkLanes}))
 }
