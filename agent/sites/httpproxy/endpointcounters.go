@@ -22,8 +22,9 @@ const (
 type endpointStats struct {
 	id uint64 // tells the counts from those of an earlier pod with the same address
 	// open counts the requests and TLS streams that have not ended, and waiting the requests that have no head of a response yet.
-	open, waiting atomic.Int64
-	served        atomic.Uint64
+	open, waiting   atomic.Int64
+	served          atomic.Uint64
+	lastWasUnserved atomic.Bool // see takesTurnOf
 
 	mu       sync.Mutex
 	outcomes nodestats.Outcomes
@@ -48,6 +49,7 @@ func (e *endpoint) endRequest(outcome nodestats.Outcome) {
 }
 
 func (s *endpointStats) count(outcome nodestats.Outcome) {
+	s.lastWasUnserved.Store(outcome != "")
 	if outcome == "" {
 		s.served.Add(1)
 		return

@@ -180,37 +180,6 @@ func (s *endpoints) external(key externalKey) *endpoint {
 	return e
 }
 
-// pick returns the next endpoint that was not tried, or nil.
-func (s *endpoints) pick(b *backend, tried []*endpoint) *endpoint {
-	if b.external.address != "" {
-		if len(tried) > 0 {
-			return nil
-		}
-		return s.external(b.external)
-	}
-	service := s.services.get(b.spec.Endpoints)
-	if service == nil {
-		return nil
-	}
-	var avoided *endpoint
-	start := service.turn.Add(1)
-	count := uint64(len(service.endpoints))
-	for i := range count {
-		e := service.endpoints[(uint64(start)+i)%count]
-		if slices.Contains(tried, e) {
-			continue
-		}
-		if !e.wasOvertaken() && e.worthTrying() {
-			if i > 0 {
-				service.turn.Add(uint32(i)) // or e would get the turns of the skipped endpoints too
-			}
-			return e
-		}
-		avoided = cmp.Or(avoided, e)
-	}
-	return avoided
-}
-
 // byID returns the usable endpoint of a sticky session, or nil.
 func (s *endpoints) byID(b *routing.Backend, id string) *endpoint {
 	if service := s.services.get(b.Endpoints); service != nil && !b.Invalid {

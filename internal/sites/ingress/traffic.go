@@ -31,8 +31,12 @@ func (s *site) readTraffic() {
 		s.rewrite = readPath(a, "rewrite-target")
 	}
 	rule.HashBy = a.template("upstream-hash-by")
-	if balance := a.text("load-balance"); balance != "" && balance != "round_robin" {
-		a.ignore("load-balance", "Holt always uses round robin unless upstream-hash-by is set")
+	switch a.text("load-balance") {
+	case "":
+	case "round_robin":
+		s.backend.RoundRobin = true
+	default:
+		a.ignore("load-balance", "remove it, so that Holt picks the less busy of two pods, or use round_robin")
 	}
 	s.readRewrites()
 	rule.RedirectToHTTPS = a.boolean("force-ssl-redirect", false)

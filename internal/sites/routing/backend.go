@@ -14,8 +14,10 @@ type Backend struct {
 	Canary    bool  // while it has no endpoints, the rule's first backend gets its requests
 	HTTP2     bool  // for gRPC and h2c; with TLS it is h2
 	GRPC      bool  // it serves only gRPC calls
-	TLS       *BackendTLS
-	Filters   Filters // applied after the rule's filters
+	// RoundRobin lets an endpoint keep its turn even if another one is less busy.
+	RoundRobin bool
+	TLS        *BackendTLS
+	Filters    Filters // applied after the rule's filters
 }
 
 // BackendTLS encrypts the connections to a backend.
