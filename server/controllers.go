@@ -148,7 +148,7 @@ func otherControllers(ctx context.Context, cfg *Config, reg *kinds.Registry, iss
 		cronjob.New(),
 		ttlafterfinished.New(),
 		horizontalpodautoscaler.New(reg, c.usage, c.customMetrics),
-		rolloutguard.New(ctx, c.collector.EndpointCounters),
+		rolloutguard.New(ctx, c.collector),
 		apiservice.NewAvailability(c.apiServers),
 		endpointslice.New(),
 		endpoints.New(),

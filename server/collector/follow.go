@@ -82,11 +82,7 @@ func (f *follower) round(ctx context.Context, ready []*corev1.Node, period time.
 	return round
 }
 
-// EndpointCounters asks a node for the requests that its sites have sent to each endpoint in a namespace.
-func (c *Collector) EndpointCounters(ctx context.Context, node *corev1.Node, namespace string) ([]nodestats.Counter, error) {
-	return c.endpointCounters(ctx, node, namespace, 0)
-}
-
+// endpointCounters asks a node for the requests that its sites have sent to each endpoint in a namespace.
 func (c *Collector) endpointCounters(ctx context.Context, node *corev1.Node, namespace string, maxAge time.Duration) ([]nodestats.Counter, error) {
 	q := question{target: nodestats.EndpointsPath + "?namespace=" + url.QueryEscape(namespace), maxAge: maxAge, isUrgent: true}
 	return share(ctx, c, node, q, func(ctx context.Context) ([]nodestats.Counter, error) {

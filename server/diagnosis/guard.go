@@ -22,7 +22,11 @@ func (v visit) guardedRollout(d *appsv1.Deployment, sets []*appsv1.ReplicaSet) g
 	set := sets[newest]
 	state := guard.State(condition.Reason)
 	if state == guard.Trying {
-		v.wait(fmt.Sprintf("its guard is trying revision %s on one pod", d.Annotations[revisions.Annotation]), "wait for the verdict", "")
+		cause := fmt.Sprintf("its guard is trying revision %s on one pod", d.Annotations[revisions.Annotation])
+		if reason := set.Annotations[guard.EvidenceAnnotation]; reason != "" {
+			cause += ": " + reason
+		}
+		v.wait(cause, "wait for the verdict", "")
 		return state
 	}
 	f := holtapi.Finding{

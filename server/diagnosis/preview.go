@@ -55,7 +55,8 @@ func (p Preview) Reviewer(after fsm.View, may rights.May) func(*holtapi.PlannedO
 				}
 			}
 		case *appsv1.Deployment, *appsv1.StatefulSet, *appsv1.DaemonSet:
-			if guard.IsRequested(o.GetAnnotations()) {
+			// Nobody has asked for the default guard, so its limits are no surprise.
+			if guard.IsRequested(o.GetAnnotations()) && !guard.IsAutomatic(o.GetAnnotations()) {
 				planned.Warnings = append(planned.Warnings, guardWarnings(after, o, backends)...)
 			}
 		}

@@ -7,7 +7,8 @@
 // write triggers the next plan.
 //
 // While a guard is trying the new ReplicaSet or has rejected it, the old ones keep all replicas. The template is never
-// rewritten, because Argo CD or Flux would put it back.
+// rewritten, because Argo CD or Flux would put it back. The status remembers which pod specs were rejected, and a later ReplicaSet
+// with such a spec is marked, so that its trial asks for proof.
 //
 // A finished replica of a Compose service counts as available, so a rollout goes on past it. The record of such replicas belongs to
 // one revision of a ReplicaSet, and a return to an earlier template drops it.

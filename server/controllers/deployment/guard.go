@@ -14,13 +14,13 @@ import (
 )
 
 // trialAnnotations describe the last trial of a ReplicaSet.
-var trialAnnotations = []string{guard.StateAnnotation, guard.EvidenceAnnotation, guard.PodAnnotation}
+var trialAnnotations = []string{guard.StateAnnotation, guard.EvidenceAnnotation, guard.PodAnnotation, guard.DoubtAnnotation}
 
 // belongsToOneSet reports whether an annotation belongs to one ReplicaSet. kubectl rollout undo copies those to the Deployment, from
 // where they must not spread.
 func belongsToOneSet(annotation string) bool {
-	return annotation == composepod.FinishedReplicasAnnotation || annotation == guard.FailedRequestsAnnotation ||
-		slices.Contains(trialAnnotations, annotation)
+	return annotation == composepod.FinishedReplicasAnnotation || slices.Contains(trialAnnotations, annotation) ||
+		slices.ContainsFunc(faults, func(f fault) bool { return f.annotation == annotation })
 }
 
 // proven returns the old ReplicaSets that a guard may keep.
@@ -40,11 +40,6 @@ func (r *observed) held() guard.State {
 	return state
 }
 
-// needsTrial reports whether a new version must be tried. It need not if no old pod is ready, because a repair must not wait.
-func (r *observed) needsTrial() bool {
-	return guard.Applies(r.d) && slices.ContainsFunc(r.proven(), r.hasReadyPod)
-}
-
 func (r *observed) hasReadyPod(rs *appsv1.ReplicaSet) bool {
 	return slices.ContainsFunc(r.pods(rs), func(pod *corev1.Pod) bool { return podutil.Active(pod) && podutil.Ready(pod) })
 }
@@ -53,13 +48,23 @@ func (r *observed) hasReadyPod(rs *appsv1.ReplicaSet) bool {
 // A rollback to a version that has served before needs no trial.
 func (r *observed) resetTrial(annotations map[string]string) {
 	state := guard.StateOf(annotations)
-	if r.new != nil && !state.IsUnproven() && state != guard.Undecided {
+	hasServed := r.new != nil && (state == "" || state == guard.Passed)
+	if hasServed {
+		if r.returnsToOldTemplate() {
+			clearFaults(annotations) // its earlier pass must not lift a later rejection of the same spec
+		}
 		return
 	}
 	for _, name := range trialAnnotations {
 		delete(annotations, name)
 	}
-	if r.needsTrial() {
+	if !guard.Applies(r.d) {
+		return
+	}
+	// Without a ready old pod there is no trial, because a repair must not wait. A spec that was rejected is hardly a repair.
+	wasRejected := r.markIfRejected(annotations)
+	proven := r.proven()
+	if slices.ContainsFunc(proven, r.hasReadyPod) || wasRejected && len(proven) > 0 {
 		annotations[guard.StateAnnotation] = string(guard.Trying)
 	}
 }

@@ -51,6 +51,7 @@ func (r *statusPlanner) writeStatus() {
 	}
 	r.setFailure(s)
 	r.setFinished(s)
+	r.setRejections(s)
 	if !equality.Semantic.DeepEqual(r.d.Status, *s) {
 		r.plan.UpdateStatus(resource, next)
 	}

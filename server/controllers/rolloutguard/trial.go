@@ -2,66 +2,55 @@ package rolloutguard
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/plaintext"
+	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
+	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/objects/owners"
 	"github.com/holt-project/holt/server/objects/podmove"
 )
 
-const (
-	// maxCrashes is how often the new pod may crash. A single crash can be bad luck, such as a database that was not ready yet.
-	maxCrashes = 1
-	// minRequests is how many requests the new pod needs for its success to mean something.
-	minRequests = 20
-	// minSuccesses is how many requests must succeed to pass a version that has failed its requests in an earlier trial.
-	minSuccesses = 5
-	// maxWindows bounds a trial whose counts are suspicious, but too small to decide.
-	maxWindows = 5
-	// maxSilentNamed bounds the nodes that a verdict names.
-	maxSilentNamed = 3
-)
+// maxQuoted bounds a message of a node or the scheduler that a verdict repeats.
+const maxQuoted = 300
 
-// trial is a ReplicaSet that is being tried.
+// trial is what the store says about a ReplicaSet that is being tried.
 type trial struct {
 	deployment *appsv1.Deployment
 	set        *appsv1.ReplicaSet
-	pod        *corev1.Pod // nil if it does not exist yet
-	oldPods    []*corev1.Pod
+	pod        member // its Pod is nil if it does not exist
+	oldPods    []member
+	// noRoom says why the new pod cannot be created or placed. roomIsComing is set while other pods are stopping.
+	noRoom       string
+	roomIsComing bool
 }
 
-// verdict ends a trial, unless its state is empty.
-type verdict struct {
-	state    guard.State
-	evidence string
-	// failedRequests is set if the version is rejected because of its requests.
-	failedRequests bool
+// member is a pod with the addresses at which proxies reach it.
+type member struct {
+	*corev1.Pod
+	addresses []netip.Addr
 }
 
-func rejectForRequests(evidence string) verdict {
-	return verdict{state: guard.Rejected, evidence: evidence, failedRequests: true}
-}
+func (m member) isReady() bool { return m.Pod != nil && podutil.Ready(m.Pod) }
 
-// readTrial returns the trial of a ReplicaSet, if it has one that is running.
-func readTrial(v fsm.View, key fsm.Key) (t trial, isRunning bool) {
+// readTrial returns the trial of a ReplicaSet, if it has one.
+func readTrial(v fsm.View, key fsm.Key) (t trial, isTrying bool) {
 	stored, exists := v.Get(key)
 	if !exists || guard.StateOf(stored.Value.GetAnnotations()) != guard.Trying {
 		return t, false
 	}
 	t.set = stored.Value.(*appsv1.ReplicaSet)
 	owner := metav1.GetControllerOfNoCopy(t.set)
-	if owner == nil || *t.set.Spec.Replicas == 0 {
+	if owner == nil {
 		return t, false
 	}
 	stored, exists = v.Get(fsm.Key{Resource: deployments, Namespace: key.Namespace, Name: owner.Name})
@@ -69,121 +58,78 @@ func readTrial(v fsm.View, key fsm.Key) (t trial, isRunning bool) {
 		return t, false
 	}
 	t.deployment = stored.Value.(*appsv1.Deployment)
+	if t.isSuspended() {
+		return t, true
+	}
 	for _, set := range owners.Controlled[*appsv1.ReplicaSet](v, t.deployment) {
-		pods := podmove.Replicas(owners.Pods(v, set))
-		switch {
-		case set.UID == t.set.UID && len(pods) > 0:
-			t.pod = pods[0]
-		case !guard.StateOf(set.Annotations).IsUnproven():
-			t.oldPods = append(t.oldPods, pods...)
+		pods := owners.Pods(v, set)
+		t.roomIsComing = t.roomIsComing || slices.ContainsFunc(pods, isStopping)
+		for _, pod := range podmove.Replicas(pods) {
+			m := member{pod, collector.Addresses(v, pod)}
+			switch {
+			case set.UID == t.set.UID && !t.pod.isReady():
+				t.pod = m
+			case !guard.StateOf(set.Annotations).IsUnproven():
+				t.oldPods = append(t.oldPods, m)
+			}
 		}
 	}
+	t.noRoom = t.whyNoRoom(owners.Pods(v, t.set))
 	return t, true
 }
 
-func (t trial) isReady() bool { return t.pod != nil && podutil.Ready(t.pod) }
+// isSuspended reports whether the ReplicaSet wants no pod, because the Deployment is scaled to 0 or has a later template.
+func (t trial) isSuspended() bool { return *t.set.Spec.Replicas == 0 }
 
-// judge returns the verdict for what has been measured so far.
-func (t trial) judge(m measurement) verdict {
-	if crash := t.crash(); crash != "" {
-		return verdict{state: guard.Rejected, evidence: crash}
-	}
-	if len(composepod.FinishedReplicas(t.set)) > 0 {
-		return verdict{state: guard.Passed, evidence: "the new pod has finished with the exit code 0"}
-	}
-	window, _ := guard.Window(t.deployment.Annotations)
-	limit := window
-	hasNotWorked := m.New.Total+m.waiting > 0 && m.New.Failed == m.New.Total
-	needsProof := t.set.Annotations[guard.FailedRequestsAnnotation] != "" && m.New.Total-m.New.Failed < minSuccesses
-	if hasNotWorked || needsProof || m.New.failsMore(m.Old, suspiciousChance) {
-		limit *= maxWindows
-	}
-	isRepair := m.Old.failsClearlyMore(m.New) && m.New.failureRate() < minGap
-	switch {
-	case m.New.failsClearlyMore(m.Old), isRepair:
-		return m.decide()
-	case m.hangs():
-		return rejectForRequests(fmt.Sprintf("%d requests to the new pod have had no response for more than %s; of the others, %s",
-			m.newHanging, hangTime, m.describe()))
-	case !t.isReady():
-		return t.judgeUnready(m.unreadyFor)
-	case m.readyFor < limit:
-		return verdict{}
-	case needsProof:
-		return rejectForRequests(fmt.Sprintf("it failed its requests in an earlier trial, and needs %d successful ones to pass now: %s",
-			minSuccesses, m.describe()))
-	case hasNotWorked || m.New.failureRate() >= 0.5:
-		return verdict{state: guard.Undecided, evidence: "the new pod has not shown that it works, but is not clearly worse than the old pods: " + m.describe()}
-	case m.New.Total < minRequests:
-		return verdict{state: guard.Passed, evidence: fmt.Sprintf("the new pod stayed ready for %s, but got too little traffic through a site to judge its answers: %s",
-			duration.HumanDuration(m.readyFor), m.describe())}
-	}
-	return m.decide()
+func (t trial) readyOldPods() []member {
+	return slices.DeleteFunc(slices.Clone(t.oldPods), func(m member) bool { return !m.isReady() })
 }
 
-// crash describes how the new pod has crashed, if that is enough to reject it.
-func (t trial) crash() string {
-	if t.pod == nil {
+func (t trial) isMarked(annotation string) bool { return t.set.Annotations[annotation] != "" }
+
+// isPastDeadline reports whether a wait has lasted for progressDeadlineSeconds.
+func (t trial) isPastDeadline(waited time.Duration) bool {
+	seconds := t.deployment.Spec.ProgressDeadlineSeconds
+	return seconds != nil && waited >= time.Duration(*seconds)*time.Second
+}
+
+func isStopping(pod *corev1.Pod) bool {
+	return pod.DeletionTimestamp != nil && pod.Spec.NodeName != "" && !podrules.HasEnded(pod)
+}
+
+// whyNoRoom looks for a rejection by admission, such as a quota's, by the scheduler, or by a node. pods includes the failed ones.
+func (t trial) whyNoRoom(pods []*corev1.Pod) string {
+	if t.pod.Pod != nil && len(t.pod.Status.ContainerStatuses) > 0 {
 		return ""
 	}
-	const maxStartError = 300
-	for _, s := range slices.Concat(t.pod.Status.InitContainerStatuses, t.pod.Status.ContainerStatuses) {
-		last := s.LastTerminationState.Terminated
-		exits := s.RestartCount
-		switch {
-		case s.State.Terminated != nil && s.State.Terminated.ExitCode != 0:
-			last = s.State.Terminated
-			exits++
-		case s.State.Waiting != nil && last != nil:
-			exits++
+	for _, c := range t.set.Status.Conditions {
+		if c.Type == appsv1.ReplicaSetReplicaFailure && t.pod.Pod == nil {
+			return plaintext.ShortLine(c.Message, maxQuoted)
 		}
-		switch {
-		case last == nil:
-		case last.Reason == "OOMKilled":
-			return fmt.Sprintf("the new pod's container %s ran out of memory", s.Name)
-		case exits > maxCrashes && last.Reason == "StartError": // the program has not run, so no log shows the cause
-			return fmt.Sprintf("the new pod's container %s could not start: %s", s.Name, plaintext.ShortLine(last.Message, maxStartError))
-		case exits > maxCrashes:
-			return fmt.Sprintf("the new pod's container %s exited %d times (exit code %d)", s.Name, exits, last.ExitCode)
+	}
+	for _, pod := range pods {
+		if podrules.WasRejected(pod) {
+			return plaintext.ShortLine(pod.Status.Message, maxQuoted)
+		}
+		for _, c := range pod.Status.Conditions {
+			isUnschedulable := c.Type == corev1.PodScheduled && c.Reason == corev1.PodReasonUnschedulable
+			if isUnschedulable && pod.Spec.NodeName == "" && pod.Status.NominatedNodeName == "" {
+				return plaintext.ShortLine(c.Message, maxQuoted)
+			}
 		}
 	}
 	return ""
 }
 
-// judgeUnready applies the progress deadline. If the old pods are no better, there is nothing to protect.
-func (t trial) judgeUnready(waited time.Duration) verdict {
-	seconds := t.deployment.Spec.ProgressDeadlineSeconds
-	switch {
-	case seconds == nil || waited < time.Duration(*seconds)*time.Second:
-		return verdict{}
-	case !slices.ContainsFunc(t.oldPods, podutil.Ready):
-		return verdict{state: guard.Undecided, evidence: "neither the new pod nor any old pod is ready, so there is nothing to compare"}
-	}
-	return verdict{state: guard.Rejected, evidence: "the new pod was not ready for " + duration.HumanDuration(waited)}
+// hasRealProbe reports whether a readiness probe tests more than an open port.
+func (t trial) hasRealProbe() bool {
+	return slices.ContainsFunc(t.set.Spec.Template.Spec.Containers, func(c corev1.Container) bool {
+		return c.ReadinessProbe != nil && c.ReadinessProbe.TCPSocket == nil
+	})
 }
 
-// hangs reports whether the new pod leaves requests unanswered. That means nothing if the old pods do so too, as with long polling.
-func (m measurement) hangs() bool {
-	oldHangToo := Count{m.Old.Total + m.oldHanging, m.oldHanging}.failureRate() >= minGap
-	withHanging := m.New.plus(Count{m.newHanging, m.newHanging})
-	return m.newHanging > 0 && !oldHangToo && withHanging.failsClearlyMore(m.Old.plus(Count{m.oldHanging, m.oldHanging}))
-}
-
-func (m measurement) decide() verdict {
-	if m.New.failsClearlyMore(m.Old) {
-		return rejectForRequests(m.describe())
-	}
-	return verdict{state: guard.Passed, evidence: m.describe()}
-}
-
-func (m measurement) describe() string {
-	text := fmt.Sprintf("%d of %d requests to the new pod failed, against %d of %d to the old pods", m.New.Failed, m.New.Total, m.Old.Failed, m.Old.Total)
-	if len(m.silent) == 0 {
-		return text
-	}
-	named := strings.Join(m.silent[:min(len(m.silent), maxSilentNamed)], ", ")
-	if more := len(m.silent) - maxSilentNamed; more > 0 {
-		named += fmt.Sprintf(" and %d more", more)
-	}
-	return text + " (nodes that did not report their requests: " + named + ")"
+// howToAccept ends a rejection that may be about an intended change.
+func (t trial) howToAccept() string {
+	return fmt.Sprintf("; to accept the release anyway, run `kubectl annotate -n %s replicaset/%s %s=%s --overwrite`",
+		t.set.Namespace, t.set.Name, guard.StateAnnotation, guard.Passed)
 }

@@ -9,24 +9,28 @@ import (
 )
 
 const (
-	// Annotation says for how long a Deployment's new pod is watched.
+	// Annotation asks for a guard. A duration is the least time for which a Deployment's new pod is watched before it passes.
 	Annotation = "holt.dev/guard"
 	// Automatic is the value of Annotation that holt deploy sets by default. Such a trial ends as soon as the evidence is enough,
 	// and is skipped if the cluster has no room for its pod.
 	Automatic = "auto"
 	// ChecksAnnotation of a Deployment turns off Holt's own requests to its pods, if it is "false".
 	ChecksAnnotation = "holt.dev/guard-requests"
-	// DefaultWindow applies to any value of Annotation that is neither a positive duration nor "false", so that a typo does not
-	// turn the guard off.
+	// DefaultWindow applies to an invalid value of Annotation, so that a typo does not turn the guard off.
 	DefaultWindow = time.Minute
 
 	// These are set on a ReplicaSet. The evidence explains the state, and the pod is the one that was tried.
 	StateAnnotation    = "holt.dev/guard-state"
 	EvidenceAnnotation = "holt.dev/guard-evidence"
 	PodAnnotation      = "holt.dev/guard-pod"
-	// FailedRequestsAnnotation is on a ReplicaSet that was rejected because of its requests. It stays during later trials, which
-	// therefore cannot pass without traffic.
+	// FailedRequestsAnnotation is on a ReplicaSet whose pod spec was rejected because of its requests. It stays during later
+	// trials, which therefore cannot pass unless the pod serves requests.
 	FailedRequestsAnnotation = "holt.dev/guard-failed-requests"
+	// FailedPodAnnotation is like FailedRequestsAnnotation, for a pod that crashed or did not start. It must stay up for longer.
+	FailedPodAnnotation = "holt.dev/guard-failed-pod"
+	// DoubtAnnotation is on a ReplicaSet while its trial waits because visitors' requests have failed. It tells a new leader,
+	// which has no counts, that a quiet site is no reason to pass.
+	DoubtAnnotation = "holt.dev/guard-doubt"
 
 	// Condition is on a Deployment while its rollout is held back. Its reason is the State.
 	Condition appsv1.DeploymentConditionType = "holt.dev/Guard"
@@ -40,7 +44,7 @@ const (
 	Trying   State = "Trying"
 	Passed   State = "Passed"
 	Rejected State = "Rejected"
-	// Undecided lets the rollout continue, although the new pod has not worked, because the old ones have not either.
+	// Undecided lets the rollout continue, although the new pod has not shown that it works, because there is nothing to compare.
 	Undecided State = "Undecided"
 	// Skipped lets the rollout continue without a trial, because no node had room for the pod of an Automatic one.
 	Skipped State = "Skipped"
@@ -70,11 +74,18 @@ func AllowsChecks(annotations map[string]string) bool {
 	return annotations[ChecksAnnotation] != "false"
 }
 
-// Window returns how long the new pod is watched, and whether the annotation is valid.
+// IsAutomatic reports whether a workload has the guard that holt deploy sets by default.
+func IsAutomatic(annotations map[string]string) bool { return annotations[Annotation] == Automatic }
+
+// Window returns the least time for which the user wants the new pod watched, and whether the annotation is valid. The time is
+// zero if the trial may end as soon as the evidence is enough.
 func Window(annotations map[string]string) (window time.Duration, valid bool) {
+	if annotations[Annotation] == "true" || IsAutomatic(annotations) {
+		return 0, true
+	}
 	window, err := time.ParseDuration(annotations[Annotation])
 	if err != nil || window <= 0 {
-		return DefaultWindow, annotations[Annotation] == "true"
+		return DefaultWindow, false
 	}
 	return window, true
 }
