@@ -23,9 +23,10 @@ services:
     x-holt: {host: shop.test, port: 8080}
     deploy:
       replicas: 3
-      update_config: {failure_action: rollback, monitor: 10s}`
+      update_config: {failure_action: rollback, monitor: 4s}`
 
-// TestGuardedRollout deploys a release that passes its probe and fails every request, and then a good one.
+// TestGuardedRollout deploys a release that passes its probe and fails every request, first without visitors and then with
+// some, and then a good one.
 func TestGuardedRollout(t *testing.T) {
 	sideBySide(t, long)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
@@ -45,13 +46,21 @@ func TestGuardedRollout(t *testing.T) {
 	variables = []string{"VERSION=1", "FAIL=false"}
 	expect(true, "is deployed", programs.Holt, "deploy", "--yes")
 
-	stop := visitShop(t, c.Agents()[0].Address)
 	variables = []string{"VERSION=2", "FAIL=true"}
-	expect(false, `(?s)rejected revision 2 .*requests to the new pod failed, against 0 of .*\| .*msg=request`, programs.Holt, "deploy", "--yes")
+	expect(false, `(?s)rejected revision 2 .*Holt's own \d+ requests to the new pod failed, against 0 of .*\| .*msg=request`, programs.Holt, "deploy", "--yes")
 	expect(false, "exceeded its progress deadline", programs.Kubectl, "rollout", "status", "-n", "shop", "deployment/web")
 	expect(false, `deployment/web in shop \(failed\).*rejected revision 2`, programs.Holt, "status", "--exit-code")
+
+	// Without Holt's own requests, the restarted version has to wait for visitors.
+	expect(true, "annotated", programs.Kubectl, "annotate", "-n", "shop", "deployment/web", "holt.dev/guard-requests=false")
+	expect(true, "restarted", programs.Kubectl, "rollout", "restart", "-n", "shop", "deployment/web")
+	expect(true, "condition met", programs.Kubectl, "wait", "-n", "shop", "deployment/web", "--for=condition=holt.dev/Guard=Unknown")
+	expect(false, "timed out", programs.Kubectl, "rollout", "status", "-n", "shop", "deployment/web", "--timeout=6s")
+	stop := visitShop(t, c.Agents()[0].Address)
+	expect(false, "exceeded its progress deadline", programs.Kubectl, "rollout", "status", "-n", "shop", "deployment/web")
+
 	variables = []string{"VERSION=3", "FAIL=false"}
-	expect(true, "(?s)trying revision 3.*is deployed", programs.Holt, "deploy", "--yes")
+	expect(true, "(?s)trying revision 4.*is deployed", programs.Holt, "deploy", "--yes")
 
 	failures := stop()
 	if len(failures) == 0 {

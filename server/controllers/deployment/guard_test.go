@@ -103,3 +103,9 @@ func TestNoTrialRunsTwoVersionsOfAWorkloadThatStopsFirst(t *testing.T) {
 		w.done("v2", 1)
 	}
 }
+
+func TestASkippedTrialRollsOut(t *testing.T) {
+	w := newTrial(t)
+	w.judge("v2", guard.Skipped)
+	w.done("v2", 3)
+}

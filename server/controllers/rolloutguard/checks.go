@@ -37,6 +37,8 @@ type checks struct {
 type path struct {
 	target  nodestats.Target
 	service string
+	// lastRound is the number of the last round that requested the path.
+	lastRound int
 	// own has all requests that the new version has answered, and paired has those for which an old pod has answered too.
 	own    guard.Tally
 	paired guard.Period
@@ -142,6 +144,7 @@ func (e *evidence) addChecks(round checkRound, results []nodestats.CheckResult, 
 			p = &path{target: result.Target, service: result.Service}
 		}
 		paths = append(paths, p)
+		p.lastRound = c.sent
 		at := slices.IndexFunc(results, func(other nodestats.CheckResult) bool {
 			return p.matches(other) && other.Pod.IsValid() && !slices.Contains(round.new, other.Pod)
 		})
@@ -156,14 +159,25 @@ func (e *evidence) addChecks(round checkRound, results []nodestats.CheckResult, 
 		}
 		p.add(result.Outcome, old)
 	}
-	// A node may learn of a ready pod later than the leader does, so a round without the new pod removes no path.
-	if len(paths) > 0 {
-		c.paths = paths
-	}
 	c.isUnrouted = len(paths) == 0 && len(results) > 0
+	c.replacePaths(paths)
 	if !c.isUnrouted && !c.isClosed() && !c.isRefused() {
 		c.answered++
 	}
+}
+
+// replacePaths takes the paths of a round. One that is left out may still exist, because a node cuts a slow round short, and may
+// learn of a ready pod later than the leader does. So it is kept for a while if it is in doubt, or if no path was requested at all.
+func (c *checks) replacePaths(requested []*path) {
+	if len(requested) == 0 {
+		return
+	}
+	for _, p := range c.paths {
+		if p.isInDoubt() && !slices.Contains(requested, p) && c.sent-p.lastRound < recoveryRounds {
+			requested = append(requested, p)
+		}
+	}
+	c.paths = requested
 }
 
 func findPath(paths []*path, result nodestats.CheckResult) *path {

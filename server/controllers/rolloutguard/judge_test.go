@@ -95,6 +95,12 @@ func TestVerdicts(t *testing.T) {
 		{"broken, with affinity", []change{broken, affinity, load(50)}, 1, "Rejected"},
 		{"broken later", []change{guarded("1m"), inSecond(25, broken)}, 33, "Rejected"},
 		{"one broken path", []change{paths("/", "/a", "/b", "/c"), release(at("/b", always("502"), ok)), load(500)}, 1, "Rejected: .*shop.test/b: 502"},
+		{"a path that slow rounds leave out", []change{paths("/", "/a"), release(at("/a", func(r request) nodestats.Outcome {
+			if r.age/quickPause%2 == 1 {
+				return nodestats.NoRoute
+			}
+			return "500"
+		}, ok))}, 2, "Rejected: .*shop.test/a"},
 		{"broken for visitors", []change{brokenForVisitors, inSecond(1, visits(8, 24))}, 1, "Rejected: 8 of 8 requests to the new pod failed, against 0 of 24"},
 		{"a quarter fails", []change{release(at("", sometimes(0.25, "500"), ok)), inSecond(2, visits(20, 60)), inSecond(9, visits(80, 240))}, 9, "Rejected"},
 		{"hanging", []change{noChecks, release(always(hangs)), inSecond(1, visits(8, 24))}, 11, "Rejected: .*8 of those failures have had no response"},
