@@ -47,6 +47,7 @@ import (
 	"github.com/holt-project/holt/server/diagnosis/explain"
 	"github.com/holt-project/holt/server/diagnosis/status"
 	"github.com/holt-project/holt/server/monitoring/denials"
+	"github.com/holt-project/holt/server/monitoring/sitecheck"
 	"github.com/holt-project/holt/server/monitoring/usage"
 	"github.com/holt-project/holt/server/objects/managedfields"
 	"github.com/holt-project/holt/server/registry"
@@ -117,6 +118,7 @@ func newHandlers(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Fe
 		holtapi.PathNamespaceOverview: {Serve: reports.NamespaceHandler(users.authz)},
 		holtapi.PathDiagnosis:         {Serve: explain.NewDiagnoses(m.state(), diagnoses, users.authz).Serve},
 		holtapi.PathImageSettings:     {Serve: imagesettings.New(m.store.View, users.authz, c.agents).Serve},
+		holtapi.PathSiteCheck:         {Serve: sitecheck.New(m.store.View, users.authz, c.collector).Serve},
 		live.Path:                     {Serve: hub.Serve},
 		detail.Path:                   {Serve: details.Serve},
 		detail.UsedByPath:             {Serve: details.ServeUsedBy},

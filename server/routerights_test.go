@@ -91,6 +91,7 @@ var serverRoutes = []routeRow{
 	{"/holt/v1/console/used-by", users, "GET /holt/v1/console/used-by?resource=secrets&namespace=default&name=gone"},
 	{"/holt/v1/plan", users, "POST /holt/v1/plan"},
 	{"/holt/v1/image-settings", editors, ""},
+	{"/holt/v1/site-check", editors, "GET /holt/v1/site-check?namespace=default&requests=0"},
 
 	{"/holt/v1/status", noRole, ""},
 	{"/holt/v1/history/metrics/copy", noRole, ""},

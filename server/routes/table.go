@@ -80,6 +80,9 @@ var All = Table{
 	{Method: "GET", Path: "/holt/v1/console/used-by", Callers: Users, Kind: Feed},
 	{Method: "GET", Path: "/holt/v1/console/drain", Callers: Users, Kind: Feed},
 
+	// holt deploy measures a project's sites before and after a rollout.
+	{Method: "GET", Path: "/holt/v1/site-check", Callers: Users, Kind: Stream},
+
 	// Images. The registry authorizes each repository itself.
 	{Path: "/v2/", Callers: UsersAndNodes, Kind: Feed},
 	{Path: "/holt/v1/blobs/", Callers: Administrators, Kind: Feed},
