@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/signal"
 	"strconv"
@@ -36,6 +38,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	drain := flags.Duration("drain", 2*time.Second, "how long to go on accepting after SIGTERM")
 	logAll := flags.Bool("log", false, "write a line for each request")
 	fail := flags.Bool("fail", false, "answer every request for / with the status 500, like a broken release")
+	backend := flags.String("proxy", "", "HOST:PORT to forward all requests to, each on a new connection, like nginx in front of an app")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -46,6 +49,11 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	fmt.Fprintf(out, "listening on %s\n", listener.Addr())
 	a := &app{pod: podName(), version: os.Getenv("VERSION"), fails: *fail}
 	handler := a.closeWhenEnding(a.routes())
+	if *backend != "" {
+		proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: *backend})
+		proxy.Transport = &http.Transport{DisableKeepAlives: true}
+		handler = a.closeWhenEnding(proxy)
+	}
 	if *logAll {
 		handler = logged(handler, slog.New(slog.NewTextHandler(out, nil)))
 	}
