@@ -75,6 +75,7 @@ func (o *deployOptions) addFlags(cmd *cobra.Command) {
 	yesFlag(cmd, &o.yes, "deploy without asking for confirmation, and allow the project to reach outside its directory")
 	o.addDiscardFlag(cmd)
 	f.BoolVar(&o.DryRun, "dry-run", false, "show the plan without building or changing anything")
+	f.BoolVar(&o.NoGuard, "no-guard", false, "accept the release without a trial, even if it makes the project's sites worse")
 	f.BoolVar(&o.source.Switch, "switch-files", false,
 		"forget the Compose files, env files, profiles and host paths that the project remembers, and use only those given now")
 	o.addDetailsFlag(cmd)

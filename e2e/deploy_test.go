@@ -52,7 +52,7 @@ func keeperImage(t *testing.T) string {
 	return archive
 }
 
-// TestDeployGuestbook builds the example with Podman or Buildah, and puts it online.
+// TestDeployGuestbook builds the example with Podman or Buildah, puts it online, and updates it ten times under load.
 // Images of Debian's files stand in for the public images.
 func TestDeployGuestbook(t *testing.T) {
 	testkit.Gate(t, "e2e-deploy")
@@ -86,7 +86,13 @@ func TestDeployGuestbook(t *testing.T) {
 	testkit.Must(t, err)
 	testkit.Must(t, os.WriteFile(file, bytes.Replace(code, []byte(`"Guestbook"`), []byte(`"Visitors"`), 1), 0o644))
 	defer readGuestbookOften(t, browser, "&lt;hello&gt;")()
-	deploy("sent 1 of")
+	deploy("sent 1 of", "its trial: ")
+	for release := 2; release <= 10; release++ {
+		code, err := os.ReadFile(file)
+		testkit.Must(t, err)
+		testkit.Must(t, os.WriteFile(file, fmt.Appendf(code, "# release %d\n", release), 0o644))
+		deploy("sent 1 of", "its trial: ", "is deployed")
+	}
 	testkit.Must(t, harness.Await(within(t, bound), "the old pod is gone", func(ctx context.Context) error {
 		pods, err := harness.List[corev1.PodList](ctx, c.API, corev1.SchemeGroupVersion.WithResource("pods"), "guestbook", "")
 		if len(pods.Items) != len(first) {

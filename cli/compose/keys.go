@@ -86,7 +86,7 @@ var rules = []rule{
 	{translated, inService + ".deploy", `resources resources.limits resources.limits.cpus resources.limits.memory
 		resources.reservations resources.reservations.cpus resources.reservations.memory`, ""},
 	{ignored, inService + ".deploy", "rollback_config update_config.max_failure_ratio",
-		"with failure_action: rollback, Holt tries one new pod beside the old ones, and removes it if it is worse"},
+		"Holt tries one new pod beside the old ones, and removes it if it is worse"},
 	{ignored, inService + ".deploy", "restart_policy.delay restart_policy.window", "the delay grows with each restart"},
 	{ignored, inService + ".deploy", "placement.preferences placement.max_replicas_per_node", "the scheduler spreads replicas where it can"},
 

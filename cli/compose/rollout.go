@@ -23,6 +23,12 @@ const (
 	defaultDeadline = 600
 )
 
+// FailureActionAnnotation has the value FailureActionPause on a workload that keeps holt deploy from rolling a rejected release back.
+const (
+	FailureActionAnnotation = "holt.dev/failure-action"
+	FailureActionPause      = "pause"
+)
+
 // mode chooses the kind of workload.
 // An unsupported mode leaves the kind unset, and is recorded as an error that makes Load fail.
 func (s *service) mode() {
@@ -131,20 +137,32 @@ func (s *service) strategy() {
 	}
 }
 
-// guard translates failure_action. The plan warns if the guard cannot see the service's requests, or cannot compare two versions.
+// guard translates failure_action and monitor. Without either, holt deploy chooses the guard. The plan warns if a guard that the
+// file asks for cannot see the service's requests, or cannot compare two versions.
 func (s *service) guard() {
 	update := valueOf(s.Deploy.UpdateConfig)
 	at := s.at("deploy", "update_config")
+	action := update.FailureAction
+	canBeTried := s.w.kind == deployment && s.w.surge > 0
 	switch {
-	case update.FailureAction == "rollback" && s.w.kind != job:
-		window := cmp.Or(max(time.Duration(update.Monitor), 0), guard.DefaultWindow)
-		s.w.annotations[guard.Annotation] = window.String()
-	case update.FailureAction == "rollback":
-		at.at("failure_action").noteIgnored("the service runs once, so there is no old version to keep")
-	case !slices.Contains([]string{"", "pause", "continue"}, update.FailureAction):
+	case !slices.Contains([]string{"", "rollback", FailureActionPause, "continue"}, action):
 		at.at("failure_action").reject("the action is unknown: write rollback, pause or continue")
-	case update.FailureAction == "continue" || update.Monitor != 0:
-		at.noteIgnored("without failure_action: rollback, a rollout stops at the first pod that does not become ready")
+	case s.w.kind == job && action != "":
+		at.at("failure_action").noteIgnored("the service runs once, so there is no old version to keep")
+	case action == "continue":
+		s.w.annotations[guard.Annotation] = "false"
+		if update.Monitor > 0 {
+			at.at("monitor").noteIgnored("with failure_action: continue, a new version gets no trial")
+		}
+	case update.Monitor > 0 && (canBeTried || action == "rollback"):
+		s.w.annotations[guard.Annotation] = time.Duration(update.Monitor).String()
+	case update.Monitor > 0:
+		at.at("monitor").noteIgnored("only a replicated service with rolling updates gets a trial")
+	case action == "rollback":
+		s.w.annotations[guard.Annotation] = "true"
+	}
+	if action == FailureActionPause && s.w.kind != job {
+		s.w.annotations[FailureActionAnnotation] = action
 	}
 }
 

@@ -52,6 +52,8 @@ type Options struct {
 	Services []string
 	// Update pins each image from a registry to the digest that its tag has now.
 	Update bool
+	// NoGuard accepts the release without trials, and without checking the sites.
+	NoGuard bool
 	// Timeout limits each wait. Patience is how long an object may keep showing an error before the deploy fails.
 	Timeout, Patience time.Duration
 	// Diagnose returns what holt why reports about an object.
@@ -96,6 +98,7 @@ func Run(ctx context.Context, files *Project, o Options) error {
 	}
 	d := newDeployed(files.name, files.reader, o)
 	r := &renderer{Deployed: d, files: files, version: &version{dir: files.dir, isNamed: files.source.Name != ""}}
+	r.version.isUnguarded = o.NoGuard
 	r.builder = &imagebuild.Builder{Project: files.compose, Pusher: d.images.Pusher, Engine: o.Engine, DryRun: o.DryRun,
 		Allow: files.source.Allow, Say: o.say, Progress: o.Progress}
 	r.builtAs = r.builder.ResultFor
@@ -133,18 +136,32 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 		hasBegun = true
 		return d.begin(ctx, p)
 	}
-	check := func(ctx context.Context) error { return d.checkPlannedVolumes(ctx, p.objects(), p.plannedVolumes) }
+	scope := p.siteScope()
+	measuring, stopMeasuring := context.WithCancel(ctx)
+	defer stopMeasuring()
+	saveBaseline := d.startBaseline(measuring, p, scope)
+	checkSites := func(ctx context.Context) error { return d.checkSites(ctx, p, scope) }
+	// The sites are checked before awaitAddresses, which would sit out its patience if they fail their visitors.
+	rollOut := func(ctx context.Context) error {
+		err := runSteps(ctx, e.runStages, e.freeAddresses, checkSites, e.awaitAddresses, e.verifyAll)
+		e.revertIfRejected(ctx, p, err)
+		return err
+	}
+	checkVolumes := func(ctx context.Context) error { return d.checkPlannedVolumes(ctx, p.objects(), p.plannedVolumes) }
 	finish := func(ctx context.Context) error { return d.saveRelease(ctx, p, len(e.held) == 0) }
 	err := e.applyNamespaces(ctx)
 	if err == nil {
 		// Pruning comes last, so that a failed deploy leaves the objects of the old version in place.
-		err = d.whileLocked(ctx, &p.plan, begin, push, e.runStages, e.freeAddresses, e.awaitAddresses, e.verifyAll, check, e.prune, finish)
+		err = d.whileLocked(ctx, &p.plan, begin, push, saveBaseline, rollOut, checkVolumes, e.prune, finish)
 	}
-	if err != nil && ctx.Err() != nil {
+	_, isRejection := errors.AsType[rejection](err)
+	if err != nil && ctx.Err() != nil && !isRejection {
 		return errors.New("the rollouts continue despite the interruption: run the command again to finish them")
 	}
 	if err != nil {
-		if hasBegun && p.rollback == nil && len(d.history.Releases) > 0 && len(d.history.Unfinished) > 0 {
+		if e.isReverted {
+			d.say("The guarded services are on release %d, and your files are unchanged.", d.history.Releases[0].Number)
+		} else if hasBegun && p.rollback == nil && len(d.history.Releases) > 0 && len(d.history.Unfinished) > 0 {
 			d.say("To bring the whole project back to its last good deploy, run: %s", d.projectCommand("rollback"))
 		}
 		return err

@@ -1,11 +1,11 @@
 // Package deploy implements holt deploy, which turns a compose.yaml or a directory of manifests into running pods, and the
 // commands of holt project, which start from Find.
 //
-//	files, images -> version -> plan -> print, ask -> lock, push -> execute stage by stage -> prune, save the release
+//	files, images -> version -> plan -> print, ask -> lock, push -> execute stage by stage -> check the sites -> prune, save the release
 //
 // A renderer turns the files into a version, and a rollback takes one from the history. The planner compares that with the live
 // state, and returns steps. Stop, start and remove make their steps from the state alone. printPlan prints steps, and the executor
-// carries them out.
+// carries them out. If a trial or the check of the sites rejects a release, a second plan takes it back under the same lock.
 //
 // # Invariants
 //
@@ -20,6 +20,7 @@
 //   - A PersistentVolumeClaim is never deleted, not even indirectly by deleting its owner, except by Remove with volumes.
 //   - A deploy succeeds only if each workload still has the pod template that it has applied.
 //   - A rollback writes only restorableKinds and the Secrets of the variables that it keeps, and only in the record's namespace.
+//     The one that follows a rejection also restores the Secrets that the same command has changed.
 //   - The same files and images give the same objects, so an unchanged deploy restarts nothing.
 //
 // One goroutine runs a command and prints. It sends independent requests together, while others watch the objects and renew the

@@ -33,6 +33,9 @@ type executor struct {
 	progress          map[*step]*progress
 	// held names the workloads whose own spec keeps them from finishing their rollouts.
 	held []string
+	// reached has the steps of the stages that have begun. isReverted is set once they have been taken back.
+	reached    []*step
+	isReverted bool
 }
 
 // progress is how far a step has come. Only one goroutine at a time works on a step.
@@ -64,6 +67,10 @@ func (e *executor) applyNamespaces(ctx context.Context) error {
 
 func (e *executor) runStages(ctx context.Context) error {
 	for i, stage := range e.plan.stages {
+		if err := e.noteMigrations(ctx, stage); err != nil {
+			return err
+		}
+		e.reached = append(e.reached, stage...)
 		if err := e.prepare(ctx, stage); err != nil {
 			return err
 		}

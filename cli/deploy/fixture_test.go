@@ -42,6 +42,8 @@ type shop struct {
 	uids    int
 	// options are used for the next Compose files.
 	options compose.Options
+	// isOld makes the cluster one without PlanReport.Verdicts.
+	isOld bool
 }
 
 func newShop(t *testing.T) *shop {
@@ -84,7 +86,7 @@ func (s *shop) manifests(texts ...string) *version {
 }
 
 func (s *shop) tryPlan(v *version) (*planner, error) {
-	p := &planner{version: v, project: s.project, live: s.state()}
+	p := &planner{version: v, project: s.project, live: s.state(), hasVerdicts: !s.isOld}
 	if err := p.draft(); err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ func quietExecutor(out io.Writer) *executor {
 	o := Options{Out: out, Diagnose: func(context.Context, *client.Client, string, string, string) (holtapi.Diagnosis, error) {
 		return holtapi.Diagnosis{}, nil
 	}}
-	return &executor{Deployed: &Deployed{Options: o}}
+	return &executor{Deployed: &Deployed{Options: o}, plan: &plan{}}
 }
 
 func TestAHeldRolloutIsNotCalledDeployed(t *testing.T) {

@@ -48,6 +48,10 @@ type history struct {
 	RollingBackTo int `json:"rollingBackTo,omitempty"`
 	// Attempts counts the plans that have begun to change the project, so that even one that fails makes all other plans outdated.
 	Attempts int `json:"attempts,omitempty"`
+	// Migrations names the workloads that may have migrated data since the project was last good as a whole.
+	Migrations []string `json:"migrations,omitempty"`
+	// Baseline is that of the last deploy, until it has succeeded or has been taken back.
+	Baseline *baseline `json:"baseline,omitempty"`
 
 	namespace, name string
 	// stored is the ConfigMap that was read, or nil. saved is the JSON that the cluster has.
@@ -200,6 +204,7 @@ func (h *history) begin(p *planner) {
 	if p.rollback != nil {
 		h.RollingBackTo = p.rollback.Number
 	}
+	h.Baseline = h.baselineOf(p.version)
 	begun := []string{wholeProject}
 	if p.selection != nil {
 		begun = slices.Collect(maps.Keys(p.selection))
@@ -210,9 +215,18 @@ func (h *history) begin(p *planner) {
 	}
 }
 
+// baselineOf returns the saved baseline if it belongs to the version, and nil otherwise.
+func (h *history) baselineOf(v *version) *baseline {
+	if h.Baseline == nil || h.Baseline.Version != v.fingerprint() {
+		return nil
+	}
+	return h.Baseline
+}
+
 // finish records a plan that has succeeded. It returns the new release, or nil if the plan has made none.
 func (h *history) finish(p *planner, live state) *release {
 	h.RollingBackTo = 0
+	h.Baseline = nil
 	h.Unfinished = slices.DeleteFunc(h.Unfinished, p.selection.has)
 	if p.selection != nil && len(h.Releases) == 0 { // it knows too little about the project
 		return nil
@@ -223,6 +237,7 @@ func (h *history) finish(p *planner, live state) *release {
 		return nil
 	}
 	h.Running = nil
+	h.Migrations = nil
 	previous := h.running()
 	latest.Number = previous.Number + 1
 	latest.Changes = h.changes(p, &latest)

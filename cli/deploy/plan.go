@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
@@ -74,6 +75,8 @@ type plan struct {
 	leftovers []*step
 	// notes are the warnings and notes for the user, as whole lines.
 	notes []string
+	// skipsTrials lets every new version pass its guard. isRollback is set for a plan that restores a release.
+	skipsTrials, isRollback bool
 }
 
 func (p *plan) steps() []*step { return slices.Concat(p.stages...) }
@@ -123,6 +126,10 @@ type version struct {
 	// rollback is the release to restore, or nil for a deploy. remarks end the notes of its plan.
 	rollback *release
 	remarks  []string
+	// scope, unless nil, has the only objects that a rollback may prune.
+	scope sets.Set[key]
+	// isUnguarded is set if the user accepts the version without trials, and whatever it does to the sites.
+	isUnguarded bool
 	// immutable has the objects that cannot be changed in place, and protected has the error for each Namespace that the user may
 	// not change.
 	immutable sets.Set[key]
@@ -138,9 +145,13 @@ type planner struct {
 	*version
 	project project
 	live    state
+	// hasVerdicts is as PlanReport.Verdicts. It must be set before settle.
+	hasVerdicts bool
 }
 
 func (p *planner) draft() error {
+	p.isRollback = p.rollback != nil
+	p.skipsTrials = p.isRollback || p.isUnguarded
 	for _, objects := range p.version.stages {
 		var stage []*step
 		for _, u := range objects {
@@ -151,6 +162,8 @@ func (p *planner) draft() error {
 			if err := p.draftStep(s); err != nil {
 				return err
 			}
+			// The preview must not take the default guard for a change.
+			s.setDefaultGuard(s.live != nil && guard.IsAutomatic(s.live.GetAnnotations()))
 			stage = append(stage, s)
 		}
 		p.plan.stages = append(p.plan.stages, stage)
@@ -251,9 +264,11 @@ func (p *planner) settle(previewed []holtapi.PlannedObject) {
 	for _, s := range p.steps() {
 		p.settleTask(s)
 		p.retryIfRejected(s)
+		s.setDefaultGuard(p.hasVerdicts)
 	}
 	p.restartAddressHolders()
 	evictBrokenPods(p.steps(), p.live)
+	p.tryPortsFirst()
 	p.notes = append(p.notes, p.remarks...)
 }
 

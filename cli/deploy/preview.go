@@ -18,24 +18,30 @@ import (
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
-// makePlan reads what the plan for a version depends on, makes that plan, and prints it. It fails if the plan would.
-func (d *Deployed) makePlan(ctx context.Context, v *version) (*planner, error) {
+// previewPlan reads what the plan for a version depends on, and makes that plan.
+func (d *Deployed) previewPlan(ctx context.Context, v *version) (p *planner, report holtapi.PlanReport, err error) {
 	if err := d.readFor(ctx, v); err != nil {
-		return nil, err
+		return nil, report, err
 	}
-	p := &planner{version: v, project: d.project, live: d.state()}
+	p = &planner{version: v, project: d.project, live: d.state()}
 	d.tryChanges(ctx, v, p.live)
 	if err := p.draft(); err != nil {
-		return nil, err
+		return nil, report, err
 	}
-	report, err := d.preview(ctx, p.previewRequest())
+	if report, err = d.preview(ctx, p.previewRequest()); err != nil {
+		return nil, report, err
+	}
+	p.hasVerdicts = report.Verdicts
+	p.settle(report.Objects)
+	return p, report, checkNodes(v.objects(), report)
+}
+
+// makePlan makes the plan for a version, and prints it. It fails if the plan would.
+func (d *Deployed) makePlan(ctx context.Context, v *version) (*planner, error) {
+	p, report, err := d.previewPlan(ctx, v)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkNodes(v.objects(), report); err != nil {
-		return nil, err
-	}
-	p.settle(report.Objects)
 	hasConflicts := p.dropPrunedConflicts(report.Objects)
 	p.notes = append(p.notes, d.unknownNodes(ctx, v.objects())...)
 	d.printPlan(&p.plan, v.isCompose, &report)

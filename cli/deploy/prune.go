@@ -25,6 +25,7 @@ func (p *planner) findLeftovers() error {
 		case desired[keyOf(live)] != nil:
 			common = append(common, live)
 		case p.rollback != nil && !p.rollbackMayPrune(live):
+		case p.scope != nil && !p.scope.Has(keyOf(live)):
 		case p.files != nil && servesAny(live, sets.New(p.files.Inactive...)):
 			p.leftovers = append(p.leftovers, &step{action: keeps, object: live, live: live, reason: keptForProfile})
 		case p.rollback != nil && is(live, jobKind):

@@ -47,15 +47,7 @@ func (p project) restoredVersion(live state, o RollbackOptions) (*version, error
 	v := &version{isCompose: target.Compose, isNamed: true, rollback: target}
 	running := byKey(p.history.running().objects())
 	for _, stage := range target.Stages {
-		var restored []object
-		for _, u := range stage {
-			// A task is left alone. A service that has finished only since is restored, because it may be a broken version of a worker.
-			isSkipped := target.hadFinished(u) && hasFinished(live.get(u))
-			if !isSkipped {
-				restored = append(restored, u.DeepCopy())
-			}
-		}
-		v.stages = append(v.stages, restored)
+		v.stages = append(v.stages, target.restorable(stage, live))
 	}
 	if !target.Compose {
 		// A release does not include the Secrets, so those stay as they are.
@@ -82,6 +74,17 @@ func (p project) restoredVersion(live state, o RollbackOptions) (*version, error
 			target.Number, target.Time.Local().Format(time.DateTime)),
 		"Warning: data that a newer version has migrated stays migrated, and the older version may not be able to use it.")
 	return v, checkRestorable(v, live)
+}
+
+// restorable returns copies of those of the release's objects that a rollback applies. A task is left alone. A service that has finished
+// only since is restored, because it may be a broken version of a worker.
+func (r *release) restorable(objects []object, live state) (restored []object) {
+	for _, u := range objects {
+		if !r.hadFinished(u) || !hasFinished(live.get(u)) {
+			restored = append(restored, u.DeepCopy())
+		}
+	}
+	return restored
 }
 
 func (r *release) hadFinished(u object) bool {

@@ -9,6 +9,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
@@ -152,6 +153,24 @@ func (w workload) guardState() guard.State {
 	return guard.StateOf(w.revisions[0].GetAnnotations())
 }
 
+// hasCurrentTemplate reports whether the newest revision of a Deployment is that of its present pod template.
+func (w workload) hasCurrentTemplate() bool {
+	template := templateOf(w.revisions[0])
+	delete(template.Labels, appsv1.DefaultDeploymentUniqueLabelKey)
+	return equality.Semantic.DeepEqual(template, templateOf(w.live))
+}
+
+// trialEvidence says why a guard has let the current revision roll out, or returns "".
+func (w workload) trialEvidence() string {
+	switch w.guardState() {
+	case guard.Passed, guard.Undecided:
+		return "its trial: " + w.revisions[0].GetAnnotations()[guard.EvidenceAnnotation]
+	case guard.Skipped:
+		return "warning: it has rolled out without a trial: " + w.revisions[0].GetAnnotations()[guard.EvidenceAnnotation]
+	}
+	return ""
+}
+
 // isRejected reports whether a workload's status says that its guard has rejected the new version.
 func isRejected(live object) bool { return conditionStatus(live, string(guard.Condition)) == "False" }
 
@@ -168,6 +187,18 @@ func heldBecause(live object) string {
 	// Nothing else lets a workload with old pods count as rolled out.
 	partition := field[int64](live, "spec.updateStrategy.rollingUpdate.partition")
 	return fmt.Sprintf("its partition is %d. To replace its old pods, lower the partition", partition)
+}
+
+// timeUntilCrash returns the longest time for which a restarted container of the current revision had run before it exited.
+func (w workload) timeUntilCrash() (longest time.Duration) {
+	for _, pod := range w.pods {
+		for _, s := range pod.Status.ContainerStatuses {
+			if last := s.LastTerminationState.Terminated; last != nil && !last.StartedAt.IsZero() {
+				longest = max(longest, last.FinishedAt.Sub(last.StartedAt.Time))
+			}
+		}
+	}
+	return longest
 }
 
 func (w workload) restartCount() (n int32) {

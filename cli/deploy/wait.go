@@ -45,6 +45,8 @@ type observation struct {
 	state, progress string
 	// evidence says why a guard has let the rollout continue.
 	evidence string
+	// isRejected says that the failure is a guard's verdict.
+	isRejected bool
 	// isSilent means that nothing is printed once the object is ready.
 	isSilent bool
 }
@@ -171,7 +173,7 @@ func (r watcher) report(w *waiter, waited time.Duration) bool {
 	if w.last.ready && time.Since(w.readySince) >= w.last.steady {
 		r.say("%s %s", apply.Name(w.object), cmp.Or(w.last.state, "is "+goal(w.object)))
 		if w.last.evidence != "" {
-			r.say("    its trial: %s", w.last.evidence)
+			r.say("    %s", w.last.evidence)
 		}
 		for _, f := range w.last.why.Findings {
 			r.say("    warning: %s: %s", strings.TrimSuffix(f.Reason(), "."), f.Next)

@@ -59,7 +59,11 @@ func (e *executor) awaitWorkloads(ctx context.Context, stage []*step, isLast boo
 		}
 	}
 	if len(pending) > 0 {
-		return fmt.Errorf("the command failed at %s: fix the problem above and %s", names(blamed), e.next)
+		err := fmt.Errorf("the command failed at %s: fix the problem above and %s", names(blamed), e.next)
+		if slices.ContainsFunc(blamed, func(w *waiter) bool { return w.last.isRejected }) {
+			return rejection{err}
+		}
+		return err
 	}
 	for _, u := range objects {
 		if present := live.get(u); present != nil && steps[u].live != u {
@@ -103,7 +107,14 @@ func (e *executor) track(ctx context.Context, s *step, live state) (observation,
 		done.hasEvicted = true
 		return observation{}, e.deleteAll(ctx, s.evicts, metav1.DeletePropagationBackground)
 	}
-	o := e.observe(ctx, s, live.workload(present))
+	w := live.workload(present)
+	if e.plan.skipsTrials && w.guardState().IsUnproven() && w.hasCurrentTemplate() {
+		return observation{}, e.skipTrial(ctx, w)
+	}
+	o := e.observe(ctx, s, w)
+	if o.restarts != done.restarts {
+		done.steadyAt = time.Time{}
+	}
 	done.isStarting = done.isStarting || o.restarts > 0 || observed(present) && !o.ready
 	done.restarts = o.restarts
 	if done.isStarting && !is(present, jobKind) && o.state == "" {
@@ -112,6 +123,9 @@ func (e *executor) track(ctx context.Context, s *step, live state) (observation,
 		if hasHadItsTrial {
 			o.steady = 0
 		}
+		if o.restarts > 0 && (s.live == nil || s.replacesPods) {
+			o.steady = steady + min(w.timeUntilCrash(), e.Patience)
+		}
 	}
 	if !o.ready {
 		done.steadyAt = time.Time{}
@@ -119,6 +133,13 @@ func (e *executor) track(ctx context.Context, s *step, live state) (observation,
 		done.steadyAt = time.Now().Add(o.steady)
 	}
 	return o, nil
+}
+
+// skipTrial lets the current revision of a workload roll out, whatever its guard thinks of it.
+func (e *executor) skipTrial(ctx context.Context, w workload) error {
+	verdict := map[string]any{guard.StateAnnotation: guard.Passed, guard.EvidenceAnnotation: "a rollback or --no-guard has skipped the trial"}
+	_, err := e.patch(ctx, patch{w.revisions[0], annotationPatch(verdict)})
+	return err
 }
 
 // observe judges the live workload of a step.
@@ -146,9 +167,8 @@ func (e *executor) observe(ctx context.Context, s *step, w workload) (o observat
 	if w.guardState() == guard.Trying {
 		o.progress = fmt.Sprintf("is trying revision %d on one pod", revisionNumber(w.revisions[0]))
 	}
-	hadTrial := w.guardState() == guard.Passed || w.guardState() == guard.Undecided
-	if hadTrial && s.action == changes && (s.replacesPods || isRejected(s.live)) {
-		o.evidence = w.revisions[0].GetAnnotations()[guard.EvidenceAnnotation]
+	if s.action == changes && (s.replacesPods || isRejected(s.live)) && !e.plan.skipsTrials {
+		o.evidence = w.trialEvidence()
 	}
 	o.updated = int64(len(w.pods))
 	o.restarts = w.restartCount()
@@ -168,6 +188,7 @@ func (e *executor) rejected(ctx context.Context, w workload) (o observation) {
 	o, _ = e.diagnose(ctx, w.live)
 	o.failed = true
 	o.faulty = true
+	o.isRejected = true
 	return o
 }
 
@@ -215,6 +236,7 @@ func (e *executor) examine(ctx context.Context, w workload) (o observation) {
 		return o
 	case len(unready) > 0:
 		o, _ = e.diagnose(ctx, podObject(worst(unready)))
+	case len(w.pods) > 0 && w.guardState() == guard.Trying: // only the verdict is missing
 	case is(w.live, deploymentKind) && len(w.revisions) > 0:
 		o, _ = e.diagnose(ctx, w.revisions[0])
 	default:

@@ -25,8 +25,8 @@ import (
 	"github.com/holt-project/holt/server/transport/fairness"
 )
 
-// timeLimit leaves Holt's own requests enough time to count as hanging.
-const timeLimit = 2 * collector.HangTime
+// timeLimit bounds a check whose nodes do not answer.
+const timeLimit = 15 * time.Second
 
 var limits = fairness.Limits{Seats: 8, Share: 2, Reserve: 2, Queue: 128, QueueShare: 16, Wait: 15 * time.Second}
 

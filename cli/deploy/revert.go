@@ -1,0 +1,171 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/cli/compose"
+)
+
+// This file takes a rejected release back. It is a rollback, limited to the objects that the deploy has reached.
+
+// rejection is the error of a release that has failed a trial, or has made the sites worse.
+type rejection struct{ error }
+
+// revertIfRejected follows a deploy that has failed, while the lock is still held.
+func (e *executor) revertIfRejected(ctx context.Context, p *planner, failure error) {
+	if _, isRejection := errors.AsType[rejection](failure); !isRejection {
+		return
+	}
+	v, err := p.revertedVersion(e.reached, e.state())
+	if err != nil {
+		e.say("Nothing was rolled back, because %v.", err)
+	} else if err := e.revert(ctx, v); err != nil {
+		e.say("Warning: the services could not be rolled back: %v", err)
+	} else {
+		e.isReverted = true
+	}
+	e.say("To accept this release anyway, run the command again with --no-guard.")
+}
+
+// revertedVersion returns the last good version of the objects that a deploy has reached. The error continues a sentence.
+func (p *planner) revertedVersion(reached []*step, live state) (*version, error) {
+	h := p.project.history
+	isPausing := func(s *step) bool {
+		return s.action != leavesAlone && s.object.GetAnnotations()[compose.FailureActionAnnotation] == compose.FailureActionPause
+	}
+	switch at := slices.IndexFunc(reached, isPausing); {
+	case len(h.Releases) == 0:
+		return nil, errors.New("the project has no saved release")
+	case len(h.Migrations) > 0:
+		return nil, fmt.Errorf("%s may have migrated data that the old version cannot use", strings.Join(h.Migrations, " and "))
+	case at >= 0:
+		return nil, fmt.Errorf("%s has failure_action: pause", serviceName(reached[at].object))
+	case h.running().Compose != p.isCompose:
+		return nil, errors.New("the last good release was made from another kind of files")
+	}
+	v := &version{isCompose: p.isCompose, isNamed: true, rollback: h.running(), scope: p.revertScope(reached, live)}
+	stage := slices.DeleteFunc(v.rollback.restorable(v.rollback.objects(), live), func(u object) bool { return !v.scope.Has(keyOf(u)) })
+	v.stages = [][]object{stage}
+	if !p.isCompose {
+		v.stages[0] = append(stage, earlierSecrets(reached, v.scope)...)
+		secrets := slices.DeleteFunc(p.live.members(p.project.record), func(u object) bool { return !is(u, secretKind) })
+		stampConfiguration(append(secrets, v.objects()...), p.project.record)
+	} else if !v.rollback.StableNames {
+		keepStableNames(v, byKey(p.objects()))
+	}
+	for _, s := range reached {
+		isRestored := h.mayRestore(s.object) || is(s.object, secretKind)
+		if s.action == changes && (!isRestored || s.optsOut()) {
+			v.remarks = append(v.remarks, fmt.Sprintf("Warning: %s keeps its new version.", apply.Name(s.object)))
+		}
+	}
+	if err := checkRestorable(v, live); err != nil {
+		return nil, fmt.Errorf("the last good release cannot be restored: %w", err)
+	}
+	return v, nil
+}
+
+// revertScope returns the objects that go back. A workload stays if it has opted out, or if its guard has kept its old pods anyway,
+// so that holt status goes on explaining the rejection.
+func (p *planner) revertScope(reached []*step, live state) sets.Set[key] {
+	scope := sets.New[key]()
+	var optedOut, others []object
+	for _, s := range reached {
+		present := live.get(s.object)
+		switch {
+		case podSpec(s.object) == nil:
+			scope.Insert(keyOf(s.object))
+		case s.optsOut():
+			optedOut = append(optedOut, s.object)
+		case present != nil && isRejected(present):
+			others = append(others, s.object)
+		default:
+			others = append(others, s.object)
+			scope.Insert(keyOf(s.object))
+		}
+	}
+	shared := uses(others)
+	for k := range uses(optedOut) {
+		if shared[k] == "" {
+			scope.Delete(k)
+		}
+	}
+	for _, u := range objectsOf(reached) {
+		if slices.ContainsFunc(optedOut, func(workload object) bool { return selects(u, workload) }) {
+			scope.Delete(keyOf(u))
+		}
+	}
+	for k, u := range p.live.objects { // the deploy may have pruned it to free a host or a port
+		if isPublic(u) && live.objects[k] == nil {
+			scope.Insert(k)
+		}
+	}
+	return scope
+}
+
+// earlierSecrets returns the Secrets of manifests as they were before the deploy changed them, because no release has them.
+func earlierSecrets(reached []*step, scope sets.Set[key]) (secrets []object) {
+	for _, s := range reached {
+		if is(s.object, secretKind) && s.action == changes && scope.Has(keyOf(s.object)) {
+			earlier := s.object.DeepCopy()
+			delete(earlier.Object, "stringData")
+			earlier.Object["data"] = maps.Clone(field[map[string]any](s.live, "data"))
+			secrets = append(secrets, earlier)
+		}
+	}
+	return secrets
+}
+
+func (e *executor) revert(ctx context.Context, v *version) error {
+	p, _, err := e.previewPlan(ctx, v)
+	if err != nil {
+		return err
+	}
+	if !p.changesNothing() {
+		// A workload that stays as it is must not hold the others up.
+		for i, stage := range p.plan.stages {
+			p.plan.stages[i] = slices.DeleteFunc(stage, func(s *step) bool { return s.action == leavesAlone })
+		}
+		e.say("Rolling back to release %d:", e.history.Releases[0].Number)
+		for _, l := range summarize(slices.Concat(p.steps(), p.leftovers), p.isCompose) {
+			e.say("%-9s %s", l.action, l)
+		}
+		back := e.newExecutor(&p.plan, "roll back again")
+		if err := runSteps(ctx, back.runStages, back.freeAddresses, back.verifyAll, back.prune); err != nil {
+			return err
+		}
+	}
+	e.sayAll(v.remarks)
+	if e.Update { // or the next deploy would get the rejected images too
+		clear(e.record.pins)
+		maps.Copy(e.record.pins, v.rollback.Pins)
+		if err := e.cluster.Apply(ctx, e.record.object()); err != nil {
+			return err
+		}
+	}
+	e.history.Baseline = nil
+	return e.saveHistory(ctx)
+}
+
+// noteMigrations saves the names of the steps that may migrate data before they run, so that a later deploy knows of them too.
+func (e *executor) noteMigrations(ctx context.Context, stage []*step) error {
+	if !slices.ContainsFunc(stage, (*step).mayMigrate) || len(e.history.Releases) == 0 || e.plan.isRollback {
+		return nil
+	}
+	names := sets.New(e.history.Migrations...)
+	for _, s := range stage {
+		if s.mayMigrate() {
+			names.Insert(apply.Name(s.object))
+		}
+	}
+	e.history.Migrations = sets.List(names)
+	return e.saveHistory(ctx)
+}

@@ -1,0 +1,97 @@
+package deploy
+
+import (
+	"encoding/base64"
+	"fmt"
+	"testing"
+
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
+)
+
+// revert takes back a plan whose steps have all been written. It returns the printed plan for that, or the reason why there is none.
+func (s *shop) revert(failed *planner) string {
+	v, err := failed.revertedVersion(failed.steps(), s.state())
+	if err != nil {
+		return err.Error()
+	}
+	p := s.plan(v)
+	s.write(&p.plan)
+	for _, old := range p.toPrune() {
+		s.remove(old)
+	}
+	return printed(&p.plan, v.isCompose)
+}
+
+func TestARejectedReleaseGoesBackAsAWhole(t *testing.T) {
+	s := serving(t, webAndWorker)
+	next := edited(webAndWorker, "app:1", "app:2", "MODE: old", "MODE: new", "shop.test", "new.test", "volumes: {data", "  mailer: {image: a}\nvolumes: {data")
+	expect(t, s.revert(s.fail(s.compose(next))), "change web: image, variables", "change worker: image", "prune mailer", "! db")
+	expect(t, s.variable("web", "MODE"), "old")
+	expect(t, hostsAndPorts(s.state().ofKind(ingressKind)[0]), "shop.test", "! new.test")
+	expect(t, printed(&s.planOf(webAndWorker).plan, true), "No service changes")
+}
+
+func TestOnlyWhatADeployHasReachedGoesBack(t *testing.T) {
+	s := serving(t, webAndWorker)
+	s.fail(s.compose(edited(webAndWorker, "app:1", "app:2"), "worker"))
+	expect(t, s.revert(s.fail(s.compose(edited(webAndWorker, "app:1", "app:3"), "web"))), "change web: image", "! worker", "! prune")
+	expect(t, s.image("web")+s.image("worker"), "app:1app:2")
+}
+
+func TestAServiceThatIsRejectedOrHasOptedOutStays(t *testing.T) {
+	next := edited(webAndWorker, "app:1", "app:2")
+	s := serving(t, webAndWorker)
+	failed := s.fail(s.compose(next))
+	s.setStatus(s.deployment("worker"), `{conditions: [{type: `+string(guard.Condition)+`, status: "False"}]}`)
+	expect(t, s.revert(failed), "change web: image", "! worker")
+
+	s = serving(t, webAndWorker)
+	failed = s.fail(s.compose(withUpdateConfig(next, "worker", "failure_action: continue")))
+	expect(t, s.revert(failed), "change web: image", "deployment/worker keeps its new version", "! change worker")
+}
+
+func TestWhenNothingGoesBack(t *testing.T) {
+	next := edited(webAndWorker, "app:1", "app:2")
+	s := newShop(t)
+	expect(t, s.revert(s.fail(s.compose(next))), "no saved release")
+	s = serving(t, webAndWorker)
+	expect(t, s.revert(s.fail(s.compose(withUpdateConfig(next, "web", "failure_action: pause")))), "web has failure_action: pause")
+
+	s.history.Migrations = []string{"deployment/db"}
+	expect(t, s.revert(s.fail(s.compose(next))), "deployment/db may have migrated data")
+	s.deploy(s.compose(next))
+	expect(t, s.history.Migrations, "[]")
+}
+
+func TestWhichStepsMayMigrateData(t *testing.T) {
+	withJob := edited(webAndWorker, "volumes: {data", "  migrate: {image: \"tool:1\", deploy: {mode: replicated-job}}\nvolumes: {data")
+	s := serving(t, withJob)
+	s.setStatus(s.state().ofKind(jobKind)[0], `{conditions: [{type: Complete, status: "True"}]}`)
+	for files, want := range map[string]string{
+		edited(withJob, "app:1", "app:2"):               "[]",
+		edited(withJob, "db:1", "db:2"):                 "[db]",
+		edited(withJob, "tool:1", "tool:2"):             "[migrate]",
+		edited(withJob, `"db:1",`, `"db:1", scale: 0,`): "[]",
+	} {
+		var got []string
+		for _, step := range s.planOf(files).steps() {
+			if step.mayMigrate() {
+				got = append(got, serviceName(step.object))
+			}
+		}
+		expect(t, got, want)
+	}
+}
+
+func TestManifestsGoBackWithTheirConfiguration(t *testing.T) {
+	s := newShop(t)
+	files := func(value string) *version {
+		return s.manifests(fmt.Sprintf("{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}, data: {a: %s}}", value),
+			fmt.Sprintf("{apiVersion: v1, kind: Secret, metadata: {name: login}, data: {a: %s}}", base64.StdEncoding.EncodeToString([]byte(value))),
+			`{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {template: {spec: {containers:
+  [{name: c, envFrom: [{configMapRef: {name: settings}}, {secretRef: {name: login}}]}]}}}}`)
+	}
+	s.deploy(files("old"))
+	expect(t, s.revert(s.fail(files("new"))), "change Secret shop/login", "change ConfigMap shop/settings", "change Deployment shop/web: configuration")
+	expect(t, printed(&s.plan(files("old")).plan, false), "No service changes")
+}

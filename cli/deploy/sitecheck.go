@@ -1,0 +1,182 @@
+package deploy
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/holtapi"
+)
+
+// This file measures a project's sites before and after a rollout.
+
+const (
+	// baselineRequests is how many requests each path gets before the rollout. If all of them are served, guard.Compare needs
+	// only two samples that fail.
+	baselineRequests = 12
+	// baselineWait is how long a deploy waits for its baseline, so that a site that hangs does not hold up its own repair.
+	baselineWait = 3 * time.Second
+	// probedStartTime is how long new pods may take to answer once their probes have passed.
+	probedStartTime = 10 * time.Second
+)
+
+// siteScope says what a deploy measures.
+type siteScope struct {
+	// sites are the project's live Ingresses and routes that the deploy keeps.
+	sites []object
+	// services may get Holt's own requests.
+	services []object
+	// hasExemptions is set if some of the project's services may fail.
+	hasExemptions bool
+}
+
+// baseline is how the sites answered before a version was first deployed.
+type baseline struct {
+	Version string                `json:"version"`
+	Paths   []holtapi.CheckedPath `json:"paths"`
+}
+
+// fingerprint is the same for the same files and images.
+func (v *version) fingerprint() string {
+	objects, _ := json.Marshal(v.objects()) // they were decoded from JSON
+	sum := sha256.Sum256(objects)
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+// siteScope returns a scope without sites if the deploy has nothing to check.
+func (p *planner) siteScope() (scope siteScope) {
+	var exempt, spared, changed []object
+	for _, s := range p.steps() {
+		if !isWorkload(s.object) {
+			continue
+		}
+		if s.optsOut() || isScaledToZero(s.object) {
+			exempt = append(exempt, s.object)
+		}
+		if !guard.AllowsChecks(s.object.GetAnnotations()) {
+			spared = append(spared, s.object)
+		}
+		if s.action != leavesAlone {
+			changed = append(changed, s.object)
+		}
+	}
+	isGuarded := func(u object) bool { return !slices.Contains(exempt, u) }
+	onlyExemptChange := len(changed) > 0 && !slices.ContainsFunc(changed, isGuarded)
+	writesNothing := len(objectsOf(p.steps(), leavesAlone)) == len(p.steps())
+	if !p.hasVerdicts || p.skipsTrials || onlyExemptChange || writesNothing && p.project.history.baselineOf(p.version) == nil {
+		return scope
+	}
+	scope.hasExemptions = len(exempt) > 0
+	spared = append(spared, exempt...)
+	members := p.live.members(p.project.record)
+	for _, u := range members {
+		if is(u, ingressKind, routeKind) && !slices.Contains(p.toPrune(), u) {
+			scope.sites = append(scope.sites, u)
+		}
+	}
+	for _, u := range inOrder(byKey(append(members, p.objects()...))) {
+		isSelected := func(workload object) bool { return selects(u, workload) }
+		if is(u, serviceKind) && !slices.ContainsFunc(spared, isSelected) {
+			scope.services = append(scope.services, u)
+		}
+	}
+	return scope
+}
+
+// has reports whether a path belongs to the scope. A path that has had only visitors may lead to an exempt service.
+func (s siteScope) has(path holtapi.CheckedPath) bool {
+	isItsSite := func(u object) bool {
+		return u.GetKind() == path.Kind && u.GetNamespace() == path.Namespace && u.GetName() == path.Name
+	}
+	return slices.ContainsFunc(s.sites, isItsSite) && (path.Own.Total > 0 || !s.hasExemptions)
+}
+
+// measureSites has the cluster count the visitors' requests for a moment, and send some of its own to each path.
+func (d *Deployed) measureSites(ctx context.Context, scope siteScope, requests int) ([]holtapi.CheckedPath, error) {
+	namespaces := namespacesOf(scope.sites)
+	checks := make([]holtapi.SiteCheck, len(namespaces))
+	err := together(namespaces, func(i int, namespace string) error {
+		services := sets.New[string]()
+		for _, u := range scope.services {
+			if u.GetNamespace() == namespace {
+				services.Insert(u.GetName())
+			}
+		}
+		query := url.Values{"namespace": {namespace}, "service": sets.List(services), "requests": {strconv.Itoa(requests)}}
+		return d.API.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathSiteCheck, Query: query.Encode()}, &checks[i])
+	})
+	var paths []holtapi.CheckedPath
+	for _, check := range checks {
+		hasOwn := slices.ContainsFunc(check.Paths, func(path holtapi.CheckedPath) bool { return path.Own.Total > 0 })
+		if err == nil && check.Incomplete != "" && !hasOwn {
+			err = fmt.Errorf("no node could send requests to them: %s", check.Incomplete)
+		}
+		paths = append(paths, check.Paths...)
+	}
+	return slices.DeleteFunc(paths, func(path holtapi.CheckedPath) bool { return !scope.has(path) }), err
+}
+
+// startBaseline begins to measure the sites. The step that it returns waits for the result, and saves it. A version that has failed
+// or was interrupted keeps its first baseline, because it may have broken the sites itself.
+func (d *Deployed) startBaseline(ctx context.Context, p *planner, scope siteScope) (save func(context.Context) error) {
+	if len(scope.sites) == 0 || d.history.baselineOf(p.version) != nil {
+		return nil
+	}
+	var paths []holtapi.CheckedPath
+	var failure error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		paths, failure = d.measureSites(ctx, scope, baselineRequests)
+	}()
+	return func(ctx context.Context) error {
+		select {
+		case <-done:
+		case <-time.After(baselineWait):
+			d.say("Note: the sites will not be checked after the rollout, because they did not answer in time before it.")
+			return nil
+		}
+		if failure != nil && ctx.Err() == nil {
+			d.say("Note: the sites will not be checked after the rollout: %v", failure)
+		}
+		paths = slices.DeleteFunc(paths, func(path holtapi.CheckedPath) bool { return path.Own.Served()+path.Visitors.Served() == 0 })
+		if failure != nil || len(paths) == 0 {
+			return nil
+		}
+		d.history.Baseline = &baseline{Version: p.fingerprint(), Paths: paths}
+		return d.saveHistory(ctx)
+	}
+}
+
+// checkSites fails with a rejection if the sites work worse than they did before the rollout.
+func (d *Deployed) checkSites(ctx context.Context, p *planner, scope siteScope) error {
+	before := d.history.baselineOf(p.version)
+	if before == nil || len(scope.sites) == 0 {
+		return nil
+	}
+	judge := siteJudge{Options: d.Options, before: before.Paths, startTime: d.Patience}
+	if !slices.ContainsFunc(p.steps(), (*step).startsUnprobedPods) {
+		judge.startTime = min(d.Patience, probedStartTime)
+	}
+	judge.measure = func(ctx context.Context, requests int) ([]holtapi.CheckedPath, error) {
+		return d.measureSites(ctx, scope, requests)
+	}
+	return judge.run(ctx)
+}
+
+// startsUnprobedPods reports whether a workload's new pods may count as ready before they listen.
+func (s *step) startsUnprobedPods() bool {
+	lacksProbe := func(c corev1.Container) bool { return c.ReadinessProbe == nil && c.StartupProbe == nil }
+	return isWorkload(s.object) && s.action != leavesAlone && slices.ContainsFunc(typedPodSpec(s.object).Containers, lacksProbe)
+}

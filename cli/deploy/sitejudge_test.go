@@ -1,0 +1,113 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/holtapi"
+)
+
+// answers gives the outcome of a request at some time after the rollout.
+type answers func(since time.Duration) nodestats.Outcome
+
+func always(outcome nodestats.Outcome) answers {
+	return func(time.Duration) nodestats.Outcome { return outcome }
+}
+
+func onlyFor(duration time.Duration, outcome nodestats.Outcome) answers {
+	return func(since time.Duration) nodestats.Outcome {
+		if since < duration {
+			return outcome
+		}
+		return ""
+	}
+}
+
+// sampled returns the path after some of Holt's requests, and 50 of its visitors'. Either kind of answers may be nil.
+func sampled(own, visitors answers, requests int, since time.Duration) holtapi.CheckedPath {
+	path := holtapi.CheckedPath{Target: nodestats.Target{Host: "shop.test", Path: "/"}, Outcomes: nodestats.Outcomes{}}
+	tally := func(a answers, count int) (sum guard.Tally) {
+		for i := 0; a != nil && i < count; i++ {
+			outcome := a(since)
+			sum = sum.Plus(guard.TallyOfOne(outcome))
+			path.Outcomes[outcome]++
+		}
+		return sum
+	}
+	path.Own = tally(own, requests)
+	path.Visitors = tally(visitors, 50)
+	return path
+}
+
+// judged returns the output and the error of a judge, and the time that it took.
+func judged(t *testing.T, before holtapi.CheckedPath, own, visitors answers) (result string, took time.Duration) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		began := time.Now()
+		j := siteJudge{Options: Options{Out: &out}, before: []holtapi.CheckedPath{before}, startTime: 30 * time.Second}
+		j.measure = func(_ context.Context, requests int) ([]holtapi.CheckedPath, error) {
+			time.Sleep(300 * time.Millisecond)
+			return []holtapi.CheckedPath{sampled(own, visitors, requests, time.Since(began))}, nil
+		}
+		err := j.run(t.Context())
+		_, isRejection := errors.AsType[rejection](err)
+		result = fmt.Sprintf("%srejected=%t %v", &out, isRejection, err)
+		took = time.Since(began)
+	})
+	return result, took
+}
+
+func TestHowTheSitesAreJudged(t *testing.T) {
+	works := always("")
+	healthy := sampled(works, nil, baselineRequests, 0)
+	busy := sampled(works, works, baselineRequests, 0)
+	const accepted = "rejected=false <nil>"
+	for name, c := range map[string]struct {
+		before        holtapi.CheckedPath
+		own, visitors answers
+		want          string
+		seconds       float64
+	}{
+		"a good release":         {healthy, works, nil, accepted, 0.3},
+		"a new login":            {healthy, always(nodestats.Unauthorized), nil, accepted, 0.3},
+		"always 500":             {healthy, always("500"), nil, "shop.test/ served 0 of 8 requests (it failed with 500), against 12 of 12 before", 0.85},
+		"always 404":             {healthy, always(nodestats.NotFound), nil, "failed with 404", 0.85},
+		"500 for a moment":       {healthy, onlyFor(500*time.Millisecond, "500"), nil, accepted, 2},
+		"a slow start":           {healthy, onlyFor(20*time.Second, "502"), nil, accepted, 20.5},
+		"it never listens":       {healthy, always("502"), nil, "rejected=true", 30.5},
+		"a baseline of one":      {sampled(works, nil, 1, 0), always("500"), nil, "rejected=true", 1.5},
+		"removed or asleep":      {healthy, nil, nil, accepted, 0.3},
+		"only the visitors fail": {busy, works, always("500"), "served 0 of 50 requests", 0.3},
+		"a scanner":              {busy, works, always(nodestats.NotFound), accepted, 0.3},
+		"an API without a root":  {sampled(always(nodestats.NotFound), works, baselineRequests, 0), always(nodestats.NotFound), nil, accepted, 0.3},
+		"a root that was broken": {sampled(always("500"), works, baselineRequests, 0), always("500"), nil, accepted, 0.3},
+	} {
+		got, took := judged(t, c.before, c.own, c.visitors)
+		if !strings.Contains(got, c.want) || took.Seconds() > c.seconds+0.6 || took.Seconds() < c.seconds-0.6 {
+			t.Errorf("%s: want %q after %v s, but got after %s: %s", name, c.want, c.seconds, took, got)
+		}
+	}
+}
+
+func TestBackgroundErrorsRejectNoRelease(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	noisy := func(time.Duration) nodestats.Outcome {
+		if random.IntN(100) < 5 {
+			return "500"
+		}
+		return ""
+	}
+	for i := range 2000 {
+		if got, _ := judged(t, sampled(noisy, noisy, baselineRequests, 0), noisy, noisy); strings.Contains(got, "rejected=true") {
+			t.Fatalf("release %d: %s", i, got)
+		}
+	}
+}

@@ -1,0 +1,130 @@
+package deploy
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
+)
+
+// This file decides which workloads a deploy has the cluster try, and which ones wait for that.
+
+// rolls reports whether a workload starts a new pod before it stops an old one. u may lack the API's defaults.
+func rolls(u object) bool {
+	isZero := func(surge any) bool { return surge == int64(0) || surge == "0%" }
+	if is(u, daemonSetKind) {
+		surge := field[any](u, "spec.updateStrategy.rollingUpdate.maxSurge")
+		return surge != nil && !isZero(surge)
+	}
+	return is(u, deploymentKind) && !isRecreated(u) && !isZero(field[any](u, "spec.strategy.rollingUpdate.maxSurge"))
+}
+
+// chosenGuard returns the value of guard.Annotation that the user has set in the files or on the live object, or "".
+func (s *step) chosenGuard() string {
+	if value := s.object.GetAnnotations()[guard.Annotation]; value != "" {
+		return value
+	}
+	hasSetIt := func(entry metav1.ManagedFieldsEntry) bool {
+		isOurs := entry.Manager == manager || isAdoptable(entry)
+		return !isOurs && entry.FieldsV1 != nil && bytes.Contains(entry.FieldsV1.Raw, []byte(`"f:`+guard.Annotation+`"`))
+	}
+	if s.live != nil && slices.ContainsFunc(s.live.GetManagedFields(), hasSetIt) {
+		return s.live.GetAnnotations()[guard.Annotation]
+	}
+	return ""
+}
+
+func (s *step) optsOut() bool { return s.chosenGuard() == "false" }
+
+// setDefaultGuard adds the default annotation to what a step applies, or removes it. The step's object stays as it is, so the
+// annotation is in no release, and never makes two releases differ.
+func (s *step) setDefaultGuard(isOn bool) {
+	if s.applies == nil || !is(s.object, deploymentKind) || !rolls(s.object) || s.chosenGuard() != "" {
+		return
+	}
+	annotations := map[string]string{}
+	maps.Copy(annotations, s.applies.GetAnnotations())
+	switch {
+	case isOn:
+		annotations[guard.Annotation] = guard.Automatic
+	case guard.IsAutomatic(annotations):
+		delete(annotations, guard.Annotation)
+	default:
+		return
+	}
+	s.applies = s.applies.DeepCopy()
+	s.applies.SetAnnotations(annotations)
+}
+
+// isTried reports whether the cluster will compare a step's new version with pods of the old one.
+func (s *step) isTried() bool {
+	if s.live == nil || !is(s.object, deploymentKind) || !rolls(s.object) || s.optsOut() || !isServing(s.live) {
+		return false
+	}
+	isGuarded := s.chosenGuard() != "" || guard.IsRequested(cmp.Or(s.applies, s.live).GetAnnotations())
+	return isGuarded && (s.replacesPods || isRejected(s.live))
+}
+
+func isServing(live object) bool {
+	return statusCount(live, "availableReplicas")+statusCount(live, "numberAvailable") > 0 || isAsleep(live)
+}
+
+// mayMigrate reports whether a step may leave data that the old version cannot use.
+func (s *step) mayMigrate() bool {
+	isSkipped := s.outcome != ""
+	switch {
+	case s.applies == nil || s.action == leavesAlone || isSkipped || !isWorkload(s.object):
+		return false
+	case is(s.object, jobKind):
+		return s.action == creates || s.action == replaces
+	case s.live == nil:
+		return false
+	}
+	return (s.replacesPods || s.action == replaces) && (!rolls(s.object) || hasFinished(s.live))
+}
+
+// tryPortsFirst splits each stage in which a workload with a port is tried, because its trial also vouches for the workers that
+// are built from the same code. Jobs, and the workloads that are new or down, do not wait, because the one on trial may need them.
+func (p *planner) tryPortsFirst() {
+	isTriedFirst := func(s *step) bool { return s.isTried() && p.hasPort(s.object) }
+	var stages [][]*step
+	for _, stage := range p.plan.stages {
+		if p.skipsTrials || !slices.ContainsFunc(stage, isTriedFirst) {
+			stages = append(stages, stage)
+			continue
+		}
+		var first, followers []*step
+		for _, s := range stage {
+			isRunning := s.live != nil && (isServing(s.live) || is(s.live, cronJobKind))
+			if isRunning && s.action == changes && isStoppable(s.object) && !p.hasPort(s.object) {
+				followers = append(followers, s)
+			} else {
+				first = append(first, s)
+			}
+		}
+		stages = append(stages, first, followers)
+	}
+	p.plan.stages = stages
+}
+
+// hasPort reports whether a workload's containers, or the Services that lead to it, declare a port.
+func (p *planner) hasPort(workload object) bool {
+	declaresPort := func(c corev1.Container) bool { return len(c.Ports) > 0 }
+	leadsToPort := func(u object) bool { return selects(u, workload) && len(field[[]any](u, "spec.ports")) > 0 }
+	return slices.ContainsFunc(typedPodSpec(workload).Containers, declaresPort) || slices.ContainsFunc(p.objects(), leadsToPort)
+}
+
+// selects reports whether an object is a Service that leads to the pods of a workload.
+func selects(u, workload object) bool {
+	if !is(u, serviceKind) || u.GetNamespace() != workload.GetNamespace() {
+		return false
+	}
+	selector := typed[corev1.Service](u.Object).Spec.Selector
+	return len(selector) > 0 && labels.SelectorFromSet(selector).Matches(labels.Set(templateOf(workload).Labels))
+}

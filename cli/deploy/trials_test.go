@@ -1,0 +1,140 @@
+package deploy
+
+import (
+	"fmt"
+	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
+)
+
+const webAndWorker = `
+services:
+  db: {image: "db:1", restart: always, volumes: ["data:/data"]}
+  web: {image: "app:1", restart: always, depends_on: [db], environment: {MODE: old}, x-holt: {host: shop.test, port: 8080}}
+  worker: {image: "app:1", restart: always, depends_on: [db]}
+volumes: {data: {}}`
+
+// serving returns a shop that runs the files.
+func serving(t *testing.T, files string) *shop {
+	s := newShop(t)
+	s.deploy(s.compose(files))
+	s.startAll()
+	return s
+}
+
+func (s *shop) startAll() {
+	for _, u := range s.state().ofKind(deploymentKind) {
+		s.setStatus(u, "{replicas: 1, updatedReplicas: 1, availableReplicas: 1}")
+	}
+}
+
+func (s *shop) guardOf(service string) string {
+	return service + "=" + s.deployment(service).GetAnnotations()[guard.Annotation] + ";"
+}
+
+func withUpdateConfig(files, service, config string) string {
+	return edited(files, "  "+service+": {", "  "+service+": {deploy: {update_config: {"+config+"}}, ")
+}
+
+func TestOnlyARollingDeploymentGetsTheDefaultGuard(t *testing.T) {
+	s := serving(t, webAndWorker)
+	expect(t, s.guardOf("web")+s.guardOf("worker")+s.guardOf("db"), "web=auto;worker=auto;db=;")
+	for config, want := range map[string]string{
+		"failure_action: continue": "false",
+		"failure_action: rollback": "true",
+		"failure_action: pause":    "auto",
+		"monitor: 90s":             "1m30s",
+		"order: stop-first":        "",
+	} {
+		expect(t, serving(t, withUpdateConfig(webAndWorker, "web", config)).guardOf("web"), "web="+want+";")
+	}
+
+	const manifest = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: %s}, spec: {%s}}"
+	s = newShop(t)
+	s.deploy(s.manifests(fmt.Sprintf(manifest, "plain", ""), fmt.Sprintf(manifest, `no-trial, annotations: {holt.dev/guard: "false"}`, ""),
+		fmt.Sprintf(manifest, "tight", "strategy: {rollingUpdate: {maxSurge: 0}}")))
+	expect(t, s.guardOf("plain")+s.guardOf("no-trial")+s.guardOf("tight"), "plain=auto;no-trial=false;tight=;")
+}
+
+func TestAnUpgradeOfTheClusterChangesNoService(t *testing.T) {
+	s := newShop(t)
+	s.isOld = true
+	s.deploy(s.compose(webAndWorker))
+	expect(t, s.guardOf("web"), "web=;")
+	s.isOld = false
+	expect(t, s.deploy(s.compose(webAndWorker)), "No service changes")
+	changed := edited(webAndWorker, "MODE: old", "MODE: new")
+	expect(t, s.deploy(s.compose(changed)), "shop: | change web: variables |", "! worker")
+	expect(t, s.guardOf("web"), "web=auto;")
+	expect(t, s.deploy(s.compose(changed)), "No service changes")
+	expect(t, fmt.Sprint(len(s.history.Releases), s.history.Releases[0].Changes), "2 [change web: variables]")
+}
+
+func TestAGuardThatWasSetByHandStays(t *testing.T) {
+	s := serving(t, webAndWorker)
+	web := s.deployment("web")
+	s.patch(patch{web, annotationPatch(map[string]any{guard.Annotation: "5m"})})
+	owned := &metav1.FieldsV1{Raw: []byte(`{"f:metadata":{"f:annotations":{"f:holt.dev/guard":{}}}}`)}
+	s.deployment("web").SetManagedFields(append(web.GetManagedFields(), metav1.ManagedFieldsEntry{Manager: "kubectl-annotate", FieldsV1: owned}))
+	s.deploy(s.compose(edited(webAndWorker, "app:1", "app:2")))
+	expect(t, s.guardOf("web"), "web=5m;")
+}
+
+func TestTheServicesWithPortsAreTriedFirst(t *testing.T) {
+	const together = "deployment/web deployment/worker"
+	expect(t, order(&newShop(t).planOf(webAndWorker).plan, creates), together)
+	next := edited(webAndWorker, "app:1", "app:2")
+	expect(t, order(&serving(t, webAndWorker).planOf(next).plan, changes), "deployment/web, deployment/worker")
+	exposed := edited(next, "x-holt: {host: shop.test, port: 8080}", "expose: [8080]")
+	expect(t, order(&serving(t, webAndWorker).planOf(exposed).plan, changes), "deployment/web, deployment/worker")
+	expect(t, order(&serving(t, webAndWorker).planOf(withUpdateConfig(next, "web", "failure_action: continue")).plan, changes), together)
+
+	s := serving(t, webAndWorker)
+	s.setStatus(s.deployment("worker"), "{replicas: 1}")
+	expect(t, order(&s.planOf(next).plan, changes), together)
+
+	s = serving(t, webAndWorker)
+	unguarded := s.compose(next)
+	unguarded.isUnguarded = true
+	expect(t, order(&s.plan(unguarded).plan, changes), together)
+}
+
+func (s *shop) planOf(files string) *planner { return s.plan(s.compose(files)) }
+
+func TestWhichDeploysCheckTheSites(t *testing.T) {
+	scope := func(s *shop, files string) string {
+		scope := s.planOf(files).siteScope()
+		var services []string
+		for _, u := range scope.services {
+			services = append(services, u.GetName())
+		}
+		return fmt.Sprintf("%d sites, %v", len(scope.sites), services)
+	}
+	next := edited(webAndWorker, "MODE: old", "MODE: new")
+	s := serving(t, webAndWorker)
+	expect(t, scope(s, next), "1 sites", "web-site")
+	expect(t, scope(s, edited(next, "  web: {", `  web: {deploy: {labels: {holt.dev/guard-requests: "false"}}, `)), "1 sites", "! web-site")
+	expect(t, scope(newShop(t), next), "0 sites")
+	for _, files := range []string{
+		webAndWorker,
+		withUpdateConfig(next, "web", "failure_action: continue"),
+		edited(next, "  web: {", "  web: {scale: 0, "),
+		edited(next, ", x-holt: {host: shop.test, port: 8080}", ""),
+	} {
+		expect(t, scope(s, files), "0 sites")
+	}
+
+	// The same files are checked again after an interruption, although they change nothing anymore.
+	p := s.fail(s.compose(next))
+	s.history.Baseline = &baseline{Version: p.fingerprint()}
+	expect(t, scope(s, next), "1 sites")
+	s.history.begin(s.planOf(next))
+	expect(t, s.history.Baseline == nil, "false")
+	s.history.begin(s.planOf(webAndWorker))
+	expect(t, s.history.Baseline == nil, "true")
+
+	s.isOld = true
+	expect(t, scope(s, edited(next, "app:1", "app:3")), "0 sites")
+}
