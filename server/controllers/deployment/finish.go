@@ -7,13 +7,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/revisions"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
 const reasonFinished = "AllReplicasFinished"
 
 // returnsToOldTemplate reports whether the new ReplicaSet is an earlier one, which has yet to get the next revision.
-func (r *observed) returnsToOldTemplate() bool { return revision(r.new) < r.nextRevision() }
+func (r *observed) returnsToOldTemplate() bool { return revisions.Of(r.new) < r.nextRevision() }
 
 // deletePods deletes the matching pods of a ReplicaSet, and reports whether there were any.
 func (r *rollout) deletePods(rs *appsv1.ReplicaSet, matches func(*corev1.Pod) bool) (found bool) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/contract/workloads/revisions"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
@@ -78,7 +79,7 @@ func (r *rollout) hold(state guard.State) {
 	}
 	proven := r.state.proven()
 	kept := slices.MaxFunc(proven, func(a, b *appsv1.ReplicaSet) int {
-		return cmp.Or(cmp.Compare(r.state.available(a), r.state.available(b)), cmp.Compare(revision(a), revision(b)))
+		return cmp.Or(cmp.Compare(r.state.available(a), r.state.available(b)), cmp.Compare(revisions.Of(a), revisions.Of(b)))
 	})
 	for _, rs := range proven {
 		if rs != kept {
@@ -99,13 +100,13 @@ func (r *rollout) hold(state guard.State) {
 func (r *statusPlanner) setGuard(s *appsv1.DeploymentStatus) (isHeld bool) {
 	switch state := r.state.held(); state {
 	case guard.Trying:
-		message := fmt.Sprintf("Revision %d is being tried on one pod.", revision(r.state.new))
+		message := fmt.Sprintf("Revision %d is being tried on one pod.", revisions.Of(r.state.new))
 		r.set(s, guard.Condition, corev1.ConditionUnknown, string(state), message)
 		r.set(s, appsv1.DeploymentProgressing, corev1.ConditionTrue, reasonUpdated, message)
 		return true
 	case guard.Rejected:
 		evidence := cmp.Or(r.state.new.Annotations[guard.EvidenceAnnotation], "no reason was given")
-		message := fmt.Sprintf("Revision %d was rejected: %s.", revision(r.state.new), evidence)
+		message := fmt.Sprintf("Revision %d was rejected: %s.", revisions.Of(r.state.new), evidence)
 		r.set(s, guard.Condition, corev1.ConditionFalse, string(state), message)
 		r.set(s, appsv1.DeploymentProgressing, corev1.ConditionFalse, reasonDeadline, message)
 		return true

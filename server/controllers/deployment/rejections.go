@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/contract/workloads/revisions"
 )
 
 // A rejected pod spec is remembered as a condition of the Deployment. An annotation would not do, because kubectl rollout undo and
@@ -57,7 +58,7 @@ func (r *observed) rejections() (all []appsv1.DeploymentCondition) {
 			all = append(all, c)
 		}
 	}
-	byRevision := func(a, b *appsv1.ReplicaSet) int { return cmp.Compare(revision(a), revision(b)) }
+	byRevision := func(a, b *appsv1.ReplicaSet) int { return cmp.Compare(revisions.Of(a), revisions.Of(b)) }
 	for _, rs := range slices.SortedStableFunc(slices.Values(r.all), byRevision) {
 		f, isMarked := faultOf(rs.Annotations)
 		if !isMarked {

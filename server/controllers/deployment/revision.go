@@ -61,19 +61,10 @@ func newReplicaSetName(d *appsv1.Deployment) string {
 	return controllers.ChildName(d.Name, "-"+templateHash(&d.Spec.Template, ptr.Deref(d.Status.CollisionCount, 0)))
 }
 
-// revision returns the ReplicaSet's revision, or 0 if the annotation is missing or invalid.
-func revision(rs *appsv1.ReplicaSet) int64 {
-	n, err := strconv.ParseInt(rs.Annotations[revisions.Annotation], 10, 64)
-	if err != nil {
-		return 0
-	}
-	return n
-}
-
 func (r *observed) nextRevision() int64 {
 	var highest int64
 	for _, rs := range r.old {
-		highest = max(highest, revision(rs))
+		highest = max(highest, revisions.Of(rs))
 	}
 	return highest + 1
 }
@@ -176,7 +167,7 @@ func (r *rollout) setSizes(a map[string]string) {
 // syncRevision updates the annotations of the Deployment and its new ReplicaSet, and reports whether it planned a change.
 // After a rollback, an old ReplicaSet becomes the new one and gets the next revision number.
 func (r *rollout) syncRevision() bool {
-	rev := max(revision(r.state.new), r.state.nextRevision())
+	rev := max(revisions.Of(r.state.new), r.state.nextRevision())
 	changed := false
 	want := r.annotations(r.state.new.Annotations, rev)
 	want[desiredAnnotation] = r.state.new.Annotations[desiredAnnotation]
@@ -222,7 +213,7 @@ func (r *rollout) cleanUp() {
 			idle = append(idle, rs)
 		}
 	}
-	slices.SortStableFunc(idle, func(a, b *appsv1.ReplicaSet) int { return int(revision(a) - revision(b)) })
+	slices.SortStableFunc(idle, func(a, b *appsv1.ReplicaSet) int { return int(revisions.Of(a) - revisions.Of(b)) })
 	for i := 0; i < len(idle)-int(*r.d.Spec.RevisionHistoryLimit); i++ {
 		r.plan.Delete(replicaSets, idle[i])
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/contract/workloads/revisions"
 )
 
 const reasonAsleep = "Asleep"
@@ -55,7 +56,7 @@ func (r *observed) dropOrder() []*appsv1.ReplicaSet {
 	if !isWaking {
 		return r.old
 	}
-	latestFirst := func(a, b *appsv1.ReplicaSet) int { return cmp.Compare(revision(b), revision(a)) }
+	latestFirst := func(a, b *appsv1.ReplicaSet) int { return cmp.Compare(revisions.Of(b), revisions.Of(a)) }
 	var createdSinceWake, existedBefore []*appsv1.ReplicaSet
 	for _, rs := range slices.SortedStableFunc(slices.Values(r.old), latestFirst) {
 		if rs.CreationTimestamp.Time.Before(sleep.Since) {
