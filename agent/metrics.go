@@ -48,8 +48,11 @@ func statsHandler(meter *stats.Meter, services *proxy.Proxy, routes *sites.Sites
 		counters, err := routes.Counters()
 		return append(counters, services.Counters()...), err
 	}, log))
-	mux.Handle(nodestats.EndpointsPath, stats.Endpoints(routes.EndpointCounters, log))
 	mux.Handle(nodestats.CheckPath, stats.Check(routes.Check, log))
+	mux.Handle(nodestats.EndpointsPath, stats.Endpoints(func(namespace string) ([]nodestats.Counter, error) {
+		counters, err := routes.EndpointCounters(namespace)
+		return append(counters, services.EndpointCounters(namespace)...), err
+	}, log))
 	mux.Handle(appsleep.ActivityPath, stats.Activity(services.Activity, routes.Activity, log))
 	return mux
 }

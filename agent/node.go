@@ -21,6 +21,7 @@ import (
 	fencing "github.com/holt-project/holt/internal/contract/nodes/fence"
 	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/autoscale"
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/gossip"
@@ -50,6 +51,7 @@ func supportAnnotations(version string) map[string]string {
 		fencing.Annotation:                fencing.Version,
 		podranges.SupportAnnotation:       version,
 		appsleep.SupportAnnotation:        version,
+		autoscale.SupportAnnotation:       version,
 		composepod.SupportAnnotation:      version,
 		composepod.RulesSupportAnnotation: version,
 		safedefaults.SupportAnnotation:    version,

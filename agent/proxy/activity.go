@@ -5,41 +5,82 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 )
 
 // podConns counts the relayed connections to each pod. The zero value is empty.
 type podConns struct {
 	mu   sync.Mutex
-	open map[netip.Addr]int64
+	open map[podRoute]int64
 }
 
-func (p *podConns) add(pod netip.Addr, difference int64) {
+// podRoute is a pod, and the counters of the Service, host port or tunnel through which clients have reached it.
+type podRoute struct {
+	pod     netip.Addr
+	through *stats
+}
+
+func (p *podConns) add(c *conn, difference int64) {
+	key := podRoute{c.pod, c.stats}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.open == nil {
-		p.open = map[netip.Addr]int64{}
+		p.open = map[podRoute]int64{}
 	}
-	p.open[pod] += difference
-	if p.open[pod] == 0 {
-		delete(p.open, pod)
+	p.open[key] += difference
+	if p.open[key] == 0 {
+		delete(p.open, key)
 	}
 }
 
-func (p *podConns) count(pod netip.Addr) int64 {
+// byPod sums the connections that have come through the accepted ways.
+func (p *podConns) byPod(accepts func(through *stats) bool) map[netip.Addr]int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.open[pod]
+	sums := map[netip.Addr]int64{}
+	for key, count := range p.open {
+		if accepts(key.through) {
+			sums[key.pod] += count
+		}
+	}
+	return sums
+}
+
+// EndpointCounters returns the open TCP connections to each pod through the Services and host ports of a namespace, and arms the
+// alarms of those Services. The exit of a tunnel has no namespace, so only the entry counts a connection.
+func (p *Proxy) EndpointCounters(namespace string) (all []nodestats.Counter) {
+	p.armAlarms(namespace)
+	for pod, count := range p.podConns.byPod(func(through *stats) bool { return through.name.Namespace == namespace }) {
+		counter := nodestats.Counter{Open: nodestats.Open{Connections: uint64(count)}}
+		counter.Host = pod.String()
+		if pod.IsValid() {
+			all = append(all, counter)
+		}
+	}
+	return all
+}
+
+func (p *Proxy) armAlarms(namespace string) {
+	p.updating.Lock()
+	defer p.updating.Unlock()
+	for name, s := range p.services {
+		if name.Namespace == namespace {
+			notice := appsleep.WakeRequest{Namespace: namespace, Service: name.Name, Surge: true}
+			s.stats.alarm.Arm(&s.stats.active, s.stats.waiters.Load(), func() { p.cfg.Wake(notice) })
+		}
+	}
 }
 
 // Activity returns how much the Services and pods are in use on this node.
 func (p *Proxy) Activity(targets []appsleep.Target) []appsleep.Activity {
 	p.updating.Lock()
 	defer p.updating.Unlock()
+	openByPod := p.podConns.byPod(func(*stats) bool { return true })
 	all := make([]appsleep.Activity, len(targets))
 	for i, target := range targets {
 		if target.IsPod() {
-			all[i].Open = p.podConns.count(target.Pod)
+			all[i].Open = openByPod[target.Pod]
 		} else if s := p.services[target.NamespacedName]; s != nil {
 			// In this order, a connection that ends in between counts twice instead of not at all.
 			open := s.stats.active.Load()

@@ -11,6 +11,8 @@ type handedConn struct {
 	Service types.NamespacedName `json:"service"`
 	Client  handedSocket         `json:"client"`
 	Backend handedSocket         `json:"backend"`
+	// Pod is missing if a proxy of v0.4.0 has handed the connection over.
+	Pod netip.Addr `json:"pod,omitzero"`
 }
 
 type handedSocket struct {
@@ -46,7 +48,7 @@ func releaseLoop(l *loop, h *Handover) {
 		if s != nil && s == &s.conn.client {
 			client := releaseSocket(l, s)
 			backend := releaseSocket(l, &s.conn.backend)
-			h.Conns = append(h.Conns, handedConn{Service: s.conn.stats.name, Client: client, Backend: backend})
+			h.Conns = append(h.Conns, handedConn{Service: s.conn.stats.name, Client: client, Backend: backend, Pod: s.conn.pod})
 		}
 	}
 	for _, fd := range l.listeners {
@@ -75,7 +77,7 @@ func releaseSocket(l *loop, s *socket) handedSocket {
 
 // adoptConn adds a connection to a loop that does not run yet. The first epoll events report the state of its sockets.
 func adoptConn(l *loop, handed handedConn, counted *stats) {
-	c := &conn{stats: counted, state: relaying}
+	c := &conn{stats: counted, state: relaying, pod: handed.Pod}
 	adopt := func(s handedSocket) socket {
 		finishOnClose(s.FD)
 		return socket{conn: c, fd: s.FD, pending: s.Pending, ended: s.Ended, broken: s.Broken}
@@ -84,10 +86,10 @@ func adoptConn(l *loop, handed handedConn, counted *stats) {
 	c.backend = adopt(handed.Backend)
 	l.limiter.add(counted)
 	// At the entry of a tunnel, the peer is the exit, which counts the connection too. A broken socket has no peer.
-	if peer, err := peerAddr(c.backend.fd); err == nil {
+	if peer, err := peerAddr(c.backend.fd); err == nil && !c.pod.IsValid() {
 		c.pod = peer.Addr()
 	}
-	l.podConns.add(c.pod, 1)
+	l.podConns.add(c, 1)
 	l.timed[c] = struct{}{} // its keep-alive may not be set yet
 	if l.watch(&c.client) != nil || l.watch(&c.backend) != nil {
 		l.finish(c, true)

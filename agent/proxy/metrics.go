@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/surge"
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 )
 
@@ -45,6 +46,8 @@ type stats struct {
 	nextTurn atomic.Int64
 	// refused is set while the last client that was dialed for has found no pod that accepts it.
 	refused atomic.Bool
+	// alarm watches active.
+	alarm surge.Alarm
 	// missed counts the connections that never reached the proxy. Proxy.updating guards it.
 	missed uint64
 }
@@ -93,7 +96,9 @@ func (l *limiter) acquire(s *stats) bool {
 // add counts a connection, and returns the new totals for the node and for its Service.
 func (l *limiter) add(s *stats) (all, own int64) {
 	s.total.Add(1)
-	return l.active.Add(1), s.active.Add(1)
+	own = s.active.Add(1)
+	s.alarm.Observe(own)
+	return l.active.Add(1), own
 }
 
 func (l *limiter) release(s *stats) {

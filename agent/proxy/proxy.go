@@ -91,7 +91,8 @@ type Config struct {
 	// of the node. Calls do not overlap, and must not modify the list or call the proxy. It may be nil.
 	// The only backend of a Service that may sleep, and of the port 0, which means all ports, is serviceproxy.UnknownBackend.
 	Changed func(protocol uint8, destination netip.AddrPort, backends []netip.AddrPort)
-	// Wake is called again and again while clients wait for a sleeping app. It is called concurrently, and must not block. It may be nil.
+	// Wake is called again and again while clients wait for a sleeping app, and once for a surge. It is called concurrently, and must
+	// not block. It may be nil.
 	Wake func(appsleep.WakeRequest)
 	// Suspect is called with the address of a backend whose answer to a dial is overdue. It is called concurrently, and must not
 	// block. It may be nil. See SetSilence.

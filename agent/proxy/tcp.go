@@ -322,7 +322,7 @@ func (l *loop) establish(c *conn) {
 func (l *loop) beginRelay(c *conn) {
 	c.state = relaying
 	c.pod = c.attempt.backend.addr.Addr()
-	l.podConns.add(c.pod, 1)
+	l.podConns.add(c, 1)
 	c.endAttempt()
 	if c.stats.refused.Load() { // a store for every connection would make the loops contend
 		c.stats.refused.Store(false)
@@ -377,7 +377,7 @@ func (l *loop) relay(c *conn) {
 
 func (l *loop) finish(c *conn, reset bool) {
 	if c.state == relaying {
-		l.podConns.add(c.pod, -1)
+		l.podConns.add(c, -1)
 	}
 	if c.attempt != nil {
 		l.closeSetAside(c.attempt)

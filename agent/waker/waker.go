@@ -20,6 +20,8 @@ const (
 	requestTimeout = 2 * time.Second
 	// settleTime follows each request, because the new mark needs a moment to arrive.
 	settleTime = 50 * time.Millisecond
+	// surgePause follows the report of a surge. The leader follows the namespace closely for longer, so it misses nothing.
+	surgePause = 500 * time.Millisecond
 	// failurePause follows a failed request instead, so that many waiting clients flood neither the servers nor the log.
 	failurePause = appsleep.WakeInterval / 2
 )
@@ -48,22 +50,33 @@ func New(ctx context.Context, api API, services *servicefeed.Feed, log *slog.Log
 // Wake sends the request in the background.
 func (w *Waker) Wake(request appsleep.WakeRequest) {
 	name := types.NamespacedName{Namespace: request.Namespace, Name: request.Service}
+	slices := w.services.Get(name).Slices
+	switch {
+	case request.Surge && len(slices) > 0:
+		wholeNamespace := types.NamespacedName{Namespace: request.Namespace}
+		w.sendUnlessPending(wholeNamespace, request, surgePause, "cannot report a surge; autoscalers will notice it within 15 s")
+	case appsleep.MarkOf(slices).IsAsleep():
+		w.sendUnlessPending(name, request, settleTime, "cannot wake an app; will retry while clients are waiting")
+	}
+}
+
+// sendUnlessPending drops the request if another one with the same key is under way, or has ended less than pause ago.
+func (w *Waker) sendUnlessPending(key types.NamespacedName, request appsleep.WakeRequest, pause time.Duration, warning string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.pending[name] || !appsleep.MarkOf(w.services.Get(name).Slices).IsAsleep() {
+	if w.pending[key] {
 		return
 	}
-	w.pending[name] = true
+	w.pending[key] = true
 	go func() {
-		pause := settleTime
 		if err := w.send(request); err != nil && w.ctx.Err() == nil {
-			w.log.Warn("cannot wake an app; will retry while clients are waiting", "service", name.String(), "error", err)
+			w.log.Warn(warning, "service", request.Namespace+"/"+request.Service, "error", err)
 			pause = failurePause
 		}
 		sleep.For(w.ctx, pause)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		delete(w.pending, name)
+		delete(w.pending, key)
 	}()
 }
 

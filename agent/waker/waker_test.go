@@ -82,3 +82,27 @@ func TestThePauseBetweenRequests(t *testing.T) {
 		})
 	}
 }
+
+func TestSurgesAreReportedTwiceASecondForEachNamespace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var count atomic.Int32
+		w := newWaker(t, func(context.Context, client.Request) error {
+			count.Add(1)
+			return nil
+		})
+		for range 95 {
+			w.Wake(appsleep.WakeRequest{Namespace: "shop", Service: "awake", Surge: true})
+			w.Wake(appsleep.WakeRequest{Namespace: "shop", Service: "b", Surge: true})
+			w.Wake(appsleep.WakeRequest{Namespace: "unknown", Service: "awake", Surge: true})
+			time.Sleep(10 * time.Millisecond)
+		}
+		if got := count.Load(); got != 2 {
+			t.Errorf("%d surges were reported, want 2", got)
+		}
+		w.Wake(appsleep.WakeRequest{Namespace: "shop", Service: "b"})
+		synctest.Wait()
+		if count.Load() != 3 {
+			t.Error("the report of a surge has held up a wake")
+		}
+	})
+}

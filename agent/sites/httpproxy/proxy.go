@@ -41,7 +41,7 @@ type Config struct {
 	// ALPNChallenge returns the certificate for ACME's TLS-ALPN-01, or nil.
 	ALPNChallenge func(serverName string) *tls.Certificate
 
-	// Wake is called again and again while requests wait for a sleeping app. It is called concurrently.
+	// Wake is called again and again while requests wait for a sleeping app, and once for a surge. It is called concurrently.
 	Wake func(appsleep.WakeRequest)
 
 	// Suspect is called with the address of an endpoint whose answer is overdue. It is called concurrently. See SetSilence.

@@ -378,13 +378,13 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 		defer mirror(r) // the body can be copied only after it has been read
 	}
 	r.backendStart = time.Now()
-	b.activity.begin() // send counts the request only until the response begins
+	b.activity.begin()
 	defer b.activity.end()
 	preferred := pinned
 	if pinned == nil && rule.spec.HashBy != "" {
 		preferred = r.proxy.endpoints.byHash(b.spec, r.expandText(rule.spec.HashBy))
 	}
-	answer, e, err := r.proxy.endpoints.send(ctx, b, &r.out, preferred)
+	answer, e, err := r.proxy.endpoints.sendCounted(ctx, b, &r.out, preferred)
 	r.endpoint = e
 	if err != nil {
 		r.fail(err)

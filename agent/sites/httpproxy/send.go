@@ -20,9 +20,14 @@ func isTimeout(err error) bool {
 }
 
 // send is like sendNow, but waits for the backend's app if that is asleep or starting. The caller must close the response.
-func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, preferred *endpoint) (answer *response, e *endpoint, err error) {
+func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, preferred *endpoint) (*response, *endpoint, error) {
 	b.activity.begin()
 	defer b.activity.end()
+	return s.sendCounted(ctx, b, o, preferred)
+}
+
+// sendCounted is send for a request that the caller has counted in the backend's activity.
+func (s *endpoints) sendCounted(ctx context.Context, b *backend, o *outbound, preferred *endpoint) (answer *response, e *endpoint, err error) {
 	err = s.whenAwake(ctx, b, o.client, func(t *dialTurn) (repeatable bool, err error) {
 		o.turn = t
 		if preferred != nil && b.activity.maySleep() && preferred.listed.Err() != nil {

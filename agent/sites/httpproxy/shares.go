@@ -80,6 +80,19 @@ func (c *weakCache[K, V]) get(key K, create func() *V) *V {
 	return value
 }
 
+// all returns the values that are still in use.
+func (c *weakCache[K, V]) all() map[K]*V {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	values := map[K]*V{}
+	for key, pointer := range c.values {
+		if value := pointer.Value(); value != nil {
+			values[key] = value
+		}
+	}
+	return values
+}
+
 func (c *weakCache[K, V]) forget(key K) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/agent/surge"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/internal/sleep"
@@ -37,6 +38,7 @@ type activity struct {
 	refused            atomic.Bool                // the last attempt found no pod that accepted its connection
 	sleep              atomic.Pointer[sleepState] // nil without a mark
 	turns              dialTurns
+	alarm              surge.Alarm // watches open
 }
 
 // sleepState is immutable. It is replaced whenever the Service's mark or its endpoints change.
@@ -49,7 +51,7 @@ type sleepState struct {
 
 func newActivity() *activity { return &activity{turns: newDialTurns()} }
 
-func (a *activity) begin() { a.open.Add(1) }
+func (a *activity) begin() { a.alarm.Observe(a.open.Add(1)) }
 
 func (a *activity) end() {
 	if a.maySleep() {

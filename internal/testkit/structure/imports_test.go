@@ -19,20 +19,20 @@ type direction struct {
 // agentSiblings lists which package of the agent may know which other, for the types that travel between them; the
 // behavior comes through an interface that the importing package declares. agent.go wires.
 var agentSiblings = map[string][]string{
-	"agent/announcer": {"agent/servicefeed"},                                // the Services and EndpointSlices, which the node watches once
-	"agent/backup":    {"agent/pods", "agent/shim", "agent/volume"},         // it pauses pods, runs their commands, and copies their volumes
-	"agent/devices":   {"agent/plugins", "agent/pods"},                      // who has registered, and what a container gets
-	"agent/dns":       {"agent/servicefeed"},                                // as announcer
-	"agent/proxy":     {"agent/servicefeed", "agent/silence"},               // as announcer; which nodes do not respond
-	"agent/waker":     {"agent/servicefeed"},                                // as announcer
-	"agent/sites":     {"agent/servicefeed", "agent/silence", "agent/shim"}, // as proxy; the package cgroup limits its process
-	"agent/eviction":  {"agent/pods"},                                       // what pods request, and how it is told why one ends
-	"agent/pods":      {"agent/shim", "agent/image", "agent/volume"},        // what to run, what is in the image, where it is mounted
-	"agent/shutdown":  {"agent/pods"},                                       // as eviction
-	"agent/stats":     {"agent/shim"},                                       // its package cgroup reads what groups take
-	"agent/volume":    {"agent/plugins"},                                    // CSI drivers register there
-	"agent/logstore":  {"agent/shim"},                                       // its package crilog has the format of logs
-	"agent/streams":   {"agent/shim"},                                       // exec and attach end at the shim
+	"agent/announcer": {"agent/servicefeed"},                                               // the Services and EndpointSlices, which the node watches once
+	"agent/backup":    {"agent/pods", "agent/shim", "agent/volume"},                        // it pauses pods, runs their commands, and copies their volumes
+	"agent/devices":   {"agent/plugins", "agent/pods"},                                     // who has registered, and what a container gets
+	"agent/dns":       {"agent/servicefeed"},                                               // as announcer
+	"agent/proxy":     {"agent/servicefeed", "agent/silence", "agent/surge"},               // as announcer; which nodes do not respond; the alarm of a Service
+	"agent/waker":     {"agent/servicefeed"},                                               // as announcer
+	"agent/sites":     {"agent/servicefeed", "agent/silence", "agent/surge", "agent/shim"}, // as proxy; the package cgroup limits its process
+	"agent/eviction":  {"agent/pods"},                                                      // what pods request, and how it is told why one ends
+	"agent/pods":      {"agent/shim", "agent/image", "agent/volume"},                       // what to run, what is in the image, where it is mounted
+	"agent/shutdown":  {"agent/pods"},                                                      // as eviction
+	"agent/stats":     {"agent/shim"},                                                      // its package cgroup reads what groups take
+	"agent/volume":    {"agent/plugins"},                                                   // CSI drivers register there
+	"agent/logstore":  {"agent/shim"},                                                      // its package crilog has the format of logs
+	"agent/streams":   {"agent/shim"},                                                      // exec and attach end at the shim
 }
 
 const minioModule = "github.com/minio/minio-go/v7"

@@ -59,4 +59,7 @@ type WakeRequest struct {
 	Client netip.Addr `json:"client,omitzero"`
 	// Site is set if the client came through an Ingress or a route, as in ingress/wiki.
 	Site string `json:"site,omitempty"`
+	// Surge says that the Service suddenly has far more clients, so its namespace's autoscalers should look at once. A server
+	// of v0.4.0 sees an ordinary request, which does no harm because the Service does have clients.
+	Surge bool `json:"surge,omitempty"`
 }
