@@ -164,6 +164,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials.Credentials, m *m
 	own[holtapi.PathAlerts] = forward.Plain(alerter.Handler())
 	// A webhook may itself depend on a sleeping app, so these writes do not pass webhooks.
 	waker := sleepwake.NewWaker(m.store.View, m.newWriter(chain.Builtin(), fields))
+	waker.OnSurge = c.openLoad.Hurry
 	own[appsleep.WakePath] = forward.Plain(waker)
 	recordChanges, sampleMetrics := newHistory(cfg, m, c, users.authz, podLogs, own)
 	consolePort := newConsolePort(cfg, m, users, own)
@@ -315,6 +316,8 @@ type clients struct {
 	purger        *aggregator.Purger
 	// collector gathers what the agents measure.
 	collector *collector.Collector
+	// openLoad follows the open requests and connections for the autoscaler.
+	openLoad *horizontalpodautoscaler.Follower
 	// usage presents the CPU and memory use of nodes and pods.
 	usage *usage.Gatherer
 }
@@ -333,6 +336,7 @@ func newClients(ctx context.Context, m *member, log *slog.Logger) *clients {
 		customMetrics: horizontalpodautoscaler.NewFetcher(apiServers),
 		purger:        aggregator.NewPurger(apiServers),
 		collector:     measured,
+		openLoad:      horizontalpodautoscaler.NewFollower(measured),
 		usage:         usage.New(measured),
 	}
 }

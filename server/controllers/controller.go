@@ -23,6 +23,8 @@ type Controller struct {
 	// Wake, if set, returns a channel that is closed when all keys must be planned again because something outside the
 	// store has changed, such as gossip.
 	Wake func() <-chan struct{}
+	// Inbox, if set, does the same for single keys.
+	Inbox *Inbox
 	// Meter records the loop's metrics. It may be nil.
 	Meter Meter
 }

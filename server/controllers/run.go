@@ -157,6 +157,7 @@ func (l *loop) markChanged() {
 			}
 		}
 	}
+	l.mark(l.Inbox.Take())
 	select {
 	case <-l.woken:
 		l.renewWake()
@@ -309,10 +310,12 @@ func (l *loop) wait(ctx context.Context) {
 	defer listener.Wait() // runs after cancel, which stops the listener
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if l.woken != nil || len(l.background.busy) > 0 {
+	if l.woken != nil || l.Inbox != nil || len(l.background.busy) > 0 {
 		listener.Go(func() {
 			select {
 			case <-l.woken:
+				cancel()
+			case <-l.Inbox.signal():
 				cancel()
 			case <-l.background.finished:
 				cancel()

@@ -393,6 +393,26 @@ func TestWakeMarksEverything(t *testing.T) {
 	})
 }
 
+func TestTheInboxMarksSingleKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := ct.New(t)
+		c.Create(config("a"))
+		c.Create(config("b"))
+		r := &recorder{}
+		ctl := r.controller()
+		ctl.Inbox = controllers.NewInbox()
+		run(t, c, ctl, c.Writer)
+		for want := 2; want < 5; want++ {
+			synctest.Wait()
+			ctl.Inbox.Add(key("a"))
+			synctest.Wait()
+			if r.count("a") != want || r.count("b") != 1 {
+				t.Fatalf("a was planned %d times and b %d times, want %d and 1", r.count("a"), r.count("b"), want)
+			}
+		}
+	})
+}
+
 func TestStartsAndStopsAHundredTimes(t *testing.T) {
 	c := ct.New(t)
 	c.Create(config("a"))

@@ -11,11 +11,17 @@ import (
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
+const noPodsAdvice = "find out why the workload has no running pod"
+
 // autoscalerAdvice matches the reasons and messages of Kubernetes' autoscaler.
 var autoscalerAdvice = []advice{
 	{"FailedGetScale", "fix the apiVersion, kind and name in scaleTargetRef, or delete the autoscaler if its workload is gone"},
 	{"missing request", "give every container of the workload a request for that resource"},
 	{"AmbiguousSelector", "keep only one autoscaler for these pods"},
+	{"has not reported its open", "bring that node back, or upgrade it; until then, the autoscaler only adds pods"},
+	{"has no labels", "remove the metric's selector"},
+	{"no pods returned", noPodsAdvice},
+	{"pods might be unready", noPodsAdvice},
 	{"", "fix the autoscaler's metrics, or start the adapter that serves them"},
 }
 

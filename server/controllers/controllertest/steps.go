@@ -74,6 +74,7 @@ func (l *Loop) MarkAll() {
 func (l *Loop) Step() []controllers.Change {
 	l.c.t.Helper()
 	l.markChanged()
+	l.mark(l.Inbox.Take())
 	v := l.c.Store.View()
 	now := l.c.Time()
 	var plans []controllers.Planned

@@ -2,6 +2,7 @@ package horizontalpodautoscaler
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -31,19 +33,22 @@ type Metrics interface {
 
 // scaler holds the state that the controller keeps between plans. Only one goroutine uses it.
 type scaler struct {
-	kinds   *kinds.Registry
-	metrics Metrics
-	fetcher *Fetcher
-	history map[fsm.Key]*history
+	ctx      context.Context
+	kinds    *kinds.Registry
+	metrics  Metrics
+	fetcher  *Fetcher
+	follower *Follower
+	history  map[fsm.Key]*history
 }
 
-// New returns the controller. It can scale any kind in r that has a scale subresource.
-func New(r *kinds.Registry, metrics Metrics, fetcher *Fetcher) controllers.Controller {
-	s := &scaler{r, metrics, fetcher, map[fsm.Key]*history{}}
+// New returns the controller. It can scale any kind in r that has a scale subresource, and follows traffic until ctx ends.
+func New(ctx context.Context, r *kinds.Registry, metrics Metrics, fetcher *Fetcher, follower *Follower) controllers.Controller {
+	s := &scaler{ctx, r, metrics, fetcher, follower, map[fsm.Key]*history{}}
 	return controllers.Controller{
 		Name:    "horizontal-pod-autoscaler",
-		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{resource: controllers.Self},
+		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{resource: controllers.Self, "deployments.apps": belowMinimum},
 		Wake:    metrics.Changed,
+		Inbox:   follower.inbox,
 		Plan:    s.plan,
 	}
 }
@@ -55,6 +60,7 @@ type planner struct {
 	now     time.Time
 	metrics Metrics
 	client  metricsClient
+	traffic *collector.TrafficRound // the latest round of the namespace, or nil
 	kindOf  func(autoscalingv2.CrossVersionObjectReference) (*kinds.Kind, error)
 	history *history
 	hpa     *autoscalingv2.HorizontalPodAutoscaler       // as stored
@@ -64,53 +70,86 @@ type planner struct {
 }
 
 func (s *scaler) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
-	var p controllers.Plan
+	followsRound := key.Resource == surges
+	key.Resource = resource
 	stored, ok := v.Get(key)
 	if !ok {
 		delete(s.history, key)
-		return p
+		s.follower.forget(key)
+		return controllers.Plan{}
 	}
-	hpa := stored.Value.(*autoscalingv2.HorizontalPodAutoscaler)
-	if s.history[key] == nil || s.history[key].uid != hpa.UID {
-		s.history[key] = &history{uid: hpa.UID}
-	}
-
-	t := &planner{plan: &p, view: v, now: now, metrics: s.metrics, history: s.history[key], hpa: hpa, next: hpa.Status.DeepCopy()}
-	t.kindOf = s.kindOf
-	t.client = metricsClient{s.fetcher, &t.history.round, hpa.Namespace}
-	t.history.round.begin(now)
-	t.next.ObservedGeneration = ptr.To(hpa.Generation)
-
-	// If the target or its scale cannot be read, nothing is scaled, but the status is still written to report the error.
-	target, err := s.target(v, hpa)
+	t := s.newPlanner(v, stored, now)
+	target, err := s.target(v, t.hpa)
 	if err == nil {
 		t.scale, err = target.scale()
 	}
-	if err != nil {
-		t.setCondition(autoscalingv2.AbleToScale, corev1.ConditionFalse, "FailedGetScale",
-			"the HPA controller was unable to get the target's current scale: %v", err)
-		t.plan.Record(resource, hpa, corev1.EventTypeWarning, "FailedGetScale", err.Error())
-	} else {
+	if err == nil {
 		t.history.begin(t.scale.Spec.Replicas, now)
-		if t.history.resizedRecently(now) && ptr.Deref(hpa.Status.ObservedGeneration, 0) == hpa.Generation {
-			return p
-		}
+	}
+	if !followsRound {
+		return t.regularPlan(target, err)
+	}
+	if err == nil && t.meetSurge(target, s.follower.Hurry) {
+		t.updateStatus()
+	}
+	return *t.plan
+}
+
+func (s *scaler) newPlanner(v fsm.View, stored *fsm.Object, now time.Time) *planner {
+	hpa := stored.Value.(*autoscalingv2.HorizontalPodAutoscaler)
+	h := s.history[stored.Key]
+	if h == nil || h.uid != hpa.UID {
+		h = &history{uid: hpa.UID}
+		s.history[stored.Key] = h
+	}
+	if h.loads == nil || h.generation != hpa.Generation {
+		h.loads = map[string]*load{}
+		h.generation = hpa.Generation
+	}
+	t := &planner{plan: &controllers.Plan{}, view: v, now: now, metrics: s.metrics, history: h, hpa: hpa, next: hpa.Status.DeepCopy()}
+	t.kindOf = s.kindOf
+	t.client = metricsClient{s.fetcher, &h.round, hpa.Namespace}
+	if usesBuiltIn(hpa) {
+		t.traffic = s.follower.follow(s.ctx, stored.Key)
+	} else {
+		s.follower.forget(stored.Key)
+	}
+	return t
+}
+
+// regularPlan reads all metrics. If the target or its scale could not be read, it scales nothing, and reports targetErr.
+func (t *planner) regularPlan(to *target, targetErr error) controllers.Plan {
+	t.history.round.begin(t.now)
+	t.next.ObservedGeneration = ptr.To(t.hpa.Generation)
+	isEdited := ptr.Deref(t.hpa.Status.ObservedGeneration, 0) != t.hpa.Generation
+	switch {
+	case targetErr != nil:
+		t.setCondition(autoscalingv2.AbleToScale, corev1.ConditionFalse, "FailedGetScale",
+			"the HPA controller was unable to get the target's current scale: %v", targetErr)
+		t.plan.Record(resource, t.hpa, corev1.EventTypeWarning, "FailedGetScale", targetErr.Error())
+	case t.history.resizedWithin(minResizeInterval, t.now) && !isEdited:
+		return controllers.Plan{}
+	default:
 		t.setCondition(autoscalingv2.AbleToScale, corev1.ConditionTrue, "SucceededGetScale",
 			"the HPA controller was able to get the target's current scale")
-		t.run(target)
+		t.run(to)
 	}
 
-	if t.history.round.pending {
-		// Discard this plan, and try again when the metrics may have arrived.
-		t.history.round.waited = now
-		return controllers.Plan{Again: now.Add(fetchPoll)}
+	if t.history.round.pending || t.awaitsTarget() {
+		// Discard this plan, and try again when the metrics or the target may have arrived.
+		t.history.round.waited = t.now
+		return controllers.Plan{Again: t.now.Add(fetchPoll)}
 	}
-	if !equality.Semantic.DeepEqual(&hpa.Status, t.next) {
-		hpa = hpa.DeepCopy()
+	t.updateStatus()
+	return *t.plan
+}
+
+func (t *planner) updateStatus() {
+	if !equality.Semantic.DeepEqual(&t.hpa.Status, t.next) {
+		hpa := t.hpa.DeepCopy()
 		hpa.Status = *t.next
-		p.UpdateStatus(resource, hpa)
+		t.plan.UpdateStatus(resource, hpa)
 	}
-	return p
 }
 
 // target is the object that an autoscaler scales.

@@ -10,6 +10,7 @@ import (
 	apiresource "k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/holt-project/holt/internal/contract/workloads/autoscale"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
@@ -23,8 +24,11 @@ func milli(n int64) *apiresource.Quantity {
 	return apiresource.NewMilliQuantity(n, apiresource.DecimalSI)
 }
 
-// readPods averages a custom metric over the target's pods.
+// readPods averages a built-in or custom metric over the target's pods.
 func readPods(t *planner, source *autoscalingv2.PodsMetricSource) (reading, error) {
+	if autoscale.IsBuiltIn(source.Metric.Name) {
+		return t.readBuiltIn(source)
+	}
 	values, err := t.client.custom("pods/*", t.scale.Status.Selector, source.Metric)
 	if err != nil {
 		return reading{}, err

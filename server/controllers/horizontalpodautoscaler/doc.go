@@ -8,4 +8,8 @@
 //
 // Metrics of the types Pods, Object and External come from other API servers, and so does usage if an APIService serves
 // metrics.k8s.io. A plan queues its requests at the Fetcher, and runs again until all answers are there.
+//
+// The metrics of package autoscale come from the Follower, in rounds: every 15 seconds, and five times a second after an agent has
+// reported a surge or a round has called for more pods. Each round causes a second kind of plan, which reads only those metrics,
+// and writes nothing unless it scales up. So the other metrics, scaling down and the status keep Kubernetes' timing.
 package horizontalpodautoscaler

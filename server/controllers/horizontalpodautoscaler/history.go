@@ -10,8 +10,8 @@ import (
 // maxLookback is the longest stabilization window or policy period that validation allows.
 const maxLookback = time.Hour
 
-// minResizeInterval is the minimum time between two resizes. It is shorter than the time between two measurements, so the
-// controller reacts to each measurement once.
+// minResizeInterval is the minimum time between a resize and the next regular plan. It is shorter than the time between two
+// measurements, so the controller reacts to each measurement once.
 const minResizeInterval = 10 * time.Second
 
 // history holds the recent recommendations and resizes of one autoscaler.
@@ -21,6 +21,9 @@ type history struct {
 	recommendations []recommendation
 	resizes         []change
 	round           round
+	// loads has the built-in metrics of this generation of the autoscaler, by name and target.
+	loads      map[string]*load
+	generation int64
 }
 
 type recommendation struct {
@@ -60,10 +63,9 @@ func (h *history) resized(from, to int32, now time.Time) {
 	h.resizes = append(h.resizes, change{now, from, to})
 }
 
-// resizedRecently reports whether the last resize is too recent for new measurements to exist.
-func (h *history) resizedRecently(now time.Time) bool {
+func (h *history) resizedWithin(period time.Duration, now time.Time) bool {
 	n := len(h.resizes)
-	return n > 0 && now.Sub(h.resizes[n-1].at) < minResizeInterval
+	return n > 0 && now.Sub(h.resizes[n-1].at) < period
 }
 
 // bounds returns the lowest recommendation made after the time up, and the highest one made after the time down. Both

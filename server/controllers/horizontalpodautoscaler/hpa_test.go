@@ -35,6 +35,8 @@ type world struct {
 	sets, hpa *ct.Loop
 	k         *ct.Kubelet
 	adapter   adapter
+	proxies   proxies
+	follower  *hpa.Follower
 }
 
 // Known implements hpa.Metrics.
@@ -76,7 +78,8 @@ func inWorld(t *testing.T, replicas int32, change func(*autoscalingv2.Horizontal
 		fetcher := hpa.NewFetcher(&w.adapter)
 		go fetcher.Run(t.Context())
 		w.sets = c.Loop(replicaset.New())
-		w.hpa = c.Loop(hpa.New(c.Kinds, w, fetcher))
+		w.follower = hpa.NewFollower(&w.proxies)
+		w.hpa = c.Loop(hpa.New(t.Context(), c.Kinds, w, fetcher, w.follower))
 		w.settle()
 		time.Sleep(time.Minute)
 		test(w)

@@ -18,10 +18,8 @@ const (
 	scaleUpMinimum = 4
 )
 
-// normalize applies stabilization and limits to the replicas that the metrics propose, and sets the ScalingLimited
-// condition.
-func (t *planner) normalize(proposed int32) int32 {
-	stabilized := t.stabilize(proposed)
+// applyLimits returns the replicas that the limits allow, and sets the ScalingLimited condition.
+func (t *planner) applyLimits(stabilized int32) int32 {
 	desired, reason, message := t.limit(stabilized)
 	status := corev1.ConditionFalse
 	if desired != stabilized {
@@ -90,7 +88,8 @@ func (t *planner) limit(desired int32) (replicas int32, reason, message string) 
 func (t *planner) growthLimit() int32 {
 	current := t.scale.Spec.Replicas
 	if t.hpa.Spec.Behavior == nil {
-		return max(scaleUpFactor*current, scaleUpMinimum)
+		start := t.history.sizeAt(current, t.now.Add(-minResizeInterval)) // the resizes of a surge count as one
+		return max(scaleUpFactor*start, scaleUpMinimum, current)
 	}
 	return max(current, t.policyLimit(t.hpa.Spec.Behavior.ScaleUp, +1))
 }

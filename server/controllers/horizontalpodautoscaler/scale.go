@@ -1,6 +1,7 @@
 package horizontalpodautoscaler
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -34,9 +35,8 @@ func (t *planner) run(to *target) {
 	if scaledToZero {
 		t.setScaledToZero(current == 0)
 	}
-	phase := appsleep.StatusOf(to.object).Phase
 	switch {
-	case current > 0 && (phase == appsleep.Asleep || phase == appsleep.Waking): // a resize would wake the target
+	case current > 0 && isAsleep(to):
 		t.next.DesiredReplicas = current
 		t.next.CurrentMetrics = nil
 		t.setCondition(autoscalingv2.ScalingActive, corev1.ConditionUnknown, "TargetAsleep", "scaling is paused while the target is asleep")
@@ -52,6 +52,12 @@ func (t *planner) run(to *target) {
 	default:
 		t.scaleByMetrics(to)
 	}
+}
+
+// isAsleep reports whether scaling is paused. A resize would wake a sleeping target, and one that is waking has no pod to measure.
+func isAsleep(to *target) bool {
+	phase := appsleep.StatusOf(to.object).Phase
+	return phase == appsleep.Asleep || phase == appsleep.Waking
 }
 
 func (t *planner) setScaledToZero(zero bool) {
@@ -77,7 +83,7 @@ func (t *planner) scaleByMetrics(to *target) {
 	if proposed > current {
 		reason = metric + " above target"
 	}
-	desired := t.normalize(proposed)
+	desired := t.applyLimits(t.stabilize(proposed))
 	if desired != current {
 		t.resize(to, desired, reason)
 	} else {
@@ -107,17 +113,10 @@ func (t *planner) resize(to *target, replicas int32, reason string) {
 // if no decision can be made. If a metric cannot be read, propose returns its error, and the other metrics may scale the
 // target up but not down.
 func (t *planner) propose() (replicas int32, metric string, err error) {
-	// An invalid selector is reported like a missing one, without the parse error.
-	selector, err := labels.Parse(t.scale.Status.Selector)
-	if err != nil || t.scale.Status.Selector == "" {
+	if err := t.selectPods(); err != nil {
 		t.setCondition(autoscalingv2.ScalingActive, corev1.ConditionFalse, "InvalidSelector", "the HPA target's scale is missing a selector")
-		return 0, "", fmt.Errorf("selector is required")
+		return 0, "", err
 	}
-	for o := range kinds.SelectedPods(t.view, t.hpa.Namespace, selector) {
-		t.pods = append(t.pods, o.Value.(*corev1.Pod))
-	}
-	// A stand-in beside its original would raise the proposal for a metric that does not fall with more pods, such as memory.
-	t.pods = podmove.Replicas(t.pods)
 	var firstFailure *metricError
 	invalid := 0
 	t.next.CurrentMetrics = nil
@@ -148,7 +147,25 @@ func (t *planner) propose() (replicas int32, metric string, err error) {
 		}
 		return 0, "", err
 	}
+	t.setActive(metric)
+	return replicas, metric, err
+}
+
+func (t *planner) setActive(metric string) {
 	t.setCondition(autoscalingv2.ScalingActive, corev1.ConditionTrue, "ValidMetricFound",
 		"the HPA was able to successfully calculate a replica count from %s", metric)
-	return replicas, metric, err
+}
+
+// selectPods finds the target's pods. An invalid selector is reported like a missing one, without the parse error.
+func (t *planner) selectPods() error {
+	selector, err := labels.Parse(t.scale.Status.Selector)
+	if err != nil || t.scale.Status.Selector == "" {
+		return errors.New("selector is required")
+	}
+	for o := range kinds.SelectedPods(t.view, t.hpa.Namespace, selector) {
+		t.pods = append(t.pods, o.Value.(*corev1.Pod))
+	}
+	// A stand-in beside its original would raise the proposal for a metric that does not fall with more pods, such as memory.
+	t.pods = podmove.Replicas(t.pods)
+	return nil
 }

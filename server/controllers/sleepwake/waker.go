@@ -32,7 +32,9 @@ const (
 // Waker wakes apps. A server has one, which works while the server leads. It is safe for concurrent use.
 type Waker struct {
 	Writer controllers.Writer
-	view   func() fsm.View
+	// OnSurge, if set, gets the namespace of each surge that a node reports. It must not block.
+	OnSurge func(namespace string)
+	view    func() fsm.View
 
 	mu sync.Mutex
 	// starts has the exact time of each app's last wake, because a condition keeps only whole seconds.
@@ -50,6 +52,9 @@ func (w *Waker) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	if err := json.NewDecoder(http.MaxBytesReader(out, r.Body, maxRequestSize)).Decode(&request); err != nil {
 		admin.WriteStatus(out, http.StatusBadRequest, "the body is not a request to wake a Service: "+err.Error())
 		return
+	}
+	if request.Surge && w.OnSurge != nil {
+		w.OnSurge(request.Namespace)
 	}
 	err := w.Wake(r.Context(), request, time.Now())
 	admin.Errors{}.Respond(out, struct{}{}, err)
