@@ -61,8 +61,8 @@ func (s *service) hasStableAddress() bool {
 }
 
 // isReachableEarly reports whether the service's names lead to pods that are not ready. The members of a database cluster must find
-// each other in order to become ready. The clients of a service that sleeps or has rolling updates must get only ready pods.
-func (s *service) isReachableEarly() bool { return s.w.surge == 0 && !s.sleeps() }
+// each other in order to become ready. The clients of a service that sleeps, scales or has rolling updates must get only ready pods.
+func (s *service) isReachableEarly() bool { return s.w.surge == 0 && !s.sleeps() && !s.autoscales() }
 
 // ownName makes the service's name resolve. It does so even after rejecting the endpoint mode, which makes Load fail in
 // the end.

@@ -42,7 +42,7 @@ func (s *service) imageVolumes() {
 		s.w.annotations[DiscardsAnnotation] = "true"
 		return
 	}
-	isReplicated := s.w.kind == daemonSet || s.GetScale() > 1
+	isReplicated := s.w.kind == daemonSet || s.mayHaveSeveralPods()
 	// These may hold data, so they keep their PVCs even if a newer image has a VOLUME around them.
 	withData := slices.DeleteFunc(s.volumesWithClaims(), s.hasMountAt)
 	for _, dir := range s.declaredVolumes() {

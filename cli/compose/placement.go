@@ -79,7 +79,7 @@ func constraint(at key, text string) corev1.NodeSelectorRequirement {
 func (t *translation) keepTogether() {
 	for _, s := range t.services {
 		group, claims := t.sharers(s)
-		singlePod := len(group) == 1 && s.GetScale() <= 1 && s.w.surge == 0
+		singlePod := len(group) == 1 && !s.mayHaveSeveralPods() && s.w.surge == 0
 		if len(claims) == 0 || singlePod {
 			continue
 		}

@@ -105,7 +105,7 @@ type object interface {
 	runtime.Object
 }
 
-// Stages returns the objects in the order of depends_on. Stage 0 has the Namespace, and all objects that are not workloads.
+// Stages returns the objects in the order of depends_on. Stage 0 has the Namespace, and all objects except workloads and their autoscalers.
 // images has the image of each Build, by service. It may replace the images of other services too.
 func (p *Project) Stages(images map[string]string) ([][]*unstructured.Unstructured, error) {
 	secrets, names := p.namedSecrets()
@@ -122,6 +122,9 @@ func (p *Project) Stages(images map[string]string) ([][]*unstructured.Unstructur
 			stages = append(stages, nil)
 		}
 		stages[w.stage] = append(stages[w.stage], w.object(template))
+		if w.autoscaler != nil { // it would report an error until its target exists
+			stages[w.stage] = append(stages[w.stage], w.autoscaler)
+		}
 	}
 	out := make([][]*unstructured.Unstructured, len(stages))
 	for i, stage := range stages {

@@ -27,7 +27,8 @@ func (s *service) site() {
 	at := s.at(extension)
 	given := s.settings
 	isAboutSite := given["host"] != "" || given["path"] != "" || given["port"] != ""
-	isAboutOthers := given["image_volumes"] != "" || given[dataSetting] != "" || s.sleeps() || s.isScheduled() || given[timeZoneKey] != ""
+	isAboutOthers := given["image_volumes"] != "" || given[dataSetting] != "" || s.sleeps() || s.autoscales() ||
+		s.isScheduled() || given[timeZoneKey] != ""
 	if given == nil || isAboutOthers && !isAboutSite {
 		return
 	}

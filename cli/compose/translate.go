@@ -79,7 +79,7 @@ func translate(r *report, in *types.Project, model map[string]any, o Options) *P
 		(*service).image, (*service).process, (*service).environment, (*service).annotations, (*service).security, (*service).resources,
 		(*service).resolver, (*service).placement, (*service).mounts, (*service).site, (*service).ports, (*service).networkMode,
 		(*service).mode, (*service).schedule, (*service).inheritHealthCheck,
-		(*service).keepFiles, (*service).imageVolumes, (*service).strategy, (*service).guard, (*service).sleep,
+		(*service).keepFiles, (*service).imageVolumes, (*service).strategy, (*service).guard, (*service).sleep, (*service).autoscale,
 		(*service).health, (*service).lifecycle, (*service).secretValues, (*service).order,
 		(*service).ownName, (*service).aliases, (*service).namePorts, (*service).dockerAddresses, (*service).policy, (*service).nodeAccess,
 	} {
@@ -145,7 +145,8 @@ func (t *translation) addService(config types.ServiceConfig) {
 		s.at("build").note("Holt builds only from directories, so the service runs its image from the registry")
 		s.Build = nil
 	}
-	s.settings = settings(s.at(extension), s.Extensions, "host", "path", "port", "image_volumes", dataSetting, sleepKey, scheduleKey, timeZoneKey)
+	s.settings = settings(s.at(extension), s.Extensions, "host", "path", "port", "image_volumes", dataSetting, sleepKey, autoscaleKey,
+		scheduleKey, timeZoneKey)
 	t.services = append(t.services, s)
 	t.byName[s.Name] = s
 }

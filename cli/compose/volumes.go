@@ -139,7 +139,7 @@ func (s *service) anonymousVolume(at key, v types.ServiceVolumeConfig) {
 		return
 	}
 	s.mountOwnClaim(at, v, volumeSource)
-	if s.GetScale() > 1 {
+	if s.mayHaveSeveralPods() {
 		at.reject("replicas cannot each have their own volume: name the volume to share it, or use tmpfs")
 	}
 }

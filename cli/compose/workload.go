@@ -37,6 +37,7 @@ type workload struct {
 	replicas, deadline      *int32
 	surge                   int32 // the pods that start before old pods stop; 0 means no rolling updates
 	minReady, retries       int32
+	autoscaler              object // may be nil
 	schedule, timeZone      string // only for a Job, which then becomes the template of a CronJob
 }
 

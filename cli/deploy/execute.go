@@ -260,5 +260,5 @@ func (e *executor) pruneNow(ctx context.Context, chosen []object) error {
 	for _, old := range chosen {
 		e.say("%s is pruned", apply.Name(old))
 	}
-	return nil
+	return e.endAutoscaling(ctx, chosen)
 }

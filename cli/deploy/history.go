@@ -34,7 +34,7 @@ const (
 // restorableKinds are the kinds that a rollback may write. They hold neither data nor Secret values, grant no rights, and the
 // role edit may write all of them. That matters because this role can also change the history that an administrator rolls back to.
 var restorableKinds = []schema.GroupKind{deploymentKind, statefulSetKind, daemonSetKind, cronJobKind, serviceKind, ingressKind,
-	policyKind, routeKind, configMapKind, {Group: "autoscaling", Kind: "HorizontalPodAutoscaler"}, {Group: "policy", Kind: "PodDisruptionBudget"}}
+	policyKind, routeKind, configMapKind, autoscalerKind, {Group: "policy", Kind: "PodDisruptionBudget"}}
 
 // history is the ConfigMap with a project's last good deploys. Its exported fields are stored as compressed JSON.
 type history struct {

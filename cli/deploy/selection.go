@@ -88,7 +88,7 @@ func serviceOf(u object) string {
 		return typed[corev1.Service](u.Object).Spec.Selector[compose.ServiceLabel]
 	case is(u, policyKind):
 		return typed[networkingv1.NetworkPolicy](u.Object).Spec.PodSelector.MatchLabels[compose.ServiceLabel]
-	case podSpec(u) != nil:
+	case podSpec(u) != nil, is(u, autoscalerKind):
 		return u.GetLabels()[compose.ServiceLabel]
 	}
 	return ""
