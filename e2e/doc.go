@@ -19,6 +19,7 @@
 //	expand FILE               put the environment's values in the place of the variables in a file
 //	toolbox NAME ARGS         run the toolbox image to its end in a pod of that name; its log is the standard output
 //	ask URL N                 ask whoami until N different pods have answered; prints each pod and how often it did
+//	crowd ADDRESS SITE N PODS keep N requests to a whoami open until PODS different pods have answered
 //	host VERB NAME            kill, killprocess, start, stop, pause, resume, cut or heal a host; leader names the leader
 //	on-disk TEXT              look for a text in all files that the servers keep; ! on-disk wants it nowhere
 //	same-state                wait until all servers have the same digest of the same revision

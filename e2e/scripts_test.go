@@ -72,6 +72,7 @@ func runScripts(t *testing.T, c *harness.Cluster, p testscript.Params) {
 		"expand":     expand,
 		"toolbox":    toolbox,
 		"ask":        ask,
+		"crowd":      crowd,
 		"host":       s.host,
 		"on-disk":    s.onDisk,
 		"same-state": s.sameState,
@@ -256,6 +257,25 @@ func ask(ts *testscript.TestScript, neg bool, args []string) {
 		fmt.Fprintln(ts.Stdout(), pod, pods[pod])
 	}
 	ts.Check(err)
+}
+
+// crowd ADDRESS SITE N PODS
+func crowd(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 4 {
+		ts.Fatalf("usage: crowd ADDRESS SITE N PODS")
+	}
+	clients, err := strconv.Atoi(args[2])
+	ts.Check(err)
+	pods, err := strconv.Atoi(args[3])
+	ts.Check(err)
+	ctx, cancel := context.WithTimeout(context.Background(), bound)
+	defer cancel()
+	c := harness.NewCrowd(ctx, args[0], args[1])
+	defer c.Stop()
+	begun := time.Now()
+	c.Add(clients)
+	ts.Check(c.AwaitPods(pods))
+	ts.Logf("%d pods have answered after %v", pods, time.Since(begun))
 }
 
 // host VERB NAME

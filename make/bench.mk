@@ -1,7 +1,7 @@
 # Benchmarks, and the figures in the pages.
 
 # Each name is a table of docs/reference/benchmarks.md. peers-single is measured by e2e/bench/peers with the argument single.
-TABLES ?= cluster clients cluster-idle cluster-sleep cluster-volumes cluster-sized volume-backups cluster-push cluster-kubernetes peers-single peers-triple proxy web dns images peers-custom peers-hollow peers-rollout console
+TABLES ?= cluster clients cluster-idle cluster-sleep cluster-surge cluster-volumes cluster-sized volume-backups cluster-push cluster-kubernetes peers-single peers-triple proxy web dns images peers-custom peers-hollow peers-rollout console
 BENCH  ?=
 
 # What Holt is measured against. The first build takes minutes and no other target needs it.

@@ -25,6 +25,8 @@ type Sleeper struct {
 	IsStateful      bool
 	// HasSite adds an Ingress for Host.
 	HasSite bool
+	// StaysAwake leaves out the annotation, which makes it an ordinary app.
+	StaysAwake bool
 }
 
 // Host is the name of the app's site.
@@ -41,7 +43,9 @@ func (c *Cluster) CreateSleeper(ctx context.Context, s Sleeper) (nodePort int32,
 		errs = append(errs, c.API.Create(ctx, networkingv1.SchemeGroupVersion.WithResource("ingresses"), s.ingress(meta)))
 	}
 
-	meta.Annotations = map[string]string{appsleep.Annotation: appsleep.MinAfter.String()}
+	if !s.StaysAwake {
+		meta.Annotations = map[string]string{appsleep.Annotation: appsleep.MinAfter.String()}
+	}
 	selector := &metav1.LabelSelector{MatchLabels: labels}
 	template := corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: labels}, Spec: s.Pod}
 	if s.IsStateful {

@@ -58,10 +58,10 @@ func run(ctx context.Context) (err error) {
 		return err
 	}
 	other := map[string]func(context.Context) error{
-		"idle": b.idle, "sleep": b.sleep, "volumes": b.volumes, "sized": b.sized, "push": b.push, "kubernetes": b.kubernetes,
+		"idle": b.idle, "sleep": b.sleep, "surge": b.surge, "volumes": b.volumes, "sized": b.sized, "push": b.push, "kubernetes": b.kubernetes,
 	}[flag.Arg(0)]
 	if flag.NArg() > 0 && (other == nil || flag.NArg() > 1 || *only != "") || *only != "" && !slices.Contains(names, *only) {
-		return fmt.Errorf("usage: cluster [-rounds N] [-quick] [-only %s | idle | sleep | volumes | sized | push | kubernetes]", strings.Join(names, "|"))
+		return fmt.Errorf("usage: cluster [-rounds N] [-quick] [-only %s | idle | sleep | surge | volumes | sized | push | kubernetes]", strings.Join(names, "|"))
 	}
 	if b.programs, err = harness.FindPrograms(); err != nil {
 		return err
