@@ -42,6 +42,9 @@ func (p *planner) retryIfRejected(s *step) {
 		s.after = append(s.after, patch{w.revisions[0], annotationPatch(map[string]any{guard.StateAnnotation: guard.Trying})})
 		s.action = changes
 		s.reason = "it was rejected before, and gets another try"
+		if p.skipsTrials {
+			s.reason = "it rolls out, although it was rejected before"
+		}
 	}
 }
 

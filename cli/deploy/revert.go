@@ -16,7 +16,7 @@ import (
 
 // This file takes a rejected release back. It is a rollback, limited to the objects that the deploy has reached.
 
-// rejection is the error of a release that has failed a trial, or has made the sites worse.
+// rejection is the error of a release that has failed a trial, has crashed right after one, or has made the sites worse.
 type rejection struct{ error }
 
 // revertIfRejected follows a deploy that has failed, while the lock is still held.

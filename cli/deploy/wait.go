@@ -51,6 +51,11 @@ type observation struct {
 	isSilent bool
 }
 
+// condemnsRelease reports whether a workload that has failed a wait was rejected by its guard, or has crashed soon after its trial.
+func (o observation) condemnsRelease() bool {
+	return o.isRejected || o.evidence != "" && o.restarts > 0
+}
+
 // waiter tracks one object during a wait.
 type waiter struct {
 	object

@@ -60,7 +60,7 @@ func (e *executor) awaitWorkloads(ctx context.Context, stage []*step, isLast boo
 	}
 	if len(pending) > 0 {
 		err := fmt.Errorf("the command failed at %s: fix the problem above and %s", names(blamed), e.next)
-		if slices.ContainsFunc(blamed, func(w *waiter) bool { return w.last.isRejected }) {
+		if slices.ContainsFunc(blamed, func(w *waiter) bool { return w.last.condemnsRelease() }) {
 			return rejection{err}
 		}
 		return err

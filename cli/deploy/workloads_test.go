@@ -58,3 +58,10 @@ func TestAReadyPodOnTrialIsNoFault(t *testing.T) {
 		t.Errorf("got %+v", o)
 	}
 }
+
+func TestOnlyACrashAfterATrialCondemnsARelease(t *testing.T) {
+	crashed := observation{faulty: true, restarts: 2}
+	tried := observation{faulty: true, evidence: "its trial: it stayed ready"}
+	both := observation{faulty: true, restarts: 2, evidence: tried.evidence}
+	expect(t, []bool{crashed.condemnsRelease(), tried.condemnsRelease(), both.condemnsRelease()}, "[false false true]")
+}
