@@ -49,11 +49,11 @@ func (r *observed) hasReadyPod(rs *appsv1.ReplicaSet) bool {
 // A rollback to a version that has served before needs no trial.
 func (r *observed) resetTrial(annotations map[string]string) {
 	state := guard.StateOf(annotations)
-	hasServed := r.new != nil && (state == "" || state == guard.Passed)
-	if hasServed {
-		if r.returnsToOldTemplate() {
-			clearFaults(annotations) // its earlier pass must not lift a later rejection of the same spec
-		}
+	hasRolledOut := r.new != nil && !state.IsUnproven()
+	if hasRolledOut && r.returnsToOldTemplate() {
+		clearFaults(annotations) // its earlier verdict must not lift a later rejection of the same spec
+	}
+	if hasRolledOut && state != guard.Undecided && state != guard.Skipped {
 		return
 	}
 	for _, name := range trialAnnotations {
@@ -63,7 +63,7 @@ func (r *observed) resetTrial(annotations map[string]string) {
 		return
 	}
 	// Without a ready old pod there is no trial, because a repair must not wait. A spec that was rejected is hardly a repair.
-	wasRejected := r.markIfRejected(annotations)
+	wasRejected := !hasRolledOut && r.markIfRejected(annotations)
 	proven := r.proven()
 	if slices.ContainsFunc(proven, r.hasReadyPod) || wasRejected && len(proven) > 0 {
 		annotations[guard.StateAnnotation] = string(guard.Trying)

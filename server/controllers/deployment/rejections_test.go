@@ -111,3 +111,15 @@ func TestOnlyTheLatestRejectionsAreInTheStatus(t *testing.T) {
 		t.Errorf("got %+v", rejections)
 	}
 }
+
+func TestGoingBackToTheKeptVersionStartsNoOlderOne(t *testing.T) {
+	w := newTrial(t)
+	w.setChecksum("kept")
+	w.endTrial(guard.Undecided)
+	w.wantSizes(map[string]int32{"v2": 3})
+	w.setChecksum("bad")
+	w.endTrial(guard.Rejected, guard.FailedRequestsAnnotation)
+	w.settle()
+	w.setChecksum("kept")
+	w.wantSizes(map[string]int32{"v2": 3})
+}

@@ -77,15 +77,15 @@ func (w *watcher) plan(ctx context.Context, v fsm.View, key fsm.Key, now time.Ti
 	}
 	current := w.trials[key]
 	current.observe(t, now)
-	if t.isSuspended() {
-		current.suspend()
-		return p
-	}
 	result := current.judge()
 	if result.state == "" && now.Sub(current.began) < explainAfter {
 		result.evidence = ""
 	}
 	t.record(&p, result)
+	if t.isSuspended() {
+		current.suspend()
+		return p
+	}
 	p.At(now.Add(maxPlanInterval))
 	if result.state == "" {
 		w.gather(ctx, current, &p)

@@ -106,12 +106,12 @@ func (e *evidence) addTraffic(round collector.TrafficRound) {
 	}
 }
 
-// failsMostVisitors reports whether the new version has failed at least as many of their requests as it has served. Once it has
-// shown that it can work, that excludes the outages that hit both versions.
+// failsMostVisitors reports whether the new version has failed at least as many of their requests as it has answered. Once it has
+// shown that it can work, a 404 is an answer, and the outages that hit both versions are left out.
 func (e *evidence) failsMostVisitors() bool {
 	sum := e.visitors.sum().New
 	if sum.Served() > 0 || e.checks.areProof() {
-		return sum.Failed-e.visitors.failedInOutages() >= max(1, sum.Served())
+		return sum.Failed-e.visitors.failedInOutages() >= max(1, sum.Total-sum.Failed)
 	}
 	return sum.Failed > 0
 }

@@ -51,6 +51,9 @@ func (e *evidence) judge() verdict {
 }
 
 func (e *evidence) decide() verdict {
+	if e.isSuspended() {
+		return verdict{}
+	}
 	if e.crashes.fatal != "" {
 		return rejectPod(e.crashes.fatal)
 	}

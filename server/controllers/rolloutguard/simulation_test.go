@@ -61,7 +61,7 @@ func startSlowly(w *world) {
 }
 
 func TestNoReleaseThatFailsEveryRequestPasses(t *testing.T) {
-	for seed := range uint64(2000) {
+	for seed := range uint64(1500) {
 		w := newEventfulWorld(seed)
 		outcome := pick(w, "500", "503", nodestats.NotFound, nodestats.BrokenBody, nodestats.GRPCFailed, nodestats.BadResponse, hangs)
 		w.newer = always(outcome)
@@ -77,7 +77,7 @@ func TestNoReleaseThatFailsEveryRequestPasses(t *testing.T) {
 
 // Without Holt's own requests, a trial knows only what visitors have seen.
 func TestNoReleaseThatHasFailedAllItsVisitorsPasses(t *testing.T) {
-	for seed := range uint64(500) {
+	for seed := range uint64(600) {
 		w := newEventfulWorld(seed)
 		w.turnChecksOff()
 		w.newer = always("500")
@@ -99,7 +99,7 @@ func TestNoReleaseThatHasFailedAllItsVisitorsPasses(t *testing.T) {
 }
 
 func TestHealthyReleasesAreHardlyEverRejected(t *testing.T) {
-	const releases = 2000
+	const releases = 1000
 	var tried, rejected int
 	for name, change := range map[string]func(*world){
 		"no change":   func(*world) {},

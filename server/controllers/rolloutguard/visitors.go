@@ -155,6 +155,9 @@ func (v *visitors) add(round collector.TrafficRound, s situation) {
 	if isClosed && counted.New.Total == 0 {
 		return
 	}
+	if pods.share.fewest == 0 { // the old pods served only for a part of the round, if at all
+		counted.Old = guard.Tally{}
+	}
 	pods.share.newIsCutOff = pods.share.newIsCutOff || isClosed || s.isNodeSilent
 	pods.share.oldAreDown = pods.share.fewest == 0 || s.oldAreFailing || v.oldHaveRefused && !v.oldHaveAccepted
 	at := slices.Index(v.shares, pods.share)

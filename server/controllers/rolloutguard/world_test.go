@@ -263,9 +263,6 @@ func (w *world) run() verdict {
 		if isRoundDue {
 			e.addTraffic(w.collect())
 		}
-		if w.isSuspended() {
-			continue
-		}
 		if round, isDue := e.beginCheck(); isDue {
 			results, err := w.check(round.Check)
 			e.addChecks(round, results, err)
