@@ -24,7 +24,11 @@ const (
 type fault struct{ annotation, reason string }
 
 // faults begins with the one that needs the stronger proof.
-var faults = []fault{{guard.FailedRequestsAnnotation, "FailedRequests"}, {guard.FailedPodAnnotation, "FailedPod"}}
+var faults = []fault{
+	{guard.FailedVisitorsAnnotation, "FailedVisitors"},
+	{guard.FailedRequestsAnnotation, "FailedRequests"},
+	{guard.FailedPodAnnotation, "FailedPod"},
+}
 
 func faultOf(annotations map[string]string) (f fault, isMarked bool) {
 	for _, f := range faults {

@@ -42,7 +42,7 @@ func (w *world) wantTrial(fault string, isMarked bool) {
 }
 
 func TestARejectedSpecIsRememberedUntilItPasses(t *testing.T) {
-	for _, fault := range []string{guard.FailedRequestsAnnotation, guard.FailedPodAnnotation} {
+	for _, fault := range []string{guard.FailedVisitorsAnnotation, guard.FailedRequestsAnnotation, guard.FailedPodAnnotation} {
 		w := newTrial(t)
 		w.endTrial(guard.Rejected, fault)
 		w.setChecksum("1") // before the controller has seen the rejection

@@ -273,6 +273,12 @@ func (c *checks) sum() (sum guard.Period) {
 	return sum
 }
 
+// sawNoFault reports whether the new pod has served some of the requests, and has failed none of them.
+func (c *checks) sawNoFault() bool {
+	own := c.sum().New
+	return own.Served() > 0 && own.Failed == 0 && !c.isClosed() && !c.isUnrouted
+}
+
 // areProof reports whether the new pod serves a path, and fails none.
 func (c *checks) areProof() bool {
 	isFailing := func(p *path) bool { return p.isInDoubt() || p.last.IsFailure() }

@@ -53,7 +53,10 @@ func (e *evidence) hasInheritedDoubt() bool {
 }
 
 func (e *evidence) lacksProof() bool {
-	return e.isMarked(guard.FailedRequestsAnnotation) && e.visitors.sum().New.Served() < minSuccesses && !e.checks.areProof()
+	if e.visitors.sum().New.Served() >= minSuccesses {
+		return false
+	}
+	return e.isMarked(guard.FailedVisitorsAnnotation) || e.isMarked(guard.FailedRequestsAnnotation) && !e.checks.areProof()
 }
 
 // failureDoubts are the signs that the new version is worse than old pods that work.
@@ -88,7 +91,7 @@ func (e *evidence) failureDoubts() (all []doubt) {
 		add("the new pod has answered with 404, and has served no request yet", rejectRequests(e.describeNotFound()))
 	}
 	if e.lacksProof() {
-		const reason = "the same pod spec failed its requests in an earlier trial, and has not served enough of them since"
+		const reason = "the same pod spec failed requests in an earlier trial, and has not served five visitors' requests since"
 		add(reason, rejectRequests(reason+": "+e.describe()+e.howToAccept()))
 	}
 	if e.checks.isUnrouted && sum.New.Served() == 0 {

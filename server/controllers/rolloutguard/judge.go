@@ -46,6 +46,9 @@ func undecided(evidence string) verdict { return verdict{state: guard.Undecided,
 // judge returns the verdict for what has been seen so far.
 func (e *evidence) judge() verdict {
 	v := e.decide()
+	if v.fault == guard.FailedRequestsAnnotation && e.checks.sawNoFault() {
+		v.fault = guard.FailedVisitorsAnnotation
+	}
 	v.isInDoubt = v.state == "" && (e.failsMostVisitors() || e.hasInheritedDoubt())
 	return v
 }
@@ -154,7 +157,7 @@ func (e *evidence) judgeUnready() verdict {
 
 // maySkip reports whether a default trial has no room, and its spec has nothing to prove.
 func (t trial) maySkip() bool {
-	wasRejected := t.isMarked(guard.FailedRequestsAnnotation) || t.isMarked(guard.FailedPodAnnotation)
+	wasRejected := t.isMarked(guard.FailedVisitorsAnnotation) || t.isMarked(guard.FailedRequestsAnnotation) || t.isMarked(guard.FailedPodAnnotation)
 	return t.noRoom != "" && guard.IsAutomatic(t.deployment.Annotations) && !wasRejected
 }
 

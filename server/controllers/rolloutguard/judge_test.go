@@ -150,6 +150,8 @@ func TestVerdicts(t *testing.T) {
 
 		{"repaired", []change{marked(guard.FailedRequestsAnnotation)}, 3, "Passed"},
 		{"repaired, unchecked", []change{marked(guard.FailedRequestsAnnotation), noChecks, inSecond(30, visits(5, 0))}, 30, "Passed"},
+		{"failed visitors, restarted", []change{marked(guard.FailedVisitorsAnnotation)}, 120, "Rejected: .*earlier trial" + accept},
+		{"failed visitors, repaired", []change{marked(guard.FailedVisitorsAnnotation), inSecond(30, visits(5, 0))}, 30, "Passed"},
 		{"unproven", []change{marked(guard.FailedRequestsAnnotation), both(api)}, 120, "Rejected: .*earlier trial" + accept},
 		{"a repaired worker", []change{marked(guard.FailedPodAnnotation), paths()}, 20, "Passed"},
 
@@ -180,6 +182,20 @@ func TestHoltSendsFewRequestsOfItsOwn(t *testing.T) {
 		c.change(w)
 		if v := w.run(); v.state != guard.Passed || w.checksSent > c.most {
 			t.Errorf("%s after %d rounds, want at most %d", v.state, w.checksSent, c.most)
+		}
+	}
+}
+
+func TestARejectionSaysWhichRequestsCanProveTheSpec(t *testing.T) {
+	for want, newer := range map[string]program{
+		guard.FailedRequestsAnnotation: always("500"),
+		guard.FailedVisitorsAnnotation: at("/", always(served), always("500")),
+	} {
+		w := newWorld(1)
+		w.newer = newer
+		w.visitorsPerSecond = 20
+		if got := w.run(); got.state != guard.Rejected || got.fault != want {
+			t.Errorf("got %+v, want the fault %s", got, want)
 		}
 	}
 }

@@ -26,6 +26,9 @@ const (
 	// FailedRequestsAnnotation is on a ReplicaSet whose pod spec was rejected because of its requests. It stays during later
 	// trials, which therefore cannot pass unless the pod serves requests.
 	FailedRequestsAnnotation = "holt.dev/guard-failed-requests"
+	// FailedVisitorsAnnotation is like FailedRequestsAnnotation, for a pod that served Holt's own requests while it failed the
+	// visitors'. Only the visitors can prove such a spec.
+	FailedVisitorsAnnotation = "holt.dev/guard-failed-visitors"
 	// FailedPodAnnotation is like FailedRequestsAnnotation, for a pod that crashed or did not start. It must stay up for longer.
 	FailedPodAnnotation = "holt.dev/guard-failed-pod"
 	// DoubtAnnotation is on a ReplicaSet while its trial waits because visitors' requests have failed. It tells a new leader,
