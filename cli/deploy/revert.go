@@ -17,11 +17,16 @@ import (
 // This file takes a rejected release back. It is a rollback, limited to the objects that the deploy has reached.
 
 // rejection is the error of a release that has failed a trial, has crashed right after one, or has made the sites worse.
-type rejection struct{ error }
+type rejection struct {
+	error
+	// isFinal means that the deploy would fail without a guard too.
+	isFinal bool
+}
 
 // revertIfRejected follows a deploy that has failed, while the lock is still held.
 func (e *executor) revertIfRejected(ctx context.Context, p *planner, failure error) {
-	if _, isRejection := errors.AsType[rejection](failure); !isRejection {
+	rejected, isRejection := errors.AsType[rejection](failure)
+	if !isRejection {
 		return
 	}
 	v, err := p.revertedVersion(e.reached, e.state())
@@ -32,7 +37,9 @@ func (e *executor) revertIfRejected(ctx context.Context, p *planner, failure err
 	} else {
 		e.isReverted = true
 	}
-	e.say("To accept this release anyway, run the command again with --no-guard.")
+	if !rejected.isFinal {
+		e.say("To accept this release anyway, run the command again with --no-guard.")
+	}
 }
 
 // revertedVersion returns the last good version of the objects that a deploy has reached. The error continues a sentence.

@@ -67,7 +67,7 @@ func (j siteJudge) run(ctx context.Context) error {
 			}
 		}
 		if len(worse) > 0 {
-			return rejection{fmt.Errorf("the sites work worse than before this deploy: %s; check the services' logs, fix the problem and deploy again",
+			return rejection{error: fmt.Errorf("the sites work worse than before this deploy: %s; check the services' logs, fix the problem and deploy again",
 				strings.Join(worse, "; "))}
 		}
 		if len(doubtful) == 0 {

@@ -61,7 +61,8 @@ func (e *executor) awaitWorkloads(ctx context.Context, stage []*step, isLast boo
 	if len(pending) > 0 {
 		err := fmt.Errorf("the command failed at %s: fix the problem above and %s", names(blamed), e.next)
 		if slices.ContainsFunc(blamed, func(w *waiter) bool { return w.last.condemnsRelease() }) {
-			return rejection{err}
+			keepsCrashing := func(w *waiter) bool { return w.last.restarts > 0 && !w.last.isRejected }
+			return rejection{error: err, isFinal: slices.ContainsFunc(blamed, keepsCrashing)}
 		}
 		return err
 	}
