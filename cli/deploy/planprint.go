@@ -105,6 +105,8 @@ func lineFor(subject string, steps []*step) line {
 		case s.action == keeps && s != main:
 		case s.reason != "" && s.action != leavesAlone:
 			l.details = append(l.details, s.reason)
+		case isSideChange && is(s.object, autoscalerKind):
+			l.details = append(l.details, "autoscaling")
 		case isSideChange && podSpec(s.object) == nil:
 			l.details = append(l.details, "network")
 		}
