@@ -274,8 +274,9 @@ func crowd(ts *testscript.TestScript, neg bool, args []string) {
 	defer c.Stop()
 	begun := time.Now()
 	c.Add(clients)
-	ts.Check(c.AwaitPods(pods))
-	ts.Logf("%d pods have answered after %v", pods, time.Since(begun))
+	serving, err := c.AwaitPods(pods)
+	ts.Check(err)
+	ts.Logf("%d pods were serving after %v", pods, serving.Sub(begun))
 }
 
 // host VERB NAME

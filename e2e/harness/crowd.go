@@ -6,23 +6,25 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 )
 
-// crowdRequestTime is how long whoami works on each request of a Crowd.
-const crowdRequestTime = 100 * time.Millisecond
+// crowdRequestTime is how long whoami works on each request of a Crowd. It dwarfs the gap between two requests.
+const crowdRequestTime = 500 * time.Millisecond
 
 // Crowd is a number of clients that each keep one request to a whoami open. Each request has a connection of its own.
 type Crowd struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	client  *http.Client
-	url     string
+	site    string
 	clients sync.WaitGroup
 
-	mu   sync.Mutex
-	pods map[string]bool // that have answered
+	mu      sync.Mutex
+	pods    map[string]bool // that have answered
+	serving []time.Time     // since when each of them has served
 }
 
 // NewCrowd returns a Crowd without clients, which will dial the address for a site such as https://web.test. It accepts any
@@ -32,48 +34,51 @@ func NewCrowd(ctx context.Context, address, site string) *Crowd {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
-	c := &Crowd{client: &http.Client{Timeout: loadTimeout, Transport: transport}, pods: map[string]bool{}}
-	c.url = fmt.Sprintf("%s/slow?ms=%d", site, crowdRequestTime.Milliseconds())
+	c := &Crowd{client: &http.Client{Timeout: loadTimeout, Transport: transport}, site: site, pods: map[string]bool{}}
 	c.ctx, c.cancel = context.WithCancelCause(ctx)
 	return c
 }
 
-// Add starts clients. They arrive within the time of one request, so that their requests do not all end together.
+// Add starts clients at once. Their first requests differ in length, so that the later ones do not all end together.
 func (c *Crowd) Add(clients int) {
 	for i := range clients {
 		c.clients.Go(func() {
-			Sleep(c.ctx, crowdRequestTime*time.Duration(i)/time.Duration(clients))
+			c.ask(crowdRequestTime * time.Duration(i+1) / time.Duration(clients))
 			for c.ctx.Err() == nil {
-				c.ask()
+				c.ask(crowdRequestTime)
 			}
 		})
 	}
 }
 
-func (c *Crowd) ask() {
-	a, err := ask(c.ctx, c.client, c.url, nil)
+func (c *Crowd) ask(work time.Duration) {
+	a, err := ask(c.ctx, c.client, fmt.Sprintf("%s/slow?ms=%d", c.site, work.Milliseconds()), nil)
 	if err != nil {
 		c.cancel(err)
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pods[a.Pod] = true
+	if !c.pods[a.Pod] {
+		c.pods[a.Pod] = true
+		c.serving = append(c.serving, time.Now().Add(-work))
+	}
 }
 
-// AwaitPods returns once that many different pods have answered. It fails as soon as a request has.
-func (c *Crowd) AwaitPods(want int) error {
+// AwaitPods waits until that many different pods have answered, and returns when the last of them began to work on a request.
+// It fails as soon as a request has.
+func (c *Crowd) AwaitPods(want int) (time.Time, error) {
 	for {
 		c.mu.Lock()
-		answered := len(c.pods)
+		serving := slices.Clone(c.serving)
 		c.mu.Unlock()
 		switch {
 		case c.ctx.Err() != nil:
-			return fmt.Errorf("%d of %d pods have answered: %w", answered, want, context.Cause(c.ctx))
-		case answered >= want:
-			return nil
+			return time.Time{}, fmt.Errorf("%d of %d pods have answered: %w", len(serving), want, context.Cause(c.ctx))
+		case len(serving) >= want:
+			return slices.MaxFunc(serving[:want], time.Time.Compare), nil
 		}
-		Sleep(c.ctx, 5*time.Millisecond)
+		Sleep(c.ctx, 50*time.Millisecond)
 	}
 }
 

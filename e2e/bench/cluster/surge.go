@@ -82,8 +82,8 @@ func raiseTenfold(ctx context.Context, address, site string) (time.Duration, err
 	harness.Sleep(ctx, calmTime)
 	begun := time.Now()
 	crowd.Add((surgeFactor - 1) * clientsPerPod)
-	err := crowd.AwaitPods(surgeFactor)
-	return time.Since(begun), err
+	serving, err := crowd.AwaitPods(surgeFactor)
+	return serving.Sub(begun), err
 }
 
 func (b *bench) removeApp(ctx context.Context, name string) error {
