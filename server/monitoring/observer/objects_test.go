@@ -165,6 +165,20 @@ func TestTheStatusOfACustomResource(t *testing.T) {
 	})
 }
 
+func TestABuiltInMetricNeedsNoAdapter(t *testing.T) {
+	for message, advice := range map[string]string{
+		"a node has not reported its open requests and connections":         "bring that node back",
+		"did not receive metrics for targeted pods (pods might be unready)": "why the workload has no running pod",
+	} {
+		withShop(t, func(w *world) {
+			w.Put(w.Object("horizontalpodautoscalers.autoscaling", "default/shop", `spec: {scaleTargetRef: {kind: Deployment, name: shop}}, status: {conditions:
+				[{type: ScalingActive, status: "False", message: "`+message+`", lastTransitionTime: "`+time.Now().Format(time.RFC3339)+`"}]}`))
+			w.elapse(2 * time.Minute)
+			w.wantProblems(`^warning at-risk horizontalpodautoscaler/shop: cannot scale: .* \| .*` + advice)
+		})
+	}
+}
+
 func TestAnAutoscalerThatCannotScale(t *testing.T) {
 	withShop(t, func(w *world) {
 		w.Put(w.Object("horizontalpodautoscalers.autoscaling", "default/shop", `spec: {scaleTargetRef: {kind: Deployment, name: shop}}, status: {conditions:
