@@ -23,25 +23,26 @@ func TestSubscribersAtAnyRateCountTheSameRequests(t *testing.T) {
 	inWorld(t, func(w *world) {
 		charts := w.Subscribe(collector.Interest{Use: true})
 		status := w.Subscribe(collector.Interest{})
-		rounds := w.follow()
-		<-rounds
-		var ofStatus, ofTrial nodestats.Traffic
+		var ofStatus, ofDeploy nodestats.Traffic
+		w.visit("n1", shop, 1000, 0) // before any deploy
 		for second := range 60 {
-			w.visit("n1", shop, 3, 1)
-			w.visit("n2", shop, 2, 0)
-			w.visit("n2", nodestats.Target{Kind: "Ingress", Namespace: "other"}, 1, 1)
-			routes := (<-rounds).Routes
+			time.AfterFunc(time.Millisecond, func() {
+				w.visit("n1", shop, 3, 1)
+				w.visit("n2", shop, 2, 0)
+				w.visit("n2", nodestats.Target{Kind: "Ingress", Namespace: "other"}, 1, 1)
+			})
+			routes := w.CountVisitors(w.t.Context(), "shop", time.Second)
 			if len(routes) != 1 {
 				t.Fatalf("the namespace has the routes %v", routes)
 			}
-			ofTrial = ofTrial.Plus(routes[shop])
+			ofDeploy = ofDeploy.Plus(routes[shop])
 			if second%20 == 19 {
 				ofStatus = ofStatus.Plus(sum(w.t.Context(), status))
 			}
 		}
 		ofCharts := sum(w.t.Context(), charts)
-		got := []uint64{ofTrial.Total, ofTrial.Failed, ofStatus.Total, ofStatus.Failed, ofCharts.Total, ofCharts.Failed}
-		if want := []uint64{300, 60, 360, 120, 360, 120}; !slices.Equal(got, want) {
+		got := []uint64{ofDeploy.Total, ofDeploy.Failed, ofStatus.Total, ofStatus.Failed, ofCharts.Total, ofCharts.Failed}
+		if want := []uint64{300, 60, 1360, 120, 1360, 120}; !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	})
@@ -50,16 +51,16 @@ func TestSubscribersAtAnyRateCountTheSameRequests(t *testing.T) {
 func TestManyFollowersCostAboutAsMuchAsOne(t *testing.T) {
 	inWorld(t, func(w *world) {
 		<-time.After(time.Hour)
-		if asked := w.asked("n1", nodestats.SamplePath); asked > 0 {
+		if asked := w.asked("n1", nodestats.SamplePath) + w.asked("n1", nodestats.EndpointsPath); asked > 0 {
 			t.Fatalf("%d requests without a subscriber", asked)
 		}
 		for range 20 {
 			w.follow()
 			<-time.After(47 * time.Millisecond)
 		}
-		before := w.asked("n1", nodestats.EndpointsPath) + w.asked("n1", nodestats.SamplePath)
+		before := w.asked("n1", nodestats.EndpointsPath)
 		<-time.After(time.Minute)
-		if asked := w.asked("n1", nodestats.EndpointsPath) + w.asked("n1", nodestats.SamplePath) - before; asked > 4*60 {
+		if asked := w.asked("n1", nodestats.EndpointsPath) - before; asked > 2*60 {
 			t.Errorf("%d requests in a minute", asked)
 		}
 	})

@@ -2,7 +2,8 @@
 // guard, the status, the alerts, the autoscaler and the charts all see the same requests.
 //
 //	agents -> Collector -> Subscription:  the traffic of routes and Services, and the use of nodes (charts, status, alerts)
-//	                    -> FollowTraffic: the requests to each endpoint in one namespace (trials, holt deploy, autoscalers)
+//	                    -> CountVisitors: the same for one namespace and one moment (holt deploy)
+//	                    -> FollowTraffic: the requests to each endpoint in one namespace (trials, autoscalers)
 //	                    -> Summaries:     the present use of CPU, memory and disks (metrics.k8s.io, the console, status)
 //
 // Invariants:

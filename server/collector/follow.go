@@ -23,8 +23,7 @@ const (
 
 // FollowTraffic implements TrafficSource.
 func (c *Collector) FollowTraffic(ctx context.Context, namespace string, interval time.Duration, deliver func(TrafficRound)) {
-	f := &follower{routes: c.register(&Subscription{namespace: namespace}), nodes: map[string]*followedNode{}}
-	defer f.routes.Close()
+	f := &follower{collector: c, namespace: namespace, nodes: map[string]*followedNode{}}
 	for {
 		began := time.Now()
 		ready := c.readyNodes()
@@ -42,39 +41,28 @@ func (c *Collector) FollowTraffic(ctx context.Context, namespace string, interva
 
 // follower turns the counters of one namespace into rounds.
 type follower struct {
-	routes *Subscription
+	collector *Collector
+	namespace string
 
 	mu    sync.Mutex // guards nodes and the round that is being built
 	nodes map[string]*followedNode
 }
 
 func (f *follower) round(ctx context.Context, ready []*corev1.Node, period time.Duration) TrafficRound {
-	round := TrafficRound{Endpoints: map[netip.Addr]Endpoint{}, Routes: map[nodestats.Target]nodestats.Traffic{}}
-	c := f.routes.collector
+	round := TrafficRound{Endpoints: map[netip.Addr]Endpoint{}}
 	maxAge := min(period/2, maxCounterAge)
-	c.askEach(ready, func(node *corev1.Node) error {
-		counters, err := c.endpointCounters(ctx, node, f.routes.namespace, maxAge)
-		var sample nodestats.Sample
-		if err == nil {
-			sample, err = f.routes.read(ctx, node, sampling{maxAge: maxAge, isUrgent: true})
-		}
+	f.collector.askEach(ready, func(node *corev1.Node) error {
+		counters, err := f.collector.endpointCounters(ctx, node, f.namespace, maxAge)
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if err != nil {
 			round.Silent = append(round.Silent, node.Name)
 			return err
 		}
-		followed, hasAnswered := f.nodes[node.Name]
-		if !hasAnswered {
-			followed = &followedNode{}
-			f.nodes[node.Name] = followed
+		if f.nodes[node.Name] == nil {
+			f.nodes[node.Name] = &followedNode{}
 		}
-		followed.advance(counters, round.Endpoints)
-		for _, t := range sample.Traffic {
-			if hasAnswered && isRoute(t) {
-				round.Routes[t.Target] = t.Plus(round.Routes[t.Target])
-			}
-		}
+		f.nodes[node.Name].advance(counters, round.Endpoints)
 		return nil
 	})
 	slices.Sort(round.Silent)

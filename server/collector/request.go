@@ -54,6 +54,9 @@ func (r *request) isUsable(maxAge time.Duration) bool {
 
 // share returns the answer of a running or recent request, and calls fetch only if there is none. The caller must not modify it.
 func share[T any](ctx context.Context, c *Collector, node *corev1.Node, q question, fetch func(context.Context) (T, error)) (answer T, err error) {
+	if ctx.Err() != nil {
+		return answer, ctx.Err()
+	}
 	r := c.join(requestKey{node.Name, node.UID, q.target}, q.maxAge, func(ctx context.Context) (any, error) { return fetch(ctx) })
 	var deadline <-chan time.Time
 	if q.isUrgent {

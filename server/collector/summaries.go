@@ -36,9 +36,6 @@ func (c *Collector) Summaries(ctx context.Context, asked []*corev1.Node, detail 
 	var mu sync.Mutex
 	all := map[string]*nodestats.Summary{}
 	c.askEach(asked, func(node *corev1.Node) error {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
 		summary, err := c.Summary(ctx, node, detail)
 		if err != nil {
 			return err

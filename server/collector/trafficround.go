@@ -26,13 +26,11 @@ type TrafficRound struct {
 	Time time.Time
 	// Endpoints has the key at which proxies dial a pod. See Addresses.
 	Endpoints map[netip.Addr]Endpoint
-	// Routes has the visitors' requests for each host and path of the namespace's sites.
-	Routes map[nodestats.Target]nodestats.Traffic
 	// Silent names the ready nodes that did not answer. Their requests are in a later round.
 	Silent []string
 }
 
-// TrafficSource is the part of a Collector that judges of requests need.
+// TrafficSource is the part of a Collector that a trial needs.
 type TrafficSource interface {
 	// FollowTraffic calls deliver with one round at a time until ctx is canceled, and returns after the last call. The first
 	// round begins at once. Later ones come at the given interval, or less often in a large cluster.

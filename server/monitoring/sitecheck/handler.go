@@ -20,7 +20,6 @@ import (
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
-	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/transport/admin"
 	"github.com/holt-project/holt/server/transport/fairness"
 )
@@ -34,12 +33,12 @@ var limits = fairness.Limits{Seats: 8, Share: 2, Reserve: 2, Queue: 128, QueueSh
 type Handler struct {
 	view   func() fsm.View
 	authz  auth.Rules
-	source collector.TrafficSource
+	source Source
 	gate   *fairness.Gate
 }
 
 // New returns the handler.
-func New(view func() fsm.View, authz auth.Rules, source collector.TrafficSource) *Handler {
+func New(view func() fsm.View, authz auth.Rules, source Source) *Handler {
 	return &Handler{view: view, authz: authz, source: source, gate: fairness.New(limits)}
 }
 
@@ -70,7 +69,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	defer cancel()
 
 	m := measurement{source: h.source, paths: map[nodestats.Target]holtapi.CheckedPath{}}
-	m.followVisitors(ctx, namespace)
+	m.countVisitors(ctx, namespace)
 	check := nodestats.Check{Namespace: namespace, SkippedServices: skippedServices(h.view(), namespace, query["service"])}
 	err = m.sendRequests(ctx, check, requests)
 	result := holtapi.SiteCheck{Paths: m.sorted()}

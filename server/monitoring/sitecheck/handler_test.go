@@ -19,26 +19,22 @@ import (
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/collector"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/monitoring/sitecheck"
 )
 
 var root = nodestats.Target{Kind: "Ingress", Name: "web", Path: "/"}
 
-// sites has one path, which fails Holt's requests and one of three visitors in each round.
+// sites has one path, which fails Holt's requests and one of three visitors.
 type sites struct {
 	delay   time.Duration
 	failure error
 	skipped atomic.Value
 }
 
-func (s *sites) FollowTraffic(ctx context.Context, _ string, interval time.Duration, deliver func(collector.TrafficRound)) {
-	deliver(collector.TrafficRound{})
-	for ctx.Err() == nil {
-		time.Sleep(interval)
-		deliver(collector.TrafficRound{Routes: map[nodestats.Target]nodestats.Traffic{root: {Total: 3, Failed: 1, Outcomes: nodestats.Outcomes{"500": 1}}}})
-	}
+func (s *sites) CountVisitors(_ context.Context, _ string, window time.Duration) map[nodestats.Target]nodestats.Traffic {
+	time.Sleep(window)
+	return map[nodestats.Target]nodestats.Traffic{root: {Total: 3, Failed: 1, Outcomes: nodestats.Outcomes{"500": 1}}}
 }
 
 func (s *sites) Check(_ context.Context, check nodestats.Check) ([]nodestats.CheckResult, error) {

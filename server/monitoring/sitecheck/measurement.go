@@ -12,39 +12,36 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/holtapi"
-	"github.com/holt-project/holt/server/collector"
 )
 
 const (
 	// window is how long the visitors' requests are counted. In that time, the proxies also learn of the caller's last changes.
 	window = 300 * time.Millisecond
-	// maxWindow gives up on the visitors if the rounds come slowly, as they do in a large cluster.
+	// maxWindow gives up on the visitors if the nodes answer slowly.
 	maxWindow = time.Second
 	// batchSize is how many of Holt's own requests a path gets at once. No batch begins after sendingTime.
 	batchSize   = 4
 	sendingTime = 500 * time.Millisecond
 )
 
+// Source counts the visitors' requests, and sends Holt's own. Package collector documents it.
+type Source interface {
+	CountVisitors(ctx context.Context, namespace string, window time.Duration) map[nodestats.Target]nodestats.Traffic
+	Check(ctx context.Context, check nodestats.Check) ([]nodestats.CheckResult, error)
+}
+
 // measurement collects the answer to one request.
 type measurement struct {
-	source collector.TrafficSource
+	source Source
 	paths  map[nodestats.Target]holtapi.CheckedPath
 }
 
-// followVisitors counts the requests between two rounds.
-func (m *measurement) followVisitors(ctx context.Context, namespace string) {
+func (m *measurement) countVisitors(ctx context.Context, namespace string) {
 	ctx, stop := context.WithTimeout(ctx, maxWindow)
 	defer stop()
-	rounds := 0
-	m.source.FollowTraffic(ctx, namespace, window, func(round collector.TrafficRound) {
-		for target, traffic := range round.Routes {
-			m.add(holtapi.CheckedPath{Target: target, Visitors: guard.TallyOf(traffic), Outcomes: traffic.Outcomes})
-		}
-		rounds++
-		if rounds == 2 {
-			stop()
-		}
-	})
+	for target, traffic := range m.source.CountVisitors(ctx, namespace, window) {
+		m.add(holtapi.CheckedPath{Target: target, Visitors: guard.TallyOf(traffic), Outcomes: traffic.Outcomes})
+	}
 }
 
 // sendRequests repeats a check up to count times.
