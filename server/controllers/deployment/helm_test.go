@@ -78,3 +78,20 @@ func TestARejectedVersionCountsOnceNothingElseIsLeft(t *testing.T) {
 		t.Errorf("the Deployment has the status %+v", s)
 	}
 }
+
+func TestHelm3DoesNotWaitForATrialThatHasNoReplicas(t *testing.T) {
+	w := newWorld(t, web(2, guarded, surge(intstr.FromInt32(1), intstr.FromInt32(0))))
+	w.done("v1", 2)
+	w.image("v2")
+	w.endTrial(guard.Rejected, guard.FailedRequestsAnnotation)
+	w.image("v1")
+	w.edit(func(d *appsv1.Deployment) { d.Spec.Replicas = new(int32(0)) })
+	w.settle()
+	w.image("v2")
+	w.wantTrial(guard.FailedRequestsAnnotation, true)
+	if !w.helmSucceeds() {
+		t.Error("Helm waits for a trial that cannot begin")
+	}
+	w.edit(func(d *appsv1.Deployment) { d.Spec.Replicas = new(int32(1)) })
+	w.wantHelmToWait()
+}

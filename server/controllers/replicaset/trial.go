@@ -23,11 +23,15 @@ func (r *replicas) hideTrial(s *appsv1.ReplicaSetStatus) {
 // IsHeldBack reports whether the ReplicaSet is the newest of a guarded Deployment, and must not take over from a proven one. It
 // does not read the Deployment's status, because Helm could look before that is written.
 func IsHeldBack(v fsm.View, rs *appsv1.ReplicaSet) bool {
-	if !guard.StateOf(rs.Annotations).IsUnproven() {
+	state := guard.StateOf(rs.Annotations)
+	if !state.IsUnproven() {
 		return false
 	}
 	d := owners.DeploymentOfSet(v, rs)
 	if d == nil || !guard.Applies(d) {
+		return false
+	}
+	if state == guard.Trying && *d.Spec.Replicas == 0 { // the trial cannot begin, so Helm would wait in vain
 		return false
 	}
 	hasProvenSet := false
