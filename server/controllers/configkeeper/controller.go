@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/keptconfig"
+	"github.com/holt-project/holt/server/objects/owners"
 )
 
 const (
@@ -39,8 +40,8 @@ func New() controllers.Controller {
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 			keptconfig.ConfigMaps: k.observe,
 			keptconfig.Secrets:    k.observe,
-			deployments:           k.keysInNamespace,
-			"replicasets.apps":    k.keysInNamespace,
+			deployments:           k.keysOfDeployment,
+			"replicasets.apps":    k.keysOfReplicaSet,
 		},
 		Plan: k.plan,
 	}
@@ -67,15 +68,31 @@ func (k keeper) observe(v fsm.View, o *fsm.Object) []fsm.Key {
 	return nil
 }
 
-func (k keeper) keysInNamespace(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
-	keys = slices.AppendSeq(keys, keptconfig.Originals(v, keptconfig.ConfigMaps, o.Namespace))
-	keys = slices.AppendSeq(keys, keptconfig.Originals(v, keptconfig.Secrets, o.Namespace))
+func (k keeper) keysOfDeployment(v fsm.View, o *fsm.Object) []fsm.Key {
+	return k.keysNamedBy(v, o.Namespace, owners.Controlled[*appsv1.ReplicaSet](v, o.Value))
+}
+
+// keysOfReplicaSet includes the Deployment's other ReplicaSets, because the state of one decides whether the others are in use.
+func (k keeper) keysOfReplicaSet(v fsm.View, o *fsm.Object) []fsm.Key {
+	changed := o.Value.(*appsv1.ReplicaSet)
+	sets := []*appsv1.ReplicaSet{changed}
+	if d := owners.DeploymentOfSet(v, changed); d != nil {
+		sets = append(sets, owners.Controlled[*appsv1.ReplicaSet](v, d)...)
+	}
+	return k.keysNamedBy(v, o.Namespace, sets)
+}
+
+// keysNamedBy returns the originals that have a copy or may get one, and that one of the ReplicaSets names. It leaves out the others,
+// because each plan reads all Deployments of the namespace.
+func (k keeper) keysNamedBy(v fsm.View, namespace string, sets []*appsv1.ReplicaSet) (keys []fsm.Key) {
+	keys = slices.AppendSeq(keys, keptconfig.Originals(v, keptconfig.ConfigMaps, namespace))
+	keys = slices.AppendSeq(keys, keptconfig.Originals(v, keptconfig.Secrets, namespace))
 	for key := range k.deleted {
-		if key.Namespace == o.Namespace {
+		if key.Namespace == namespace {
 			keys = append(keys, key)
 		}
 	}
-	return keys
+	return slices.DeleteFunc(keys, func(key fsm.Key) bool { return !keptconfig.IsNamedBy(sets, key) })
 }
 
 func (k keeper) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Plan) {

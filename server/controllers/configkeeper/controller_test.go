@@ -220,3 +220,21 @@ func TestACopyThatIsDeletedAtOnceDoesNotComeBack(t *testing.T) {
 	w.deleteSecret("holt-kept-old")
 	w.wantCopy("")
 }
+
+func TestAChangeOfAnAppConcernsOnlyItsOwnCopies(t *testing.T) {
+	w := newRejection(t)
+	w.Create(&appsv1.Deployment{
+		ObjectMeta: metav1.ObjectMeta{Name: "other"},
+		Spec:       appsv1.DeploymentSpec{Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"app": "other"}}, Template: template("other", "its-own")},
+	})
+	w.settle()
+	v := w.Store.View()
+	for _, resource := range []string{"deployments.apps", "replicasets.apps"} {
+		for o := range v.List(resource, "default") {
+			keys := configkeeper.New().Watches[resource](v, o)
+			if strings.HasPrefix(o.Name, "other") && len(keys) > 0 {
+				t.Errorf("a change of %s has the controller plan for %v", o.Key, keys)
+			}
+		}
+	}
+}

@@ -28,10 +28,9 @@ func Users(v fsm.View, key fsm.Key) (users []*appsv1.Deployment) {
 	if !exists || namespace.Value.GetDeletionTimestamp() != nil {
 		return nil
 	}
-	needsIt := func(rs *appsv1.ReplicaSet) bool { return names(&rs.Spec.Template, key) }
 	for o := range v.List("deployments.apps", key.Namespace) {
 		d := o.Value.(*appsv1.Deployment)
-		if d.DeletionTimestamp == nil && guard.Applies(d) && slices.ContainsFunc(provenSetsInUse(v, d), needsIt) {
+		if d.DeletionTimestamp == nil && guard.Applies(d) && IsNamedBy(provenSetsInUse(v, d), key) {
 			users = append(users, d)
 		}
 	}
@@ -59,6 +58,11 @@ func provenSetsInUse(v fsm.View, d *appsv1.Deployment) []*appsv1.ReplicaSet {
 		isKept := isHeldBack && revisions.Of(rs) == newest
 		return *rs.Spec.Replicas == 0 && !isKept
 	})
+}
+
+// IsNamedBy reports whether the pods of one of the ReplicaSets need the ConfigMap or Secret.
+func IsNamedBy(sets []*appsv1.ReplicaSet, key fsm.Key) bool {
+	return slices.ContainsFunc(sets, func(rs *appsv1.ReplicaSet) bool { return names(&rs.Spec.Template, key) })
 }
 
 func names(template *corev1.PodTemplateSpec, key fsm.Key) bool {
