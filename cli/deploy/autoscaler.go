@@ -3,13 +3,46 @@ package deploy
 import (
 	"context"
 	"fmt"
+	"slices"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
 )
 
 var autoscalerKind = schema.GroupKind{Group: "autoscaling", Kind: "HorizontalPodAutoscaler"}
+
+// autoscaled returns the keys of the workloads that have an autoscaler in the version.
+func (v *version) autoscaled() sets.Set[key] {
+	objects := v.objects()
+	if v.rollback != nil { // it may restore only a part of the release
+		objects = v.rollback.objects()
+	}
+	targets := sets.New[key]()
+	for _, u := range objects {
+		if is(u, autoscalerKind) {
+			kind := schema.GroupKind{Group: deploymentKind.Group, Kind: field[string](u, "spec.scaleTargetRef.kind")}
+			targets.Insert(key{kind, u.GetNamespace(), field[string](u, "spec.scaleTargetRef.name")})
+		}
+	}
+	return targets
+}
+
+// keepReplicas goes on applying the replicas that an earlier deploy has set, until the workload's autoscaler has changed them and
+// so has taken the field over. Leaving them out before that would reset them to 1.
+func (s *step) keepReplicas() {
+	if s.live == nil || s.applies == nil || hasReplicas(s.applies) || isScaledToZero(s.live) {
+		return
+	}
+	isOurs := func(entry metav1.ManagedFieldsEntry) bool {
+		return (entry.Manager == manager || isAdoptable(entry)) && ownsField(entry, "replicas")
+	}
+	if slices.ContainsFunc(s.live.GetManagedFields(), isOurs) {
+		s.applies = withReplicas(s.applies, field[int64](s.live, "spec.replicas"))
+	}
+}
 
 // endAutoscaling gives each Compose service whose autoscaler was pruned the replicas of its files. It would otherwise keep the size
 // of its last surge forever. This follows the pruning, because the autoscaler could undo it until then.

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -183,7 +181,7 @@ func (p *planner) result(held []string) string {
 	case p.rollback != nil:
 		return fmt.Sprintf("The project %s is rolled back. Your files are unchanged, so the next deploy applies them again.", name)
 	case p.selection != nil:
-		return fmt.Sprintf("These services of the project %s are deployed: %s.", name, strings.Join(slices.Sorted(maps.Keys(p.selection)), ", "))
+		return fmt.Sprintf("These services of the project %s are deployed: %s.", name, strings.Join(p.selection.names(), ", "))
 	}
 	return fmt.Sprintf("The project %s is deployed.", name)
 }

@@ -191,7 +191,11 @@ func (s *shop) apply(u object) {
 			stored = withReplicas(stored, int64(1))
 		}
 	}
-	stored.SetManagedFields([]metav1.ManagedFieldsEntry{{Manager: manager}})
+	entry := metav1.ManagedFieldsEntry{Manager: manager}
+	if hasReplicas(u) {
+		entry.FieldsV1 = &metav1.FieldsV1{Raw: []byte(`{"f:spec":{"f:replicas":{}}}`)}
+	}
+	stored.SetManagedFields([]metav1.ManagedFieldsEntry{entry})
 	s.objects[k] = stored
 	s.applied[k] = u.DeepCopy()
 	s.record.add(u)

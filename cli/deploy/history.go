@@ -50,7 +50,7 @@ type history struct {
 	Attempts int `json:"attempts,omitempty"`
 	// Migrations names the workloads that may have migrated data since the project was last good as a whole.
 	Migrations []string `json:"migrations,omitempty"`
-	// Baseline is that of the last deploy, until it has succeeded or has been taken back.
+	// Baseline is that of the first deploy that has neither succeeded nor been taken back.
 	Baseline *baseline `json:"baseline,omitempty"`
 
 	namespace, name string
@@ -89,7 +89,10 @@ func (h *history) read(live state) error {
 		h.Running = nil
 		return err
 	}
-	h.saved, _ = json.Marshal(h) // it was decoded from JSON
+	h.saved, _ = json.Marshal(h)                  // it was decoded from JSON
+	if len(h.Unfinished) > 0 && h.Attempts == 0 { // v0.4.0 saves neither Attempts nor Migrations
+		h.Migrations = []string{"an unfinished deploy with Holt v0.4.0"}
+	}
 	// A service can finish long after its deploy. It is still the release's version unless another deploy has begun.
 	for _, u := range h.running().objects() {
 		if len(h.Unfinished) == 0 && hasFinished(live.get(u)) && !h.running().hadFinished(u) {
@@ -204,29 +207,33 @@ func (h *history) begin(p *planner) {
 	if p.rollback != nil {
 		h.RollingBackTo = p.rollback.Number
 	}
-	h.Baseline = h.baselineOf(p.version)
-	begun := []string{wholeProject}
-	if p.selection != nil {
-		begun = slices.Collect(maps.Keys(p.selection))
-	}
 	if !p.changesNothing() {
 		h.Attempts++
-		h.Unfinished = sets.List(sets.New(h.Unfinished...).Insert(begun...))
+		h.Unfinished = sets.List(sets.New(h.Unfinished...).Insert(p.selection.names()...))
 	}
 }
 
-// baselineOf returns the saved baseline if it belongs to the version, and nil otherwise.
-func (h *history) baselineOf(v *version) *baseline {
-	if h.Baseline == nil || h.Baseline.Version != v.fingerprint() {
+// baselineFor returns the saved baseline if the selection has all of its services, and nil otherwise. A deploy of fewer services
+// may be unable to repair the sites.
+func (h *history) baselineFor(s selection) *baseline {
+	isLeftOut := func(service string) bool { return !s.has(service) }
+	if h.Baseline == nil || slices.ContainsFunc(h.Baseline.Services, isLeftOut) {
 		return nil
 	}
 	return h.Baseline
 }
 
+// dropBaseline forgets the saved baseline if it is the given one.
+func (h *history) dropBaseline(b *baseline) {
+	if h.Baseline == b {
+		h.Baseline = nil
+	}
+}
+
 // finish records a plan that has succeeded. It returns the new release, or nil if the plan has made none.
 func (h *history) finish(p *planner, live state) *release {
 	h.RollingBackTo = 0
-	h.Baseline = nil
+	h.dropBaseline(h.baselineFor(p.selection))
 	h.Unfinished = slices.DeleteFunc(h.Unfinished, p.selection.has)
 	if p.selection != nil && len(h.Releases) == 0 { // it knows too little about the project
 		return nil

@@ -147,11 +147,14 @@ type planner struct {
 	live    state
 	// hasVerdicts is as PlanReport.Verdicts. It must be set before settle.
 	hasVerdicts bool
+	// ownBaseline is set once the deploy has measured the sites itself.
+	ownBaseline *baseline
 }
 
 func (p *planner) draft() error {
 	p.isRollback = p.rollback != nil
 	p.skipsTrials = p.isRollback || p.isUnguarded
+	autoscaled := p.autoscaled()
 	for _, objects := range p.version.stages {
 		var stage []*step
 		for _, u := range objects {
@@ -161,6 +164,9 @@ func (p *planner) draft() error {
 			}
 			if err := p.draftStep(s); err != nil {
 				return err
+			}
+			if autoscaled.Has(keyOf(u)) {
+				s.keepReplicas()
 			}
 			// The preview must not take the default guard for a change.
 			s.setDefaultGuard(s.live != nil && guard.IsAutomatic(s.live.GetAnnotations()))

@@ -99,7 +99,8 @@ func (d *Deployed) begin(ctx context.Context, p *planner) error {
 // saveRelease records a plan that has succeeded. One whose rollouts are held back stays unfinished.
 func (d *Deployed) saveRelease(ctx context.Context, p *planner, isRolledOut bool) error {
 	if !isRolledOut {
-		return nil
+		d.history.dropBaseline(d.history.baselineFor(p.selection))
+		return d.saveHistory(ctx)
 	}
 	latest := d.history.finish(p, d.state())
 	if latest != nil {

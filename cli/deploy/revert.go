@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
@@ -32,7 +33,7 @@ func (e *executor) revertIfRejected(ctx context.Context, p *planner, failure err
 	v, err := p.revertedVersion(e.reached, e.state())
 	if err != nil {
 		e.say("Nothing was rolled back, because %v.", err)
-	} else if err := e.revert(ctx, v); err != nil {
+	} else if err := e.revert(ctx, v, p.ownBaseline); err != nil {
 		e.say("Warning: the services could not be rolled back: %v", err)
 	} else {
 		e.isReverted = true
@@ -45,14 +46,22 @@ func (e *executor) revertIfRejected(ctx context.Context, p *planner, failure err
 // revertedVersion returns the last good version of the objects that a deploy has reached. The error continues a sentence.
 func (p *planner) revertedVersion(reached []*step, live state) (*version, error) {
 	h := p.project.history
+	good := byKey(h.running().objects())
 	isPausing := func(s *step) bool {
-		return s.action != leavesAlone && s.object.GetAnnotations()[compose.FailureActionAnnotation] == compose.FailureActionPause
+		isChanged := s.action != leavesAlone || !equality.Semantic.DeepEqual(s.object, good[keyOf(s.object)])
+		return isChanged && s.object.GetAnnotations()[compose.FailureActionAnnotation] == compose.FailureActionPause
+	}
+	migrations := sets.New(h.Migrations...)
+	for _, u := range live.members(p.project.record) {
+		if good[keyOf(u)] == nil && hasFinished(u) { // only its exit has shown that the new service is a task
+			migrations.Insert(apply.Name(u))
+		}
 	}
 	switch at := slices.IndexFunc(reached, isPausing); {
 	case len(h.Releases) == 0:
 		return nil, errors.New("the project has no saved release")
-	case len(h.Migrations) > 0:
-		return nil, fmt.Errorf("%s may have migrated data that the old version cannot use", strings.Join(h.Migrations, " and "))
+	case len(migrations) > 0:
+		return nil, fmt.Errorf("%s may have migrated data that the old version cannot use", strings.Join(sets.List(migrations), " and "))
 	case at >= 0:
 		return nil, fmt.Errorf("%s has failure_action: pause", serviceName(reached[at].object))
 	case h.running().Compose != p.isCompose:
@@ -63,8 +72,8 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 	v.stages = [][]object{stage}
 	if !p.isCompose {
 		v.stages[0] = append(stage, earlierSecrets(reached, v.scope)...)
-		secrets := slices.DeleteFunc(p.live.members(p.project.record), func(u object) bool { return !is(u, secretKind) })
-		stampConfiguration(append(secrets, v.objects()...), p.project.record)
+		sources := slices.DeleteFunc(p.live.members(p.project.record), func(u object) bool { return !is(u, secretKind, configMapKind) })
+		stampConfiguration(append(sources, v.objects()...), p.project.record)
 	} else if !v.rollback.StableNames {
 		keepStableNames(v, byKey(p.objects()))
 	}
@@ -131,7 +140,9 @@ func earlierSecrets(reached []*step, scope sets.Set[key]) (secrets []object) {
 	return secrets
 }
 
-func (e *executor) revert(ctx context.Context, v *version) error {
+// revert applies the reverted version. It forgets only the deploy's own baseline, because the sites may still be broken by an
+// earlier deploy, which has reached other services.
+func (e *executor) revert(ctx context.Context, v *version, own *baseline) error {
 	p, _, err := e.previewPlan(ctx, v)
 	if err != nil {
 		return err
@@ -158,7 +169,7 @@ func (e *executor) revert(ctx context.Context, v *version) error {
 			return err
 		}
 	}
-	e.history.Baseline = nil
+	e.history.dropBaseline(own)
 	return e.saveHistory(ctx)
 }
 

@@ -3,9 +3,11 @@ package deploy
 import (
 	"encoding/base64"
 	"fmt"
+	"io"
 	"testing"
 
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/testkit"
 )
 
 // revert takes back a plan whose steps have all been written. It returns the printed plan for that, or the reason why there is none.
@@ -94,4 +96,97 @@ func TestManifestsGoBackWithTheirConfiguration(t *testing.T) {
 	s.deploy(files("old"))
 	expect(t, s.revert(s.fail(files("new"))), "change Secret shop/login", "change ConfigMap shop/settings", "change Deployment shop/web: configuration")
 	expect(t, printed(&s.plan(files("old")).plan, false), "No service changes")
+}
+
+func TestAPauseAlsoHoldsForASecondDeployOfTheSameFiles(t *testing.T) {
+	pausing := withUpdateConfig(webAndWorker, "web", "failure_action: pause")
+	next := edited(pausing, "MODE: old", "MODE: new")
+	s := serving(t, pausing)
+	s.fail(s.compose(next))
+	expect(t, s.revert(s.fail(s.compose(next))), "web has failure_action: pause")
+
+	s = serving(t, pausing)
+	expect(t, s.revert(s.fail(s.compose(edited(pausing, `worker: {image: "app:1"`, `worker: {image: "app:2"`)))), "change worker: image")
+}
+
+func TestANewServiceThatHasFinishedMayHaveMigratedData(t *testing.T) {
+	next := edited(webAndWorker, "app:1", "app:2", "volumes: {data", "  migrate: {image: tool}\nvolumes: {data")
+	s := serving(t, webAndWorker)
+	failed := s.fail(s.compose(next))
+	s.finish("migrate")
+	expect(t, s.revert(failed), "deployment/migrate may have migrated data")
+	expect(t, s.revert(s.fail(s.compose(next))), "deployment/migrate may have migrated data")
+
+	s.deploy(s.compose(next))
+	expect(t, s.revert(s.fail(s.compose(edited(next, "app:2", "app:3")))), "change web: image")
+}
+
+func TestAnUnfinishedDeployOfV040MayHaveMigratedData(t *testing.T) {
+	next := edited(webAndWorker, "app:1", "app:2")
+	for attempts, want := range map[int]string{0: "v0.4.0 may have migrated data", 2: "change web: image"} {
+		s := serving(t, webAndWorker)
+		s.history.Unfinished = []string{wholeProject}
+		s.history.Attempts = attempts
+		stored, err := s.history.pack()
+		testkit.Must(t, err)
+		s.objects[keyOf(stored)] = stored
+		s.reopen()
+		expect(t, s.revert(s.fail(s.compose(next))), want)
+	}
+}
+
+func TestAResumedJobMayMigrateData(t *testing.T) {
+	const job = "{apiVersion: batch/v1, kind: Job, metadata: {name: migrate}, spec: {suspend: %t, template: {spec: {containers: [{name: c}]}}}}"
+	s := newShop(t)
+	s.deploy(s.manifests(fmt.Sprintf(job, true)))
+	expect(t, s.plan(s.manifests(fmt.Sprintf(job, false))).steps()[0].mayMigrate(), "true")
+}
+
+func TestManifestsGoBackToAConfigMapThatTheReleaseHasRenamed(t *testing.T) {
+	s := newShop(t)
+	files := func(name string) *version {
+		return s.manifests(fmt.Sprintf("{apiVersion: v1, kind: ConfigMap, metadata: {name: %s}, data: {a: b}}", name),
+			"{apiVersion: v1, kind: ConfigMap, metadata: {name: common}, data: {a: b}}",
+			fmt.Sprintf(`{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {template: {spec: {containers:
+  [{name: c, envFrom: [{configMapRef: {name: %s}}, {configMapRef: {name: common}}]}]}}}}`, name))
+	}
+	s.deploy(files("old"))
+	s.revert(s.fail(files("new")))
+	expect(t, printed(&s.plan(files("old")).plan, false), "! change Deployment")
+}
+
+func TestMigrationsAreSavedBeforeTheyRun(t *testing.T) {
+	s := serving(t, webAndWorker)
+	note := func(v *version) []string {
+		p := s.plan(v)
+		e := s.connect(io.Discard, nil).newExecutor(&p.plan, "")
+		testkit.Must(t, e.noteMigrations(t.Context(), p.steps()))
+		return s.history.Migrations
+	}
+	expect(t, note(s.compose(edited(webAndWorker, "app:1", "app:2"))), "[]")
+	s.history.Migrations = []string{"job/earlier"}
+	expect(t, note(s.compose(edited(webAndWorker, "db:1", "db:2"))), "[deployment/db job/earlier]")
+	expect(t, string(s.history.saved), "deployment/db")
+
+	// They count until the whole project is good again.
+	s.fail(s.compose(edited(webAndWorker, "db:1", "db:2")))
+	s.deploy(s.compose(edited(webAndWorker, "app:1", "app:2"), "worker"))
+	expect(t, s.history.Migrations, "deployment/db")
+}
+
+func TestWhatOnlyAnOptedOutServiceUsesStays(t *testing.T) {
+	s := newShop(t)
+	files := func(value string) *version {
+		const app = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: %[1]s, annotations: {holt.dev/guard: "%[2]t"}}, spec: {template: {
+  metadata: {labels: {app: %[1]s}}, spec: {containers: [{name: c, envFrom: [{configMapRef: {name: %[1]s}}, {configMapRef: {name: common}}]}]}}}}`
+		const settings = "{apiVersion: v1, kind: ConfigMap, metadata: {name: %s}, data: {a: %s}}"
+		const service = "{apiVersion: v1, kind: Service, metadata: {name: %[1]s}, spec: {selector: {app: %[1]s}, ports: [{name: %[2]s}]}}"
+		texts := []string{fmt.Sprintf(settings, "common", value)}
+		for name, isGuarded := range map[string]bool{"web": true, "beta": false} {
+			texts = append(texts, fmt.Sprintf(app, name, isGuarded), fmt.Sprintf(settings, name, value), fmt.Sprintf(service, name, value))
+		}
+		return s.manifests(texts...)
+	}
+	s.deploy(files("old"))
+	expect(t, s.revert(s.fail(files("new"))), "change ConfigMap shop/web", "change ConfigMap shop/common", "change Service shop/web", "! shop/beta")
 }

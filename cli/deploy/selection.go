@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -17,6 +18,14 @@ import (
 type selection map[string]bool
 
 func (s selection) has(service string) bool { return s == nil || s[service] }
+
+// names returns the services as history.Unfinished has them.
+func (s selection) names() []string {
+	if s == nil {
+		return []string{wholeProject}
+	}
+	return slices.Sorted(maps.Keys(s))
+}
 
 func (s selection) services(files *compose.Project) []compose.Service {
 	return slices.DeleteFunc(files.Services(), func(service compose.Service) bool { return !s.has(service.Name) })

@@ -1,9 +1,8 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -41,17 +40,11 @@ type siteScope struct {
 	hasExemptions bool
 }
 
-// baseline is how the sites answered before a version was first deployed.
+// baseline is how the sites answered before a deploy.
 type baseline struct {
-	Version string                `json:"version"`
-	Paths   []holtapi.CheckedPath `json:"paths"`
-}
-
-// fingerprint is the same for the same files and images.
-func (v *version) fingerprint() string {
-	objects, _ := json.Marshal(v.objects()) // they were decoded from JSON
-	sum := sha256.Sum256(objects)
-	return fmt.Sprintf("%x", sum[:8])
+	// Services are those of that deploy, as in history.Unfinished.
+	Services []string              `json:"services"`
+	Paths    []holtapi.CheckedPath `json:"paths"`
 }
 
 // siteScope returns a scope without sites if the deploy has nothing to check.
@@ -74,7 +67,8 @@ func (p *planner) siteScope() (scope siteScope) {
 	isGuarded := func(u object) bool { return !slices.Contains(exempt, u) }
 	onlyExemptChange := len(changed) > 0 && !slices.ContainsFunc(changed, isGuarded)
 	writesNothing := len(objectsOf(p.steps(), leavesAlone)) == len(p.steps())
-	if !p.hasVerdicts || p.skipsTrials || onlyExemptChange || writesNothing && p.project.history.baselineOf(p.version) == nil {
+	isHarmless := (onlyExemptChange || writesNothing) && p.project.history.baselineFor(p.selection) == nil
+	if !p.hasVerdicts || p.skipsTrials || isHarmless {
 		return scope
 	}
 	scope.hasExemptions = len(exempt) > 0
@@ -127,10 +121,10 @@ func (d *Deployed) measureSites(ctx context.Context, scope siteScope, requests i
 	return slices.DeleteFunc(paths, func(path holtapi.CheckedPath) bool { return !scope.has(path) }), err
 }
 
-// startBaseline begins to measure the sites. The step that it returns waits for the result, and saves it. A version that has failed
-// or was interrupted keeps its first baseline, because it may have broken the sites itself.
+// startBaseline begins to measure the sites. The step that it returns waits for the result, and saves it. A deploy that follows
+// one that has failed or was interrupted uses the earlier baseline instead, because the sites may have been broken since.
 func (d *Deployed) startBaseline(ctx context.Context, p *planner, scope siteScope) (save func(context.Context) error) {
-	if len(scope.sites) == 0 || d.history.baselineOf(p.version) != nil {
+	if len(scope.sites) == 0 || d.history.baselineFor(p.selection) != nil {
 		return nil
 	}
 	var paths []holtapi.CheckedPath
@@ -154,14 +148,15 @@ func (d *Deployed) startBaseline(ctx context.Context, p *planner, scope siteScop
 		if failure != nil || len(paths) == 0 {
 			return nil
 		}
-		d.history.Baseline = &baseline{Version: p.fingerprint(), Paths: paths}
+		p.ownBaseline = &baseline{Services: p.selection.names(), Paths: paths}
+		d.history.Baseline = cmp.Or(d.history.Baseline, p.ownBaseline)
 		return d.saveHistory(ctx)
 	}
 }
 
 // checkSites fails with a rejection if the sites work worse than they did before the rollout.
 func (d *Deployed) checkSites(ctx context.Context, p *planner, scope siteScope) error {
-	before := d.history.baselineOf(p.version)
+	before := cmp.Or(p.ownBaseline, d.history.baselineFor(p.selection))
 	if before == nil || len(scope.sites) == 0 {
 		return nil
 	}

@@ -19,8 +19,10 @@ const (
 	// sampleRequests is how many requests each path gets in one sample. A good release needs only one sample.
 	sampleRequests = 4
 	sampleInterval = 250 * time.Millisecond
-	// maxSamples bounds the samples that count, if the sites look worse but chance may explain it.
+	// maxSamples bounds the samples that count for a path, if it looks worse but chance may explain it.
 	maxSamples = 8
+	// retryTime is how long a sample is tried again if the cluster cannot take it, as while it elects a leader.
+	retryTime = 5 * time.Second
 	// minDeadRequests is how many requests must all fail to condemn a path that was too slow for a full baseline.
 	minDeadRequests = 12
 )
@@ -39,7 +41,11 @@ type siteJudge struct {
 }
 
 // pathChange is one path before and after the rollout.
-type pathChange struct{ before, after holtapi.CheckedPath }
+type pathChange struct {
+	before, after holtapi.CheckedPath
+	// samples counts those in after.
+	samples int
+}
 
 // run takes samples for as long as a path looks worse, and returns a rejection once that is certain.
 func (j siteJudge) run(ctx context.Context) error {
@@ -49,32 +55,40 @@ func (j siteJudge) run(ctx context.Context) error {
 		doubtful = append(doubtful, pathChange{before: path})
 	}
 	isWaiting := false
-	for samples := 0; samples < maxSamples; {
-		sample, err := j.measure(ctx, sampleRequests)
-		if err != nil && ctx.Err() == nil {
+	for isFirst := true; ; isFirst = false {
+		sample, err := j.sample(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil && isFirst:
 			j.say("Warning: the sites could not be checked after the rollout: %v", err)
-			break
+			return nil
+		case err != nil:
+			return fmt.Errorf("%s looks worse than before, and could not be checked again: %w; deploy again", doubtful[0].name(), err)
 		}
-		doubtful = addSample(doubtful, sample)
 		mayBeStarting := time.Since(began) < j.startTime
+		var remaining []pathChange
 		var starting, worse []string
-		for i, c := range doubtful {
-			if mayBeStarting && c.looksLikeAStart() {
+		for _, c := range addSample(doubtful, sample) {
+			switch {
+			case mayBeStarting && c.looksLikeAStart():
 				starting = append(starting, c.name())
-				doubtful[i].after = holtapi.CheckedPath{}
-			} else if c.compare() > guard.Suspicious {
+				remaining = append(remaining, pathChange{before: c.before})
+			case c.compare() > guard.Suspicious:
 				worse = append(worse, c.String())
+			case c.samples < maxSamples:
+				remaining = append(remaining, c)
+			default:
+				j.say("Warning: a site may work worse than before, but there were too few requests to be sure: %s", c)
 			}
 		}
 		if len(worse) > 0 {
-			return rejection{error: fmt.Errorf("the sites work worse than before this deploy: %s; check the services' logs, fix the problem and deploy again",
+			return rejection{error: fmt.Errorf("the sites work worse than before: %s; check the services' logs, fix the problem and deploy again",
 				strings.Join(worse, "; "))}
 		}
+		doubtful = remaining
 		if len(doubtful) == 0 {
-			return ctx.Err()
-		}
-		if len(starting) < len(doubtful) {
-			samples++
+			return nil
 		}
 		if len(starting) > 0 && !isWaiting {
 			isWaiting = true
@@ -84,17 +98,23 @@ func (j siteJudge) run(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	for _, c := range doubtful {
-		if c.compare() == guard.Suspicious {
-			j.say("Warning: a site may work worse than before, but there were too few requests to be sure: %s", c)
+}
+
+// sample measures the sites once, and tries again for a while after an error.
+func (j siteJudge) sample(ctx context.Context) ([]holtapi.CheckedPath, error) {
+	deadline := time.Now().Add(retryTime)
+	for {
+		paths, err := j.measure(ctx, sampleRequests)
+		if err == nil || time.Now().After(deadline) || !sleep.For(ctx, sampleInterval) {
+			return paths, err
 		}
 	}
-	return nil
 }
 
 // addSample returns the paths that look worse even with the sample.
 func addSample(changes []pathChange, sample []holtapi.CheckedPath) []pathChange {
 	for i, c := range changes {
+		changes[i].samples++
 		at := slices.IndexFunc(sample, func(path holtapi.CheckedPath) bool { return path.Target == c.before.Target })
 		if at >= 0 {
 			changes[i].after = sample[at].Plus(c.after)

@@ -47,20 +47,13 @@ func sampled(own, visitors answers, requests int, since time.Duration) holtapi.C
 	return path
 }
 
-// judged returns the output and the error of a judge, and the time that it took.
+// judged is judgedBy for one path. It also returns when the last sample ended.
 func judged(t *testing.T, before holtapi.CheckedPath, own, visitors answers) (result string, took time.Duration) {
-	synctest.Test(t, func(t *testing.T) {
-		var out strings.Builder
-		began := time.Now()
-		j := siteJudge{Options: Options{Out: &out}, before: []holtapi.CheckedPath{before}, startTime: 30 * time.Second}
-		j.measure = func(_ context.Context, requests int) ([]holtapi.CheckedPath, error) {
-			time.Sleep(300 * time.Millisecond)
-			return []holtapi.CheckedPath{sampled(own, visitors, requests, time.Since(began))}, nil
-		}
-		err := j.run(t.Context())
-		_, isRejection := errors.AsType[rejection](err)
-		result = fmt.Sprintf("%srejected=%t %v", &out, isRejection, err)
-		took = time.Since(began)
+	result = judgedBy(t, []holtapi.CheckedPath{before}, func(since time.Duration) ([]holtapi.CheckedPath, error) {
+		const duration = 300 * time.Millisecond
+		time.Sleep(duration)
+		took = since + duration
+		return []holtapi.CheckedPath{sampled(own, visitors, sampleRequests, took)}, nil
 	})
 	return result, took
 }
@@ -109,5 +102,48 @@ func TestBackgroundErrorsRejectNoRelease(t *testing.T) {
 		if got, _ := judged(t, sampled(noisy, noisy, baselineRequests, 0), noisy, noisy); strings.Contains(got, "rejected=true") {
 			t.Fatalf("release %d: %s", i, got)
 		}
+	}
+}
+
+// judgedBy returns the output and the error of a judge that gets these samples.
+func judgedBy(t *testing.T, before []holtapi.CheckedPath, sample func(since time.Duration) ([]holtapi.CheckedPath, error)) (result string) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		began := time.Now()
+		j := siteJudge{Options: Options{Out: &out}, before: before, startTime: 30 * time.Second}
+		j.measure = func(context.Context, int) ([]holtapi.CheckedPath, error) { return sample(time.Since(began)) }
+		err := j.run(t.Context())
+		_, isRejection := errors.AsType[rejection](err)
+		result = fmt.Sprintf("%srejected=%t %v", &out, isRejection, err)
+	})
+	return result
+}
+
+func TestAnUnclearPathDoesNotEndTheWaitForAnother(t *testing.T) {
+	quiet := holtapi.CheckedPath{Target: nodestats.Target{Host: "quiet.test"}, Visitors: guard.Tally{Total: 50}}
+	got := judgedBy(t, []holtapi.CheckedPath{quiet, sampled(always(""), nil, baselineRequests, 0)}, func(since time.Duration) ([]holtapi.CheckedPath, error) {
+		paths := []holtapi.CheckedPath{sampled(always("502"), nil, sampleRequests, since)}
+		if since == 0 {
+			paths = append(paths, holtapi.CheckedPath{Target: quiet.Target, Visitors: guard.Tally{Total: 2, Failed: 2}})
+		}
+		return paths, nil
+	})
+	expect(t, got, "too few requests to be sure: quiet.test", "rejected=true", "shop.test/ served 0")
+}
+
+func TestACheckThatFailsPassesNoSiteThatHasFailed(t *testing.T) {
+	healthy := []holtapi.CheckedPath{sampled(always(""), nil, baselineRequests, 0)}
+	withOutage := func(outcome nodestats.Outcome, from, until time.Duration) string {
+		return judgedBy(t, healthy, func(since time.Duration) ([]holtapi.CheckedPath, error) {
+			if since >= from && since < until {
+				return nil, errors.New("no leader")
+			}
+			return []holtapi.CheckedPath{sampled(always(outcome), nil, sampleRequests, since)}, nil
+		})
+	}
+	expect(t, withOutage("500", 0, 2*time.Second), "rejected=true")
+	expect(t, withOutage("", 0, time.Hour), "could not be checked", "rejected=false <nil>")
+	for _, outcome := range []nodestats.Outcome{"500", "502"} {
+		expect(t, withOutage(outcome, time.Millisecond, time.Hour), "rejected=false", "no leader; deploy again")
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 )
@@ -32,12 +32,17 @@ func (s *step) chosenGuard() string {
 	}
 	hasSetIt := func(entry metav1.ManagedFieldsEntry) bool {
 		isOurs := entry.Manager == manager || isAdoptable(entry)
-		return !isOurs && entry.FieldsV1 != nil && bytes.Contains(entry.FieldsV1.Raw, []byte(`"f:`+guard.Annotation+`"`))
+		return !isOurs && ownsField(entry, guard.Annotation)
 	}
 	if s.live != nil && slices.ContainsFunc(s.live.GetManagedFields(), hasSetIt) {
 		return s.live.GetAnnotations()[guard.Annotation]
 	}
 	return ""
+}
+
+// ownsField reports whether a manager owns a field with this name, at any depth.
+func ownsField(entry metav1.ManagedFieldsEntry, name string) bool {
+	return entry.FieldsV1 != nil && bytes.Contains(entry.FieldsV1.Raw, []byte(`"f:`+name+`"`))
 }
 
 func (s *step) optsOut() bool { return s.chosenGuard() == "false" }
@@ -68,7 +73,8 @@ func (s *step) isTried() bool {
 		return false
 	}
 	isGuarded := s.chosenGuard() != "" || guard.IsRequested(cmp.Or(s.applies, s.live).GetAnnotations())
-	return isGuarded && (s.replacesPods || isRejected(s.live))
+	isHeldBack := conditionStatus(s.live, string(guard.Condition)) != nil
+	return isGuarded && (s.replacesPods || isHeldBack)
 }
 
 func isServing(live object) bool {
@@ -82,7 +88,7 @@ func (s *step) mayMigrate() bool {
 	case s.applies == nil || s.action == leavesAlone || isSkipped || !isWorkload(s.object):
 		return false
 	case is(s.object, jobKind):
-		return s.action == creates || s.action == replaces
+		return s.action != changes || isUnfinishedJob(s.live)
 	case s.live == nil:
 		return false
 	}
@@ -120,11 +126,18 @@ func (p *planner) hasPort(workload object) bool {
 	return slices.ContainsFunc(typedPodSpec(workload).Containers, declaresPort) || slices.ContainsFunc(p.objects(), leadsToPort)
 }
 
-// selects reports whether an object is a Service that leads to the pods of a workload.
+// selects reports whether an object is a Service that leads to the pods of a workload. It converts neither of them, because it is
+// called for every pair.
 func selects(u, workload object) bool {
 	if !is(u, serviceKind) || u.GetNamespace() != workload.GetNamespace() {
 		return false
 	}
-	selector := typed[corev1.Service](u.Object).Spec.Selector
-	return len(selector) > 0 && labels.SelectorFromSet(selector).Matches(labels.Set(templateOf(workload).Labels))
+	selector := field[map[string]any](u, "spec.selector")
+	podLabels := field[map[string]any](&unstructured.Unstructured{Object: podTemplate(workload)}, "metadata.labels")
+	for name, value := range selector {
+		if text, isText := value.(string); !isText || podLabels[name] != text {
+			return false
+		}
+	}
+	return len(selector) > 0
 }

@@ -2,10 +2,12 @@ package deploy
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 )
 
@@ -95,6 +97,16 @@ func TestTheServicesWithPortsAreTriedFirst(t *testing.T) {
 	s.setStatus(s.deployment("worker"), "{replicas: 1}")
 	expect(t, order(&s.planOf(next).plan, changes), together)
 
+	// The deploy was interrupted during the trial.
+	s = serving(t, webAndWorker)
+	s.fail(s.compose(next, "web"))
+	s.setStatus(s.deployment("web"), "{availableReplicas: 1, conditions: [{type: "+string(guard.Condition)+", status: Unknown}]}")
+	hasBoth := func(stage []*step) bool {
+		isWeb := func(s *step) bool { return apply.Name(s.object) == "deployment/web" }
+		return slices.ContainsFunc(stage, isWeb) && len(objectsOf(stage, changes)) > 0
+	}
+	expect(t, slices.ContainsFunc(s.planOf(next).plan.stages, hasBoth), "false")
+
 	s = serving(t, webAndWorker)
 	unguarded := s.compose(next)
 	unguarded.isUnguarded = true
@@ -126,15 +138,34 @@ func TestWhichDeploysCheckTheSites(t *testing.T) {
 		expect(t, scope(s, files), "0 sites")
 	}
 
-	// The same files are checked again after an interruption, although they change nothing anymore.
-	p := s.fail(s.compose(next))
-	s.history.Baseline = &baseline{Version: p.fingerprint()}
-	expect(t, scope(s, next), "1 sites")
-	s.history.begin(s.planOf(next))
-	expect(t, s.history.Baseline == nil, "false")
-	s.history.begin(s.planOf(webAndWorker))
-	expect(t, s.history.Baseline == nil, "true")
-
 	s.isOld = true
 	expect(t, scope(s, edited(next, "app:1", "app:3")), "0 sites")
+}
+
+func TestTheBaselineOutlivesADeployThatWasNotTakenBack(t *testing.T) {
+	broken := edited(webAndWorker, "MODE: old", "MODE: broken")
+	stillBroken := edited(broken, "app:1", "app:2")
+	after := func(services ...string) *shop {
+		s := serving(t, webAndWorker)
+		failed := s.fail(s.compose(broken, services...))
+		s.history.Baseline = &baseline{Services: failed.selection.names()}
+		return s
+	}
+	isJudgedByIt := func(s *shop, v *version) bool {
+		p := s.fail(v)
+		return len(p.siteScope().sites) > 0 && s.history.baselineFor(p.selection) != nil
+	}
+	for _, files := range []string{broken, stillBroken, withUpdateConfig(broken, "worker", "failure_action: continue")} {
+		s := after()
+		expect(t, isJudgedByIt(s, s.compose(files)), "true")
+		s.deploy(s.compose(files))
+		expect(t, s.history.Baseline == nil, "true")
+	}
+
+	// A deploy of other services need not repair the sites, and does not make Holt forget how those have worked.
+	s := after("web")
+	expect(t, isJudgedByIt(s, s.compose(stillBroken, "worker")), "false")
+	s.deploy(s.compose(stillBroken, "worker"))
+	expect(t, isJudgedByIt(s, s.compose(broken, "web")), "true")
+	expect(t, isJudgedByIt(s, s.compose(broken)), "true")
 }

@@ -1,0 +1,85 @@
+package deploy
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/holtapi"
+	"github.com/holt-project/holt/internal/testkit"
+)
+
+// connect returns the shop as a project in a cluster that echoes each patch, and stores nothing. Its sites give Holt's own requests
+// the outcome that site points to. Beside them is another project's site, which does the same.
+func (s *shop) connect(out io.Writer, site *nodestats.Outcome) *Deployed {
+	mux := http.NewServeMux()
+	for path, resource := range map[string]metav1.APIResource{
+		"/api/v1":       {Name: "configmaps", Kind: "ConfigMap", Namespaced: true},
+		"/apis/apps/v1": {Name: "deployments", Kind: "Deployment", Namespaced: true},
+	} {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
+			testkit.Must(s.t, json.NewEncoder(w).Encode(metav1.APIResourceList{APIResources: []metav1.APIResource{resource}}))
+		})
+	}
+	mux.HandleFunc("GET /", http.NotFound)
+	mux.HandleFunc("PATCH /", func(w http.ResponseWriter, r *http.Request) {
+		patched := map[string]any{"apiVersion": "apps/v1", "kind": "Deployment"}
+		testkit.Must(s.t, json.NewDecoder(r.Body).Decode(&patched))
+		testkit.Must(s.t, json.NewEncoder(w).Encode(patched))
+	})
+	mux.HandleFunc("GET "+holtapi.PathSiteCheck, func(w http.ResponseWriter, r *http.Request) {
+		requests, err := strconv.Atoi(r.FormValue("requests"))
+		testkit.Must(s.t, err)
+		var check holtapi.SiteCheck
+		for name, host := range map[string]string{s.state().ofKind(ingressKind)[0].GetName(): "shop.test", "foreign": "foreign.test"} {
+			path := sampled(always(*site), nil, requests, 0)
+			path.Target = nodestats.Target{Kind: "Ingress", Namespace: "shop", Name: name, Host: host, Path: "/"}
+			check.Paths = append(check.Paths, path)
+		}
+		testkit.Must(s.t, json.NewEncoder(w).Encode(check))
+	})
+	server := httptest.NewServer(mux)
+	s.t.Cleanup(server.Close)
+	api, err := client.New([]string{server.URL}, &tls.Config{}, "test")
+	testkit.Must(s.t, err)
+	d := newDeployed(s.name, newReader(api), Options{API: api, Out: out})
+	d.project = s.project
+	for _, u := range s.objects {
+		d.view.Add(u)
+	}
+	return d
+}
+
+func TestARepairThatDoesNotWorkIsRejectedToo(t *testing.T) {
+	s := serving(t, webAndWorker)
+	var site nodestats.Outcome
+	d := s.connect(io.Discard, &site)
+	check := func(image string, outcome nodestats.Outcome, services ...string) string {
+		p := s.fail(s.compose(edited(webAndWorker, "app:1", image), services...))
+		scope := p.siteScope()
+		testkit.Must(t, runSteps(t.Context(), d.startBaseline(t.Context(), p, scope)))
+		site = outcome
+		return fmt.Sprint(d.checkSites(t.Context(), p, scope))
+	}
+	expect(t, check("app:2", "500"), "shop.test/ served 0 of 8 requests", "! foreign.test")
+	expect(t, check("app:3", "500"), "against 12 of 12 before")
+	expect(t, check("app:4", ""), "<nil>")
+
+	// A deploy of fewer services has a baseline of its own, which does not replace the saved one.
+	expect(t, check("app:5", "500", "worker"), "against 12 of 12 before")
+	expect(t, check("app:6", "500", "worker"), "<nil>")
+	expect(t, s.history.Baseline.Services, "[*]")
+
+	// A deploy that has succeeded, but whose rollouts are held back, saves no release.
+	testkit.Must(t, d.saveRelease(t.Context(), s.planOf(webAndWorker), false))
+	expect(t, s.history.Baseline == nil, "true")
+}
