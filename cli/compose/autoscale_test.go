@@ -45,3 +45,16 @@ func TestAutoscaleIsRejected(t *testing.T) {
 	_, err := Load(t.Context(), inCluster(shop(t, "services: {a: {image: x, "+valid+"}}"), Cluster{LacksRules: true}))
 	expect(t, fmt.Sprint(err), "finish the upgrade")
 }
+
+func TestAutoscaleAtItsLimits(t *testing.T) {
+	const file = `volumes: {data: {}}
+services:
+  web:
+    image: x
+    volumes: ["data:/data"]
+    deploy: {update_config: {order: start-first}}
+    x-holt: {host: a.test, port: 80, autoscale: {min: 4, max: 4, connections: 50}}`
+	expect(t, objects(t, load(t, inCluster(shop(t, file), Cluster{}))), `1 HorizontalPodAutoscaler web ...minReplicas:4
+		HorizontalPodAutoscaler web ...open-connections
+		! HorizontalPodAutoscaler ...open-requests`)
+}

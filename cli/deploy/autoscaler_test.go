@@ -20,6 +20,7 @@ func TestANewAutoscalerStartsFromThePresentReplicas(t *testing.T) {
 	s := serving(t, fixed)
 	expect(t, appliedReplicas(s, autoscaled), "3")
 	expect(t, s.deploy(s.compose(autoscaled)), "No service changes")
+	expect(t, s.deploy(s.compose(edited(autoscaled, "max: 9", "max: 8"), "web")), "change web: autoscaling")
 
 	s.deployment("web").SetManagedFields([]metav1.ManagedFieldsEntry{{Manager: manager}}) // the autoscaler has scaled it
 	expect(t, appliedReplicas(s, edited(autoscaled, "app:1", "app:2")), "<nil>")

@@ -4,6 +4,8 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
@@ -59,6 +61,15 @@ func TestWhenNothingGoesBack(t *testing.T) {
 	s = serving(t, webAndWorker)
 	expect(t, s.revert(s.fail(s.compose(withUpdateConfig(next, "web", "failure_action: pause")))), "web has failure_action: pause")
 
+	expect(t, s.revert(s.fail(s.manifests("{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}"))), "another kind of files")
+
+	s = serving(t, webAndWorker)
+	failed := s.fail(s.compose(next))
+	s.remove(s.state().ofKind(claimKind)[0])
+	_, err := failed.revertedVersion(failed.steps(), s.state())
+	expect(t, err, "needs the PersistentVolumeClaim shop/data")
+
+	s = serving(t, webAndWorker)
 	s.history.Migrations = []string{"deployment/db"}
 	expect(t, s.revert(s.fail(s.compose(next))), "deployment/db may have migrated data")
 	s.deploy(s.compose(next))
@@ -118,6 +129,7 @@ func TestANewServiceThatHasFinishedMayHaveMigratedData(t *testing.T) {
 	expect(t, s.revert(s.fail(s.compose(next))), "deployment/migrate may have migrated data")
 
 	s.deploy(s.compose(next))
+	expect(t, slices.ContainsFunc(s.planOf(edited(next, "image: tool", "image: other")).steps(), (*step).mayMigrate), "true")
 	expect(t, s.revert(s.fail(s.compose(edited(next, "app:2", "app:3")))), "change web: image")
 }
 
@@ -189,4 +201,26 @@ func TestWhatOnlyAnOptedOutServiceUsesStays(t *testing.T) {
 	}
 	s.deploy(files("old"))
 	expect(t, s.revert(s.fail(files("new"))), "change ConfigMap shop/web", "change ConfigMap shop/common", "change Service shop/web", "! shop/beta")
+}
+
+func TestOnlyARejectionIsTakenBack(t *testing.T) {
+	s := newShop(t)
+	p := s.fail(s.compose(webAndWorker))
+	output := func(failure error) string {
+		var out strings.Builder
+		s.connect(&out, nil).newExecutor(&p.plan, "").revertIfRejected(t.Context(), p, failure)
+		return out.String()
+	}
+	expect(t, output(nil)+output(io.EOF), "! rolled back", "! --no-guard")
+	expect(t, output(rejection{error: io.EOF}), "Nothing was rolled back", "--no-guard")
+	expect(t, output(rejection{error: io.EOF, isFinal: true}), "Nothing was rolled back", "! --no-guard")
+}
+
+func TestASiteThatWasPrunedToFreeItsHostComesBack(t *testing.T) {
+	const site = "{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: %s}, spec: {rules: [{host: shop.test}]}}"
+	s := newShop(t)
+	s.deploy(s.manifests(fmt.Sprintf(site, "old")))
+	failed := s.fail(s.manifests(fmt.Sprintf(site, "new")))
+	s.remove(failed.toPrune()[0])
+	expect(t, s.revert(failed), "create Ingress shop/old", "prune Ingress shop/new")
 }

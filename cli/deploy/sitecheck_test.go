@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -22,18 +23,19 @@ import (
 // the outcome that site points to. Beside them is another project's site, which does the same.
 func (s *shop) connect(out io.Writer, site *nodestats.Outcome) *Deployed {
 	mux := http.NewServeMux()
-	for path, resource := range map[string]metav1.APIResource{
-		"/api/v1":       {Name: "configmaps", Kind: "ConfigMap", Namespaced: true},
-		"/apis/apps/v1": {Name: "deployments", Kind: "Deployment", Namespaced: true},
+	for path, resources := range map[string][]metav1.APIResource{
+		"/api/v1":       {{Name: "configmaps", Kind: "ConfigMap", Namespaced: true}},
+		"/apis/apps/v1": {{Name: "deployments", Kind: "Deployment", Namespaced: true}, {Name: "replicasets", Kind: "ReplicaSet", Namespaced: true}},
 	} {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
-			testkit.Must(s.t, json.NewEncoder(w).Encode(metav1.APIResourceList{APIResources: []metav1.APIResource{resource}}))
+			testkit.Must(s.t, json.NewEncoder(w).Encode(metav1.APIResourceList{APIResources: resources}))
 		})
 	}
 	mux.HandleFunc("GET /", http.NotFound)
 	mux.HandleFunc("PATCH /", func(w http.ResponseWriter, r *http.Request) {
-		patched := map[string]any{"apiVersion": "apps/v1", "kind": "Deployment"}
-		testkit.Must(s.t, json.NewDecoder(r.Body).Decode(&patched))
+		patched := newObject(deploymentKind, "shop", "patched")
+		testkit.Must(s.t, json.NewDecoder(r.Body).Decode(&patched.Object))
+		patched.SetUID("patched")
 		testkit.Must(s.t, json.NewEncoder(w).Encode(patched))
 	})
 	mux.HandleFunc("GET "+holtapi.PathSiteCheck, func(w http.ResponseWriter, r *http.Request) {
@@ -82,4 +84,23 @@ func TestARepairThatDoesNotWorkIsRejectedToo(t *testing.T) {
 	// A deploy that has succeeded, but whose rollouts are held back, saves no release.
 	testkit.Must(t, d.saveRelease(t.Context(), s.planOf(webAndWorker), false))
 	expect(t, s.history.Baseline == nil, "true")
+}
+
+func TestAPathWithOnlyVisitorsMayLeadToAnExemptService(t *testing.T) {
+	s := serving(t, webAndWorker)
+	next := edited(webAndWorker, "app:1", "app:2")
+	visited := sampled(nil, always(""), 0, 0)
+	visited.Target = nodestats.Target{Kind: "Ingress", Namespace: "shop", Name: s.state().ofKind(ingressKind)[0].GetName()}
+	expect(t, s.planOf(next).siteScope().has(visited), "true")
+	expect(t, s.planOf(withUpdateConfig(next, "web", "failure_action: continue")).siteScope().has(visited), "false")
+}
+
+func TestOnlyNewPodsWithoutAProbeGetTheWholePatience(t *testing.T) {
+	s := serving(t, webAndWorker)
+	for files, want := range map[string]string{
+		edited(webAndWorker, "MODE: old", "MODE: new"): "false",
+		edited(webAndWorker, "app:1", "app:2"):         "true",
+	} {
+		expect(t, slices.ContainsFunc(s.planOf(files).steps(), (*step).startsUnprobedPods), want)
+	}
 }

@@ -97,6 +97,10 @@ func TestTheServicesWithPortsAreTriedFirst(t *testing.T) {
 	s.setStatus(s.deployment("worker"), "{replicas: 1}")
 	expect(t, order(&s.planOf(next).plan, changes), together)
 
+	s = serving(t, webAndWorker)
+	s.setStatus(s.deployment("web"), "{replicas: 1}")
+	expect(t, order(&s.planOf(next).plan, changes), together)
+
 	// The deploy was interrupted during the trial.
 	s = serving(t, webAndWorker)
 	s.fail(s.compose(next, "web"))
@@ -137,6 +141,10 @@ func TestWhichDeploysCheckTheSites(t *testing.T) {
 	} {
 		expect(t, scope(s, files), "0 sites")
 	}
+
+	unguarded := s.compose(next)
+	unguarded.isUnguarded = true
+	expect(t, s.plan(unguarded).siteScope().sites, "[]")
 
 	s.isOld = true
 	expect(t, scope(s, edited(next, "app:1", "app:3")), "0 sites")

@@ -2,14 +2,18 @@ package deploy
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"slices"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/contract/workloads/revisions"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -64,4 +68,25 @@ func TestOnlyACrashAfterATrialCondemnsARelease(t *testing.T) {
 	tried := observation{faulty: true, evidence: "its trial: it stayed ready"}
 	both := observation{faulty: true, restarts: 2, evidence: tried.evidence}
 	expect(t, []bool{crashed.condemnsRelease(), tried.condemnsRelease(), both.condemnsRelease()}, "[false false true]")
+}
+
+func TestOnlyAPlanWithoutTrialsSkipsOne(t *testing.T) {
+	for _, skipsTrials := range []bool{false, true} {
+		s := serving(t, webAndWorker)
+		web := s.deployment("web")
+		for revision, state := range map[string]guard.State{"1": guard.Passed, "2": guard.Trying} {
+			set := newObject(replicaSetKind, "shop", "web-"+revision)
+			set.SetAnnotations(map[string]string{revisions.Annotation: revision, guard.StateAnnotation: string(state)})
+			set.SetOwnerReferences([]metav1.OwnerReference{{UID: web.GetUID(), Controller: new(true)}})
+			set.Object["spec"] = web.Object["spec"]
+			s.objects[keyOf(set)] = set
+		}
+		tried := &step{object: web, live: web}
+		e := s.connect(io.Discard, nil).newExecutor(&plan{stages: [][]*step{{tried}}, skipsTrials: skipsTrials}, "")
+		e.Diagnose = quietExecutor(io.Discard).Diagnose
+		_, err := e.track(t.Context(), tried, s.state())
+		testkit.Must(t, err)
+		isPassingPatch := func(u object) bool { return u.GetUID() == "patched" && guard.StateOf(u.GetAnnotations()) == guard.Passed }
+		expect(t, slices.ContainsFunc(e.view.Objects(), isPassingPatch), fmt.Sprint(skipsTrials))
+	}
 }
