@@ -143,3 +143,69 @@ func TestACheckFindsANodeThatCanMakeIt(t *testing.T) {
 		}
 	})
 }
+
+func TestRequestsThatTurnIntoStreamsDoNotHang(t *testing.T) {
+	inWorld(t, func(w *world) {
+		rounds := w.follow()
+		<-rounds
+		for second := range uint64(30) {
+			// Each request gets its head after a second, and none has ended.
+			c := nodestats.Counter{ID: 1, Started: 5, Open: nodestats.Open{Requests: 5*second + 5}}
+			c.Host = pod.String()
+			w.on("n1", func(a *agent) { a.endpoints = []nodestats.Counter{c} })
+			if got := (<-rounds).Endpoints[pod]; got.Hanging != 0 || got.Waiting != 5 {
+				t.Fatalf("after %d s, %d of %d waiting requests hang", second, got.Hanging, got.Waiting)
+			}
+		}
+	})
+}
+
+func TestTheOpenConnectionsOfAllNodesAddUp(t *testing.T) {
+	inWorld(t, func(w *world) {
+		c := nodestats.Counter{Open: nodestats.Open{Connections: 3}}
+		c.Host = pod.String()
+		for _, node := range []string{"n1", "n2"} {
+			w.on(node, func(a *agent) { a.endpoints = []nodestats.Counter{c} })
+		}
+		if got := (<-w.follow()).Endpoints[pod].Open.Connections; got != 6 {
+			t.Errorf("%d connections, want 6", got)
+		}
+	})
+}
+
+func TestANodeThatHangsDelaysFewRounds(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.on("n2", func(a *agent) { a.delay = time.Hour })
+		rounds := w.follow()
+		<-time.After(time.Minute)
+		if len(rounds) < 30 {
+			t.Errorf("%d rounds in a minute", len(rounds))
+		}
+	})
+}
+
+func TestACheckSoonGivesUpANodeThatHangs(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first, err := w.Check(w.t.Context(), nodestats.Check{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.on(first[0].Service, func(a *agent) { a.delay = time.Hour })
+		began := time.Now()
+		if _, err := w.Check(w.t.Context(), nodestats.Check{}); err != nil || time.Since(began) > 5*time.Second {
+			t.Errorf("got %v after %s", err, time.Since(began))
+		}
+	})
+}
+
+func TestAClosedSubscriptionGathersNothing(t *testing.T) {
+	inWorld(t, func(w *world) {
+		closed := w.Subscribe(collector.Interest{})
+		closed.Close()
+		w.visit("n1", shop, 7, 0)
+		sum(w.t.Context(), w.Subscribe(collector.Interest{}))
+		if got := sum(w.t.Context(), closed); got.Total != 0 {
+			t.Errorf("it has gathered %d requests", got.Total)
+		}
+	})
+}

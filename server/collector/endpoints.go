@@ -52,11 +52,14 @@ func (n *followedNode) advance(counters []nodestats.Counter, endpoints map[netip
 
 func waitingOf(c nodestats.Counter) uint64 { return c.Started - min(c.Started, c.Total) }
 
+// startedOf also counts the responses that are still being sent, which Started leaves out. An agent of v0.4.0 has them in Total.
+func startedOf(c nodestats.Counter) uint64 { return max(c.Started, c.Total+c.Open.Requests) }
+
 func withMark(marks []startMark, c nodestats.Counter) []startMark {
 	if waitingOf(c) == 0 {
 		return nil
 	}
-	marks = append(marks, startMark{time: time.Now(), started: c.Started})
+	marks = append(marks, startMark{time: time.Now(), started: startedOf(c)})
 	firstRecent := slices.IndexFunc(marks, func(m startMark) bool { return time.Since(m.time) < HangTime })
 	return marks[max(firstRecent-1, 0):]
 }
@@ -68,6 +71,7 @@ func (c followedCounter) hanging() uint64 {
 	}
 	// If more requests are waiting than have started lately, the rest must be older.
 	waiting := waitingOf(c.last)
-	startedLately := c.last.Started - min(c.last.Started, c.marks[0].started)
+	started := startedOf(c.last)
+	startedLately := started - min(started, c.marks[0].started)
 	return waiting - min(waiting, startedLately)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -14,12 +13,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 )
 
-const (
-	// maxCheckingNodes bounds the nodes that are tried for one check, because a node may be too old or serve no sites.
-	maxCheckingNodes = 5
-	// checkTimeout leaves a node the time to wait for several batches of slow answers.
-	checkTimeout = 15 * time.Second
-)
+// maxCheckingNodes bounds the nodes that are tried for one check, because a node may be too old or may not answer.
+const maxCheckingNodes = 5
 
 // Activity asks a node how much the Services and pods are in use there. Sleep needs the present, so the answer is never shared.
 func (c *Collector) Activity(ctx context.Context, node *corev1.Node, targets []appsleep.Target) ([]appsleep.Activity, error) {
@@ -56,7 +51,7 @@ func (c *Collector) checkingNodes() []*corev1.Node {
 }
 
 func (c *Collector) checkFrom(ctx context.Context, node *corev1.Node, check nodestats.Check) ([]nodestats.CheckResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return send[[]nodestats.CheckResult](ctx, c.agents, node, call{target: nodestats.CheckPath, content: check})
 }

@@ -35,6 +35,6 @@ type TrafficSource interface {
 	// FollowTraffic calls deliver with one round at a time until ctx is canceled, and returns after the last call. The first
 	// round begins at once. Later ones come at the given interval, or less often in a large cluster.
 	FollowTraffic(ctx context.Context, namespace string, interval time.Duration, deliver func(TrafficRound))
-	// Check has one ready node send Holt's own requests. It fails if no node can do that.
+	// Check has one ready node send Holt's own requests. It fails if no node can do that in time.
 	Check(ctx context.Context, check nodestats.Check) ([]nodestats.CheckResult, error)
 }
