@@ -98,7 +98,10 @@ func (e *evidence) checksLookWrong() bool {
 
 // lacksComparison reports whether the new pod has served nothing, and the old pods have yet to answer the same requests.
 func (e *evidence) lacksComparison() bool {
-	return e.served() == 0 && e.checks.any(func(p *path) bool { return !p.isOnlyNew && p.own.Total > 0 && p.paired.Old.Total < minRounds })
+	return e.served() == 0 && e.checks.any(func(p *path) bool {
+		oldCannotAnswer := p.isOnlyNew || p.lastOld == nodestats.ConnectionRefused && e.movesPort()
+		return !oldCannotAnswer && p.own.Total > 0 && p.paired.Old.Total < minRounds
+	})
 }
 
 // beginCheck returns the round that is due, if there is one. The caller must pass its results to addChecks.

@@ -24,8 +24,6 @@ const (
 	trafficInterval = 250 * time.Millisecond
 	// maxPlanInterval keeps a trial's clocks running when no evidence arrives.
 	maxPlanInterval = time.Second
-	// checkTimeout bounds a round of Holt's own requests, in case its node stops answering.
-	checkTimeout = 30 * time.Second
 	// explainAfter is how long a trial runs before it stores what it is waiting for, so that a quick one needs no such write.
 	explainAfter = 5 * time.Second
 )
@@ -33,11 +31,11 @@ const (
 // watcher gathers the evidence of all trials.
 type watcher struct {
 	source collector.TrafficSource
+	// inbox gets the key of each trial that has new evidence.
+	inbox *controllers.Inbox
 
 	mu     sync.Mutex // guards what follows, including the evidence
 	trials map[fsm.Key]*watched
-	// arrived is closed and replaced when there is new evidence.
-	arrived chan struct{}
 }
 
 // watched is a trial with its subscription.
@@ -50,13 +48,9 @@ type watched struct {
 
 // New returns the controller for one term of a leader. Its requests to agents stop when ctx is canceled.
 func New(ctx context.Context, source collector.TrafficSource) controllers.Controller {
-	w := &watcher{source: source, trials: map[fsm.Key]*watched{}, arrived: make(chan struct{})}
+	w := &watcher{source: source, inbox: controllers.NewInbox(), trials: map[fsm.Key]*watched{}}
 	c := newController(func(v fsm.View, key fsm.Key, now time.Time) controllers.Plan { return w.plan(ctx, v, key, now) })
-	c.Wake = func() <-chan struct{} {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return w.arrived
-	}
+	c.Inbox = w.inbox
 	return c
 }
 
@@ -88,26 +82,24 @@ func (w *watcher) plan(ctx context.Context, v fsm.View, key fsm.Key, now time.Ti
 	}
 	p.At(now.Add(maxPlanInterval))
 	if result.state == "" {
-		w.gather(ctx, current, &p)
+		w.gather(ctx, key, current, &p)
 	}
 	return p
 }
 
 // gather subscribes to the visitors' requests, and starts a round of Holt's own if one is due.
-func (w *watcher) gather(ctx context.Context, current *watched, p *controllers.Plan) {
+func (w *watcher) gather(ctx context.Context, key fsm.Key, current *watched, p *controllers.Plan) {
 	if current.stop == nil {
 		ctx, stop := context.WithCancel(ctx)
 		current.stop = stop
 		go w.source.FollowTraffic(ctx, current.set.Namespace, trafficInterval, func(round collector.TrafficRound) {
-			w.deliver(func() { current.addTraffic(round) })
+			w.deliver(key, func() { current.addTraffic(round) })
 		})
 	}
 	if round, isDue := current.beginCheck(); isDue {
 		go func() {
-			ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-			defer cancel()
 			results, err := w.source.Check(ctx, round.Check)
-			w.deliver(func() { current.addChecks(round, results, err) })
+			w.deliver(key, func() { current.addChecks(round, results, err) })
 		}()
 	}
 	if due, isWanted := current.nextCheck(); isWanted {
@@ -115,13 +107,12 @@ func (w *watcher) gather(ctx context.Context, current *watched, p *controllers.P
 	}
 }
 
-// deliver adds evidence, and wakes the controller.
-func (w *watcher) deliver(add func()) {
+// deliver adds evidence, and has its trial planned again.
+func (w *watcher) deliver(key fsm.Key, add func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	add()
-	close(w.arrived)
-	w.arrived = make(chan struct{})
+	w.inbox.Add(key)
 }
 
 func (w *watched) isSame(t trial) bool {

@@ -84,9 +84,8 @@ func release(t *testing.T, image string, hasRoom bool, newGuard func(*quietSite)
 	began := time.Now()
 	for time.Since(began) < time.Minute {
 		c.Now = time.Now()
-		var woken <-chan struct{}
 		if loop.Wake != nil {
-			woken = loop.Wake()
+			t.Fatal("the evidence of one trial would cause a plan for all of them, and a look at every pod")
 		}
 		loop.Step()
 		for _, set := range ct.List[*appsv1.ReplicaSet](c) {
@@ -99,11 +98,9 @@ func release(t *testing.T, image string, hasRoom bool, newGuard func(*quietSite)
 				return set.Annotations, time.Since(began)
 			}
 		}
-		select {
-		case <-woken:
-			loop.MarkAll()
-		case <-time.After(max(time.Until(loop.Next()), time.Millisecond)):
-		}
+		synctest.Wait()
+		loop.Step() // with the results of a check that the first step has sent
+		time.Sleep(min(max(time.Until(loop.Next()), time.Millisecond), 5*time.Millisecond))
 	}
 	return nil, time.Minute
 }

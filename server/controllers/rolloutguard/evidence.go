@@ -96,9 +96,11 @@ func (e *evidence) addTraffic(round collector.TrafficRound) {
 	wasNodeSilent := e.isNodeSilent
 	e.isNodeSilent = e.pod.Pod != nil && slices.Contains(round.Silent, e.pod.Spec.NodeName)
 	e.visitors.add(round, situation{
-		isNodeSilent:  wasNodeSilent || e.isNodeSilent,
-		newIsClosed:   e.checks.isRefused(),
-		oldAreFailing: e.checks.oldFailEverywhere(),
+		isNodeSilent:    wasNodeSilent || e.isNodeSilent,
+		newIsClosed:     e.checks.isRefused(),
+		newIsStarting:   e.readyFor < startTime,
+		oldAreFailing:   e.checks.oldFailEverywhere(),
+		assumesRefusals: guard.IsAutomatic(e.deployment.Annotations),
 	})
 	// The next round begins after the checks that have ended by now, so its refused connections are not from the pod's start.
 	if len(round.Silent) == 0 && !e.checks.isClosed() {
@@ -123,6 +125,12 @@ func (e *evidence) isClosed() bool {
 
 func (e *evidence) isRefusingVisitors() bool {
 	return e.visitors.wasRefused && !e.visitors.hasAccepted && !e.checks.hasAccepted()
+}
+
+// wasOnlyRefusedAtStart reports whether nothing speaks against the new pod but visitors who came before it could listen.
+func (e *evidence) wasOnlyRefusedAtStart() bool {
+	hasFailed := e.failsMostVisitors() || e.hasInheritedDoubt() || e.lacksProof()
+	return !hasFailed && !e.checks.isClosed() && !e.visitors.wasRefusedLate
 }
 
 // served counts the requests that the new version has served.

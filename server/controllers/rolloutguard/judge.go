@@ -14,6 +14,8 @@ const (
 	// minTime is how long every new pod must stay ready, which catches an early crash. minTimeAfterCrash applies after one.
 	minTime           = 3 * time.Second
 	minTimeAfterCrash = 20 * time.Second
+	// startTime is how long a healthy pod without a readiness probe commonly refuses connections.
+	startTime = 10 * time.Second
 	// roomTime is how long a default trial waits for room. While pods are stopping, it waits up to roomTimeWhileStopping.
 	roomTime              = 2 * time.Second
 	roomTimeWhileStopping = 35 * time.Second
@@ -69,6 +71,8 @@ func (e *evidence) decide() verdict {
 	switch {
 	case !e.pod.isReady():
 		return e.judgeUnready()
+	case e.closedFor >= e.longLimit() && e.wasOnlyRefusedAtStart() && guard.IsAutomatic(e.deployment.Annotations):
+		return undecided("the new pod refused a connection while it was starting, and has had no visitor since: " + e.describe())
 	case e.isClosed() && e.isPastDeadline(e.closedFor):
 		return rejectRequests(fmt.Sprintf("the new pod accepted no connection for %s, although the old pods do; "+
 			"make sure that it listens on the Service's target port, and not only on localhost", duration.HumanDuration(e.closedFor)))

@@ -66,6 +66,11 @@ func TestVerdicts(t *testing.T) {
 	probed := func(w *world) {
 		w.set.Spec.Template.Spec.Containers = []corev1.Container{{ReadinessProbe: &corev1.Probe{}}}
 	}
+	oldAgents := func(w *world) { w.hasOldAgents = true }
+	movedPort := func(w *world) {
+		w.older = always(refused)
+		w.set.Spec.Template.Spec.Containers = []corev1.Container{{Ports: []corev1.ContainerPort{{ContainerPort: 9090}}}}
+	}
 	outage := func(w *world) {
 		w.hasOutage = true
 		w.scale(0)
@@ -124,6 +129,13 @@ func TestVerdicts(t *testing.T) {
 		{"warms up", []change{release(startsWith("503", 5*time.Second, ok))}, 1, "Rejected: .*readiness probe"},
 		{"a slow first answer", []change{release(startsWith(hangs, step, ok))}, 3, "Passed"},
 		{"a moved port", []change{before(always(refused)), load(20)}, 3, "Passed"},
+		{"an API moves its port", []change{movedPort, release(api)}, 3, "Passed"},
+		{"only 404, and old pods that wake slowly", []change{release(api), before(startsWith(refused, time.Minute, ok))}, 61, "Rejected"},
+		{"one early visitor, unchecked", []change{paths(), release(startsWith(refused, 2*time.Second, ok)), inSecond(1, visits(1, 1))}, 121, "Undecided: .*while it was starting"},
+		{"never listens, unchecked", []change{paths(), release(always(refused)), inSecond(1, visits(1, 1)), inSecond(90, visits(1, 1))}, 601, "Rejected: .*no connection"},
+		{"slow to listen, with old agents", []change{oldAgents, release(startsWith(refused, 5*time.Second, ok)), load(100)}, 6, "Passed: 0 of"},
+		{"broken for visitors, with old agents", []change{oldAgents, brokenForVisitors, load(100)}, 0, "Rejected"},
+		{"broken, on request, with old agents", []change{oldAgents, broken, noChecks, guarded("true"), load(100)}, 0, "Rejected"},
 		{"moved paths", []change{before(always(nodestats.NotFound)), load(20)}, 3, "Passed"},
 		{"old pods that wake slowly", []change{broken, before(startsWith(refused, time.Minute, ok))}, 61, "Rejected"},
 		{"no longer selected", []change{release(always(nodestats.NoRoute))}, 15, "Rejected: the sites lead to the old pods"},

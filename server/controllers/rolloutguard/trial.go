@@ -128,6 +128,24 @@ func (t trial) hasRealProbe() bool {
 	})
 }
 
+// movesPort reports whether the new version declares a port that no old pod has, which explains why those refuse connections.
+func (t trial) movesPort() bool {
+	var oldPorts []int32
+	for _, pod := range t.oldPods {
+		oldPorts = append(oldPorts, portsOf(&pod.Spec)...)
+	}
+	return slices.ContainsFunc(portsOf(&t.set.Spec.Template.Spec), func(port int32) bool { return !slices.Contains(oldPorts, port) })
+}
+
+func portsOf(spec *corev1.PodSpec) (ports []int32) {
+	for _, container := range spec.Containers {
+		for _, port := range container.Ports {
+			ports = append(ports, port.ContainerPort)
+		}
+	}
+	return ports
+}
+
 // howToAccept ends a rejection that may be about an intended change.
 func (t trial) howToAccept() string {
 	return fmt.Sprintf("; to accept the release anyway, run `kubectl annotate -n %s replicaset/%s %s=%s --overwrite`",

@@ -28,6 +28,8 @@ type visitors struct {
 	// These describe the present life of the new pod. A pod without a readiness probe is ready before it listens, so refused
 	// connections count only after it has accepted one.
 	hasAccepted, wasRefused, countsRefusals bool
+	// wasRefusedLate is set if the new pod has refused a visitor after its first moments.
+	wasRefusedLate bool
 	// The same holds for the old pods, which have just started if the app was asleep.
 	oldHaveAccepted, oldHaveRefused bool
 
@@ -47,7 +49,12 @@ type share struct {
 }
 
 // situation is what the rest of the evidence knows about the time of a round.
-type situation struct{ isNodeSilent, newIsClosed, oldAreFailing bool }
+type situation struct {
+	isNodeSilent, newIsClosed, newIsStarting, oldAreFailing bool
+	// assumesRefusals takes a failure without an outcome for a refused connection. An agent of v0.4.0 reports no outcomes, and
+	// a default guard must not reject a pod because it took a moment to listen.
+	assumesRefusals bool
+}
 
 // lineup is the pods that get requests.
 type lineup struct {
@@ -60,6 +67,7 @@ func (v *visitors) restart() {
 	v.rounds = 0
 	v.hasAccepted = false
 	v.wasRefused = false
+	v.wasRefusedLate = false
 	v.countsRefusals = false
 }
 
@@ -98,13 +106,17 @@ type versionTraffic struct {
 }
 
 // gather adds up the endpoints of a version. An unreachable pod shows a fault of its node or the network, not of the release.
-func gather(round collector.TrafficRound, addresses []netip.Addr, isNodeSilent bool) (sum versionTraffic) {
+func gather(round collector.TrafficRound, addresses []netip.Addr, s situation) (sum versionTraffic) {
 	for _, address := range addresses {
 		endpoint := round.Endpoints[address]
 		outcomes := endpoint.Traffic.Outcomes
 		refused := outcomes[nodestats.ConnectionRefused]
+		if s.assumesRefusals {
+			failed := endpoint.Traffic.Failed
+			refused += failed - min(failed, outcomes.Sum(nodestats.Outcome.IsFailure))
+		}
 		unreachable := outcomes[nodestats.Unreachable]
-		if isNodeSilent {
+		if s.isNodeSilent {
 			unreachable += outcomes[nodestats.Timeout]
 		} else {
 			sum.hanging += endpoint.Hanging
@@ -127,8 +139,8 @@ func failures(count uint64) guard.Tally { return guard.Tally{Total: count, Faile
 func (v *visitors) add(round collector.TrafficRound, s situation) {
 	pods := v.current
 	v.current = v.latest
-	newer := gather(round, pods.new, s.isNodeSilent)
-	older := gather(round, pods.old, false)
+	newer := gather(round, pods.new, s)
+	older := gather(round, pods.old, situation{assumesRefusals: s.assumesRefusals})
 	v.waiting = newer.waiting
 	v.newHanging = newer.hanging
 	v.oldHanging = older.hanging
@@ -150,7 +162,10 @@ func (v *visitors) add(round collector.TrafficRound, s situation) {
 		v.hasAccepted = v.hasAccepted || newer.connected.Total > 0
 	}
 	v.rounds++
-	v.wasRefused = v.wasRefused || newer.refused+newer.unreachable > 0
+	if newer.refused+newer.unreachable > 0 {
+		v.wasRefused = true
+		v.wasRefusedLate = v.wasRefusedLate || !s.newIsStarting
+	}
 	isClosed := s.newIsClosed || v.wasRefused && !v.countsRefusals
 	if isClosed && counted.New.Total == 0 {
 		return

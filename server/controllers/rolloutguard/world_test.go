@@ -76,6 +76,7 @@ type world struct {
 	hasAffinity        bool
 	hasOutage          bool
 	agentsCannotCheck  bool
+	hasOldAgents       bool // the visitors come through agents of v0.4.0
 	silent             []string
 	events             map[time.Duration][]func()
 	evidence           *evidence
@@ -184,7 +185,7 @@ func (w *world) visit(pod member) {
 	}
 	endpoint := w.traffic[address]
 	endpoint.Traffic.Total++
-	if outcome != served {
+	if outcome != served && !w.hasOldAgents {
 		endpoint.Traffic.Outcomes.Add(nodestats.Outcomes{outcome: 1})
 	}
 	if outcome.IsFailure() {
