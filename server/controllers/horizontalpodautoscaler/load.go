@@ -91,7 +91,7 @@ func (t *planner) readBuiltIn(source *autoscalingv2.PodsMetricSource) (reading, 
 
 // loadOf adds the latest round to the load of a metric, and returns that. Unless it has an error, it has a demand.
 func (t *planner) loadOf(source *autoscalingv2.PodsMetricSource) *load {
-	key := fmt.Sprint(source.Metric.Name, source.Target.AverageValue)
+	key := fmt.Sprint(source.Metric.Name, source.Target.AverageValue.MilliValue()) // its String would modify the stored object
 	l := t.history.loads[key]
 	if l == nil {
 		l = &load{}

@@ -27,6 +27,7 @@ func (t *planner) meetSurge(to *target, hurry func(namespace string)) bool {
 		return false
 	}
 	mayGrow := min(t.growthLimit(), t.hpa.Spec.MaxReplicas) > current
+	needsQuickRounds := mayGrow && t.surgeWindow() < 2*slowInterval // the slow rounds can fill a longer window
 	proposed := current
 	var cause *autoscalingv2.PodsMetricSource
 	for _, m := range t.hpa.Spec.Metrics {
@@ -37,7 +38,7 @@ func (t *planner) meetSurge(to *target, hurry func(namespace string)) bool {
 		if l.err != nil {
 			continue
 		}
-		if mayGrow && l.latest().replicas > current {
+		if needsQuickRounds && l.latest().replicas > current {
 			hurry(t.hpa.Namespace)
 		}
 		if replicas := l.replicas(current, t.surgeWindow()); replicas > proposed {

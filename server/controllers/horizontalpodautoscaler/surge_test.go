@@ -317,3 +317,35 @@ func TestASurgeScalesAnAppOnceItHasWoken(t *testing.T) {
 		}
 	})
 }
+
+func TestALongStabilizationWindowNeedsNoQuickRounds(t *testing.T) {
+	withSite(t, func(s *spec) { s.Behavior.ScaleUp.StabilizationWindowSeconds = new(int32(300)) }, func(w *world) {
+		if c := w.surge(requests(100), 4*time.Minute); c.rounds > 30 {
+			w.t.Errorf("%d rounds", c.rounds)
+		}
+		w.size(1)
+		w.bear(requests(100), 80*time.Second)
+		w.size(10)
+	})
+}
+
+func TestManyNoticesCostAsMuchAsOne(t *testing.T) {
+	withSite(t, nil, func(w *world) {
+		for range 50 {
+			w.follower.Hurry("default")
+		}
+		if c := w.bear(requests(10), 10*time.Second); c.rounds > 10 {
+			w.t.Errorf("%d rounds", c.rounds)
+		}
+	})
+}
+
+func TestADeletedAutoscalerIsNotFollowed(t *testing.T) {
+	withSite(t, nil, func(w *world) {
+		w.Delete(ct.Get[*autoscalingv2.HorizontalPodAutoscaler](w.Cluster, "web"))
+		w.bear(requests(10), time.Second)
+		if c := w.surge(requests(100), time.Minute); c.rounds > 0 {
+			w.t.Errorf("%d rounds", c.rounds)
+		}
+	})
+}
