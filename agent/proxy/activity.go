@@ -66,10 +66,14 @@ func (p *Proxy) armAlarms(namespace string) {
 	defer p.updating.Unlock()
 	for name, s := range p.services {
 		if name.Namespace == namespace {
-			notice := appsleep.WakeRequest{Namespace: namespace, Service: name.Name, Surge: true}
-			s.stats.alarm.Arm(&s.stats.active, s.stats.waiters.Load(), func() { p.cfg.Wake(notice) })
+			p.armAlarm(s.stats)
 		}
 	}
+}
+
+func (p *Proxy) armAlarm(s *stats) {
+	notice := appsleep.WakeRequest{Namespace: s.name.Namespace, Service: s.name.Name, Surge: true}
+	s.alarm.Arm(&s.active, s.waiters.Load(), func() { p.cfg.Wake(notice) })
 }
 
 // Activity returns how much the Services and pods are in use on this node.

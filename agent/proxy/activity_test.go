@@ -22,19 +22,23 @@ func TestANamespacesConnectionsAreCountedAndASurgeIsReported(t *testing.T) {
 		})
 	}
 	first := h.connectToEcho(t, outside, server)
-	awaitOpen(1)
+	for range 3 {
+		defer mustDial(t, outside, nodePortAddr).Close()
+	}
+	testkit.Await(t, "a surge is reported before any reading", func() bool { return notice.Swap(nil) != nil })
+	awaitOpen(4)
 	if all := h.proxy.EndpointCounters("other"); len(all) > 0 {
 		t.Errorf("another namespace sees %+v", all)
 	}
 
-	for range 9 {
+	for range 8 {
 		defer mustDial(t, outside, nodePortAddr).Close()
 	}
 	testkit.Await(t, "the surge is reported", func() bool { return notice.Load() != nil })
 	if want := (appsleep.WakeRequest{Namespace: name.Namespace, Service: name.Name, Surge: true}); *notice.Load() != want {
 		t.Errorf("got %+v, want %+v", *notice.Load(), want)
 	}
-	awaitOpen(10)
+	awaitOpen(12)
 	_ = first.Close()
-	awaitOpen(9)
+	awaitOpen(11)
 }

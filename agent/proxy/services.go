@@ -111,6 +111,7 @@ func (p *Proxy) rebuild(entries []servicefeed.Entry) {
 		before := p.services[e.Name]
 		if before == nil {
 			before = &service{stats: p.statsFor(e.Name)}
+			p.armAlarm(before.stats)
 		}
 		after := &service{Entry: e, stats: before.stats}
 		if e.Service != nil && serviceproxy.Serves(e.Service) {

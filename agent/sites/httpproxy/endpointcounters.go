@@ -78,7 +78,7 @@ func (e *endpoint) counter() nodestats.Counter {
 // even if another endpoint then served the request. An address has one counter for each port of a Service that leads to it.
 func (p *Proxy) EndpointCounters(namespace string) iter.Seq[nodestats.Counter] {
 	return func(yield func(nodestats.Counter) bool) {
-		p.endpoints.armAlarms(namespace)
+		p.endpoints.activities.armAlarms(namespace)
 		for _, e := range p.endpoints.countedIn(namespace) {
 			if !yield(e.counter()) {
 				return

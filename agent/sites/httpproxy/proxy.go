@@ -118,6 +118,7 @@ func New(config Config) (*Proxy, error) {
 	p.background, p.stop = context.WithCancel(context.Background())
 	p.endpoints.config = &p.config
 	p.endpoints.retired = map[routing.EndpointsKey]*time.Timer{}
+	p.endpoints.activities.config = &p.config
 	p.endpoints.activities.marked = map[types.NamespacedName]*activity{}
 	p.tlsConfig = &tls.Config{GetConfigForClient: p.configForClient}
 	empty := &table{unmatched: &routeStats{labels: routeLabels{source: routing.Source{Name: "-"}}}}

@@ -83,13 +83,18 @@ func (a *activity) replaceState(mark appsleep.Mark, becameReady bool) {
 
 // activities holds the activity of each Service for as long as it has a route, a request or a mark.
 type activities struct {
+	config    *Config
 	byService weakCache[types.NamespacedName, activity]
 	byPod     weakCache[netip.Addr, atomic.Int64]
 	marked    map[types.NamespacedName]*activity // guarded by Proxy.tableMu
 }
 
 func (s *activities) of(service types.NamespacedName) *activity {
-	return s.byService.get(service, newActivity)
+	return s.byService.get(service, func() *activity {
+		a := newActivity()
+		s.armAlarm(service, a)
+		return a
+	})
 }
 
 // ofPod returns the count of a pod's open requests and streams. All endpoints with that address share it.

@@ -1,13 +1,21 @@
 package httpproxy
 
-import "github.com/holt-project/holt/internal/contract/workloads/appsleep"
+import (
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+)
 
 // armAlarms makes each Service of a namespace report its next surge.
-func (s *endpoints) armAlarms(namespace string) {
-	for name, a := range s.activities.byService.all() {
+func (s *activities) armAlarms(namespace string) {
+	for name, a := range s.byService.all() {
 		if name.Namespace == namespace {
-			notice := appsleep.WakeRequest{Namespace: namespace, Service: name.Name, Surge: true}
-			a.alarm.Arm(&a.open, a.waiting.Load(), func() { s.config.Wake(notice) })
+			s.armAlarm(name, a)
 		}
 	}
+}
+
+func (s *activities) armAlarm(service types.NamespacedName, a *activity) {
+	notice := appsleep.WakeRequest{Namespace: service.Namespace, Service: service.Name, Surge: true}
+	a.alarm.Arm(&a.open, a.waiting.Load(), func() { s.config.Wake(notice) })
 }
