@@ -2,13 +2,17 @@ package collector_test
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/server/collector"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
 )
 
 var pod = netip.MustParseAddr("10.1.0.5")
@@ -160,15 +164,15 @@ func TestRequestsThatTurnIntoStreamsDoNotHang(t *testing.T) {
 	})
 }
 
-func TestTheOpenConnectionsOfAllNodesAddUp(t *testing.T) {
+func TestTheOpenCountsOfAllNodesAddUp(t *testing.T) {
 	inWorld(t, func(w *world) {
-		c := nodestats.Counter{Open: nodestats.Open{Connections: 3}}
+		c := nodestats.Counter{Open: nodestats.Open{Requests: 2, Connections: 3}}
 		c.Host = pod.String()
 		for _, node := range []string{"n1", "n2"} {
 			w.on(node, func(a *agent) { a.endpoints = []nodestats.Counter{c} })
 		}
-		if got := (<-w.follow()).Endpoints[pod].Open.Connections; got != 6 {
-			t.Errorf("%d connections, want 6", got)
+		if got := (<-w.follow()).Endpoints[pod].Open; got != (nodestats.Open{Requests: 4, Connections: 6}) {
+			t.Errorf("got %+v", got)
 		}
 	})
 }
@@ -208,4 +212,80 @@ func TestAClosedSubscriptionGathersNothing(t *testing.T) {
 			t.Errorf("it has gathered %d requests", got.Total)
 		}
 	})
+}
+
+func TestASlowSubscriberTakesWhatAFasterOneHasRead(t *testing.T) {
+	inWorld(t, func(w *world) {
+		charts := w.Subscribe(collector.Interest{Use: true})
+		status := w.Subscribe(collector.Interest{})
+		sum(w.t.Context(), status)
+		for range 3 {
+			<-time.After(10 * time.Second)
+			sum(w.t.Context(), charts)
+		}
+		status.Round(w.t.Context(), func(r collector.Reading) {
+			if r.Sample.Window != 3*time.Second {
+				t.Errorf("three samples of a second cover %s", r.Sample.Window)
+			}
+		})
+		if asked := w.asked("n1", nodestats.SamplePath); asked != 4 {
+			t.Errorf("%d requests, want 4", asked)
+		}
+	})
+}
+
+func TestIdleRoutesReachTheSubscriberThatAskedForThem(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.visit("n1", shop, 0, 0)
+		w.Subscribe(collector.Interest{IdleRoutes: true}).Round(w.t.Context(), func(r collector.Reading) {
+			if r.Name == "n1" && len(r.Sample.Traffic) != 1 {
+				t.Errorf("got %+v", r.Sample.Traffic)
+			}
+		})
+	})
+}
+
+func TestTheSamplesOfANodeDoNotOverlap(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.on("n1", func(a *agent) { a.delay = time.Second })
+		go sum(w.t.Context(), w.Subscribe(collector.Interest{Use: true}))
+		go sum(w.t.Context(), w.Subscribe(collector.Interest{}))
+		for want := 1; want <= 2; want++ {
+			<-time.After(900 * time.Millisecond)
+			if asked := w.asked("n1", nodestats.SamplePath); asked != want {
+				t.Errorf("%d requests have begun, want %d", asked, want)
+			}
+		}
+	})
+}
+
+func TestAFollowerSlowsDownInALargeClusterAndSkipsLostNodes(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for i := range 299 {
+			w.addNode(fmt.Sprint("more-", i))
+		}
+		ct.EditStatus(w.cluster, "n2", func(n *corev1.Node) { n.Status.Conditions[0].Status = corev1.ConditionUnknown })
+		rounds := w.follow()
+		first := <-rounds
+		if interval := (<-rounds).Time.Sub(first.Time); interval != 3*time.Second {
+			t.Errorf("300 nodes are asked every %s", interval)
+		}
+		if asked := w.asked("n2", nodestats.EndpointsPath); asked > 0 {
+			t.Errorf("the lost node was asked %d times", asked)
+		}
+	})
+}
+
+func TestOnlyAPodWithHostNetworkHasItsNodesAddress(t *testing.T) {
+	cluster := ct.New(t)
+	node := ct.Node("n1", 10, time.Now())
+	node.Spec.PodCIDRs = []string{"10.1.0.0/24"}
+	cluster.Create(node)
+	for hasHostNetwork, want := range map[bool]string{false: "[10.1.0.5]", true: "[10.1.0.5 10.1.0.0]"} {
+		p := &corev1.Pod{Spec: corev1.PodSpec{NodeName: "n1", HostNetwork: hasHostNetwork}}
+		p.Status.PodIPs = []corev1.PodIP{{IP: pod.String()}}
+		if got := fmt.Sprint(collector.Addresses(cluster.Store.View(), p)); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
 }

@@ -34,7 +34,8 @@ type agent struct {
 // world has the nodes n1 and n2. Its time is virtual.
 type world struct {
 	*collector.Collector
-	t *testing.T
+	t       *testing.T
+	cluster *ct.Cluster
 
 	mu     sync.Mutex
 	agents map[string]*agent
@@ -42,15 +43,17 @@ type world struct {
 
 func inWorld(t *testing.T, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := ct.New(t)
-		w := &world{t: t, agents: map[string]*agent{}}
-		for _, name := range []string{"n1", "n2"} {
-			cluster.Create(ct.Node(name, 10, time.Now()))
-			w.agents[name] = &agent{asked: map[string]int{}}
-		}
-		w.Collector = collector.New(t.Context(), w, cluster.Store.View, slog.New(slog.DiscardHandler))
+		w := &world{t: t, cluster: ct.New(t), agents: map[string]*agent{}}
+		w.addNode("n1")
+		w.addNode("n2")
+		w.Collector = collector.New(t.Context(), w, w.cluster.Store.View, slog.New(slog.DiscardHandler))
 		test(w)
 	})
+}
+
+func (w *world) addNode(name string) {
+	w.cluster.Create(ct.Node(name, 10, time.Now()))
+	w.agents[name] = &agent{asked: map[string]int{}}
 }
 
 func (w *world) on(node string, change func(*agent)) {

@@ -24,6 +24,7 @@ import (
 	"github.com/holt-project/holt/server/collector"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	hpa "github.com/holt-project/holt/server/controllers/horizontalpodautoscaler"
 )
 
 // proxies stands for the collector.
@@ -346,6 +347,83 @@ func TestADeletedAutoscalerIsNotFollowed(t *testing.T) {
 		w.bear(requests(10), time.Second)
 		if c := w.surge(requests(100), time.Minute); c.rounds > 0 {
 			w.t.Errorf("%d rounds", c.rounds)
+		}
+	})
+}
+
+func TestOneAutoscalerOutlivesAnotherOfItsNamespace(t *testing.T) {
+	withSite(t, nil, func(w *world) {
+		other := &autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: metav1.ObjectMeta{Name: "api"}}
+		other.Spec = *ct.Get[*autoscalingv2.HorizontalPodAutoscaler](w.Cluster, "web").Spec.DeepCopy()
+		other.Spec.ScaleTargetRef.Name = "api"
+		w.Create(other)
+		w.bear(requests(10), time.Second)
+		w.Delete(ct.Get[*autoscalingv2.HorizontalPodAutoscaler](w.Cluster, "api"))
+		w.bear(requests(10), time.Second)
+		w.surge(requests(100), time.Second)
+		w.size(10)
+	})
+}
+
+func TestAServerThatLeadsAgainFollowsAgain(t *testing.T) {
+	withSite(t, nil, func(w *world) {
+		w.follower = hpa.NewFollower(&w.proxies)
+		lead := func(term context.Context) {
+			w.hpa = w.Loop(hpa.New(term, w.Kinds, w, hpa.NewFetcher(&w.adapter), w.follower))
+			w.bear(requests(10), time.Second)
+		}
+		firstTerm, stepDown := context.WithCancel(w.t.Context())
+		lead(firstTerm)
+		stepDown()
+		lead(w.t.Context())
+		w.surge(requests(100), time.Second)
+		w.size(10)
+	})
+}
+
+func TestAShortLullRemovesNoPodsEvenWithoutStabilization(t *testing.T) {
+	withSite(t, func(s *spec) {
+		s.Behavior.ScaleDown = &autoscalingv2.HPAScalingRules{StabilizationWindowSeconds: new(int32(0))}
+	}, func(w *world) {
+		w.surge(requests(100), 20*time.Second)
+		w.surge(requests(10), 28*time.Second)
+		w.size(10)
+		w.bear(requests(10), 40*time.Second)
+		w.size(1)
+	})
+}
+
+func TestARisingLoadCausesFewWrites(t *testing.T) {
+	withSite(t, nil, func(w *world) {
+		resizes := 0
+		for i := range uint64(15) {
+			resizes += w.surge(requests(20+12*i), 200*time.Millisecond).resizes
+		}
+		if resizes < 3 || resizes > 5 {
+			w.t.Errorf("%d resizes in 3 s", resizes)
+		}
+	})
+}
+
+func TestTheStatusDoesNotShowEveryRound(t *testing.T) {
+	withSite(t, nil, func(w *world) {
+		writes := 0
+		for i := range uint64(25) {
+			w.hpa.MarkAll()
+			writes += w.surge(requests(1+i%7), 200*time.Millisecond).statusWrites
+		}
+		if writes > 2 {
+			w.t.Errorf("%d writes of the status in 5 s", writes)
+		}
+	})
+}
+
+func TestASurgeDoesNotStartAStoppedTarget(t *testing.T) {
+	withSite(t, nil, func(w *world) {
+		// Its pod is still running.
+		ct.Edit(w.Cluster, "web", func(set *appsv1.ReplicaSet) { set.Spec.Replicas = new(int32(0)) })
+		if c := w.surge(requests(100), time.Second); c.resizes > 0 {
+			w.t.Errorf("%d resizes", c.resizes)
 		}
 	})
 }
