@@ -103,7 +103,7 @@ func (k keeper) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Plan
 	case kept == nil && isRemembered:
 		k.createCopy(v, &p, key, holders, now)
 	case kept == nil, kept.Value.GetDeletionTimestamp() != nil:
-	case k.isOutdated(v, key, kept), len(holders) == 0 && !hasOwnerAmong(kept, keptconfig.Users(v, key)...):
+	case k.isOutdated(v, key, kept), len(holders) == 0 && !hasOwnerAmong(kept, keptconfig.Dependents(v, key)...):
 		p.Delete(key.Resource, kept.Value.DeepCopyObject().(fsm.Value))
 	default:
 		addOwners(&p, kept, holders)

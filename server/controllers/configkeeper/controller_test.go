@@ -118,6 +118,14 @@ func TestTheCopyGoesWhenItIsNoLongerNeeded(t *testing.T) {
 	}
 }
 
+// After kubectl rollout undo, the copy is all that is left of the current version's Secret.
+func TestACopyInUseOutlastsTheGuard(t *testing.T) {
+	w := newRejection(t)
+	w.use("web", "old")
+	w.edit(func(d *appsv1.Deployment) { d.Annotations[guard.Annotation] = "false" })
+	w.wantCopy("first")
+}
+
 func TestTheDeletionOfANamespaceDoesNotWait(t *testing.T) {
 	w := newRejection(t)
 	w.loops = w.Loops(configkeeper.New(), namespace.New([]string{"pods", keptconfig.Secrets}, nil))

@@ -22,15 +22,20 @@ func MayKeep(v fsm.View, o *fsm.Object) bool {
 	return mayCopy(o.Key) && !isToken && features.Known(v, features.Verdicts)
 }
 
-// Users returns the guarded Deployments that may start a pod of a proven version which names the ConfigMap or Secret.
-func Users(v fsm.View, key fsm.Key) (users []*appsv1.Deployment) {
+// Users returns those of the Dependents that have a guard.
+func Users(v fsm.View, key fsm.Key) []*appsv1.Deployment {
+	return slices.DeleteFunc(Dependents(v, key), func(d *appsv1.Deployment) bool { return !guard.Applies(d) })
+}
+
+// Dependents returns the Deployments that may start a pod of a proven version which names the ConfigMap or Secret.
+func Dependents(v fsm.View, key fsm.Key) (users []*appsv1.Deployment) {
 	namespace, exists := v.Get(fsm.Key{Resource: "namespaces", Name: key.Namespace})
 	if !exists || namespace.Value.GetDeletionTimestamp() != nil {
 		return nil
 	}
 	for o := range v.List("deployments.apps", key.Namespace) {
 		d := o.Value.(*appsv1.Deployment)
-		if d.DeletionTimestamp == nil && guard.Applies(d) && IsNamedBy(provenSetsInUse(v, d), key) {
+		if d.DeletionTimestamp == nil && IsNamedBy(provenSetsInUse(v, d), key) {
 			users = append(users, d)
 		}
 	}
