@@ -275,6 +275,7 @@ func (p *planner) settle(previewed []holtapi.PlannedObject) {
 	p.restartAddressHolders()
 	evictBrokenPods(p.steps(), p.live)
 	p.tryPortsFirst()
+	p.warnIfUnguarded()
 	p.notes = append(p.notes, p.remarks...)
 }
 

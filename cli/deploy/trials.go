@@ -67,6 +67,16 @@ func (s *step) setDefaultGuard(isOn bool) {
 	s.applies.SetAnnotations(annotations)
 }
 
+// warnIfUnguarded says so if a service would get the default guard, but the servers are too old for it.
+func (p *planner) warnIfUnguarded() {
+	wouldBeGuarded := func(s *step) bool {
+		return s.replacesPods && is(s.object, deploymentKind) && rolls(s.object) && s.chosenGuard() == ""
+	}
+	if !p.hasVerdicts && !p.skipsTrials && slices.ContainsFunc(p.steps(), wouldBeGuarded) {
+		p.notes = append(p.notes, "Warning: this release is not guarded, because some servers are too old for that. To upgrade them, run holt upgrade.")
+	}
+}
+
 // isTried reports whether the cluster will compare a step's new version with pods of the old one.
 func (s *step) isTried() bool {
 	if s.live == nil || !is(s.object, deploymentKind) || !rolls(s.object) || s.optsOut() || !isServing(s.live) {

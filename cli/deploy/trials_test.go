@@ -74,6 +74,13 @@ func TestAnUpgradeOfTheClusterChangesNoService(t *testing.T) {
 	expect(t, fmt.Sprint(len(s.history.Releases), s.history.Releases[0].Changes), "2 [change web: variables]")
 }
 
+func TestThePlanSaysIfTheServersCannotGuardARelease(t *testing.T) {
+	s := serving(t, webAndWorker)
+	expect(t, s.deploy(s.compose(edited(webAndWorker, "app:1", "app:2"))), "! not guarded")
+	s.isOld = true
+	expect(t, s.deploy(s.compose(edited(webAndWorker, "app:1", "app:3"))), "this release is not guarded")
+}
+
 func TestAGuardThatWasSetByHandStays(t *testing.T) {
 	s := serving(t, webAndWorker)
 	web := s.deployment("web")
