@@ -83,6 +83,9 @@ func (s *service) readScaling(at key) (values scaling, ok bool) {
 		case known[name] == nil:
 			at.at(name).reject("the key is unknown: use max, min, requests or connections")
 			ok = false
+		case !isNumber && name != "min":
+			at.at(name).reject("write a whole number from 1 to %d", maxScalingValue)
+			ok = false
 		case !isNumber:
 			at.at(name).reject("write a whole number from 1 to %d; to stop the last pod while it is idle, use %s", maxScalingValue, sleepKey)
 			ok = false
