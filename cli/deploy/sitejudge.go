@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -143,7 +142,7 @@ func (c pathChange) compareOwn() guard.Comparison {
 func (c pathChange) compareVisitors() guard.Comparison {
 	after := c.after.Visitors
 	if c.after.Own.Served() > 0 {
-		after.NotFound = 0
+		after.Declined = 0
 	}
 	return guard.Compare(after, c.before.Visitors)
 }
@@ -152,17 +151,9 @@ func (c pathChange) looksLikeAStart() bool {
 	return slices.Contains(startingOutcomes, c.commonOutcome())
 }
 
-// commonOutcome returns the most frequent failure after the rollout, or 404 if nothing has failed.
+// commonOutcome returns the most frequent failure after the rollout, or the most frequent declined answer if nothing has failed.
 func (c pathChange) commonOutcome() nodestats.Outcome {
-	common := nodestats.NotFound
-	var most uint64
-	for _, outcome := range slices.Sorted(maps.Keys(c.after.Outcomes)) {
-		if count := c.after.Outcomes[outcome]; outcome.IsFailure() && count > most {
-			common = outcome
-			most = count
-		}
-	}
-	return common
+	return cmp.Or(c.after.Outcomes.Commonest(nodestats.Outcome.IsFailure), c.after.Outcomes.Commonest(guard.IsDeclined))
 }
 
 func (c pathChange) name() string {

@@ -72,6 +72,7 @@ func TestHowTheSitesAreJudged(t *testing.T) {
 		"a good release":         {healthy, works, nil, accepted, 0.3},
 		"a new login":            {healthy, always(nodestats.Unauthorized), nil, accepted, 0.3},
 		"always 500":             {healthy, always("500"), nil, "shop.test/ served 0 of 8 requests (it failed with 500), against 12 of 12 before", 0.85},
+		"always 400":             {healthy, always("400"), nil, "failed with 400", 0.85},
 		"always 404":             {healthy, always(nodestats.NotFound), nil, "failed with 404", 0.85},
 		"500 for a moment":       {healthy, onlyFor(500*time.Millisecond, "500"), nil, accepted, 2},
 		"a slow start":           {healthy, onlyFor(20*time.Second, "502"), nil, accepted, 20.5},

@@ -86,7 +86,9 @@ func TestOnlyAPlanWithoutTrialsSkipsOne(t *testing.T) {
 		e.Diagnose = quietExecutor(io.Discard).Diagnose
 		_, err := e.track(t.Context(), tried, s.state())
 		testkit.Must(t, err)
-		isPassingPatch := func(u object) bool { return u.GetUID() == "patched" && guard.StateOf(u.GetAnnotations()) == guard.Passed }
+		isPassingPatch := func(u object) bool {
+			return u.GetUID() == "patched" && guard.StateOf(u.GetAnnotations()) == guard.Passed
+		}
 		expect(t, slices.ContainsFunc(e.view.Objects(), isPassingPatch), fmt.Sprint(skipsTrials))
 	}
 }

@@ -196,7 +196,7 @@ func TestACheckSoonGivesUpANodeThatHangs(t *testing.T) {
 		}
 		w.on(first[0].Service, func(a *agent) { a.delay = time.Hour })
 		began := time.Now()
-		if _, err := w.Check(w.t.Context(), nodestats.Check{}); err != nil || time.Since(began) > 5*time.Second {
+		if _, err := w.Check(w.t.Context(), nodestats.Check{}); err != nil || time.Since(began) > nodestats.MaxCheckTime {
 			t.Errorf("got %v after %s", err, time.Since(began))
 		}
 	})

@@ -51,7 +51,7 @@ func (c *Collector) checkingNodes() []*corev1.Node {
 }
 
 func (c *Collector) checkFrom(ctx context.Context, node *corev1.Node, check nodestats.Check) ([]nodestats.CheckResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, nodestats.MaxCheckTime)
 	defer cancel()
 	return send[[]nodestats.CheckResult](ctx, c.agents, node, call{target: nodestats.CheckPath, content: check})
 }

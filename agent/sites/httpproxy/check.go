@@ -15,9 +15,6 @@ import (
 const (
 	// checkLanes is how many requests of a check one pod or Service gets at a time.
 	checkLanes = 4
-	// A check starts no request after checkStartWindow, so a pod that hangs delays it by only one checkTimeout.
-	checkStartWindow = 1500 * time.Millisecond
-	checkTimeout     = 2 * time.Second
 	// A body that is longer or slower than this is not read to its end.
 	checkBodyBytes = 1 << 20
 	checkBodyTime  = 300 * time.Millisecond
@@ -33,7 +30,7 @@ type probe struct {
 // Check sends Holt's own requests, and returns their results in a stable order. Each request has endpoints and connections of
 // its own, so it changes no counter, does not count as activity, and cannot make visitors avoid a pod.
 func (p *Proxy) Check(check nodestats.Check) (results []nodestats.CheckResult) {
-	window, cancel := context.WithTimeout(p.background, checkStartWindow)
+	window, cancel := context.WithTimeout(p.background, nodestats.CheckStartTime)
 	defer cancel()
 	probes := listProbes(p.choosePaths(window, check), check.Pods)
 	type destination struct {
@@ -108,7 +105,7 @@ func (p *Proxy) sendProbe(path checkedPath) *nodestats.CheckResult {
 	defer own.close()
 	o := path.out
 	o.retry = nil
-	timeout := checkTimeout
+	timeout := nodestats.CheckResponseTime
 	if o.timeouts.Request > 0 {
 		timeout = min(timeout, o.timeouts.Request)
 	}

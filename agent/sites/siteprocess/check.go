@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -14,15 +13,13 @@ import (
 )
 
 const (
-	// checkTimeout is a little longer than the slowest check takes.
-	checkTimeout  = 4 * time.Second
 	maxResults    = nodestats.MaxCheckedPaths * nodestats.MaxCheckedPods
 	maxCheckBytes = 4 << 20
 )
 
 // Check returns the result of httpproxy.Proxy.Check.
 func (s *Supervisor) Check(check nodestats.Check) ([]nodestats.CheckResult, error) {
-	conn, err := s.ask(order{Check: &check}, checkTimeout)
+	conn, err := s.ask(order{Check: &check}, nodestats.MaxCheckTime)
 	if err != nil {
 		return nil, fmt.Errorf("ask the site process: %w", err)
 	}

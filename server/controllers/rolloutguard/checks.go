@@ -231,9 +231,9 @@ func (p *path) oldIsFailing() bool {
 
 func (p *path) isInDoubt() bool { return p.owed > 0 }
 
-// isMissing reports whether the new version answers with 404 where the old one serves a page.
+// isMissing reports whether the new version declines the request where the old one serves a page.
 func (p *path) isMissing() bool {
-	return p.own.NotFound > 0 && p.own.Served() == 0 && p.paired.Old.Served() > 0
+	return p.own.Declined > 0 && p.own.Served() == 0 && p.paired.Old.Served() > 0
 }
 
 func (p *path) String() string { return "GET " + p.target.Host + p.target.Path }

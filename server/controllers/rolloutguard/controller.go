@@ -202,6 +202,9 @@ func (t trial) record(p *controllers.Plan, v verdict) {
 		p.Report(deployments, t.deployment, corev1.EventTypeWarning, "RolloutRejected", "Rejected replica set "+next.Name+": "+v.evidence)
 	case guard.Skipped:
 		p.Report(deployments, t.deployment, corev1.EventTypeNormal, "TrialSkipped", "Replica set "+next.Name+" rolls out without a trial: "+v.evidence)
+	case guard.Undecided:
+		p.Report(deployments, t.deployment, corev1.EventTypeNormal, "RolloutPassed",
+			"Replica set "+next.Name+" may roll out, although its trial is undecided: "+v.evidence)
 	default:
 		p.Report(deployments, t.deployment, corev1.EventTypeNormal, "RolloutPassed", "Replica set "+next.Name+" may roll out: "+v.evidence)
 	}

@@ -86,9 +86,9 @@ func (e *evidence) failureDoubts() (all []doubt) {
 			add("the new pod has failed "+p.String(), verdict{})
 		}
 	}
-	visitorsFindNothing := sum.New.NotFound > 0 && sum.Old.Served() > 0
+	visitorsFindNothing := sum.New.Declined > 0 && sum.Old.Served() > 0
 	if e.served() == 0 && (visitorsFindNothing || e.checks.any((*path).isMissing)) {
-		add("the new pod has answered with 404, and has served no request yet", rejectRequests(e.describeNotFound()))
+		add("the new pod has answered with 404 or a similar status, and has served no request yet", rejectRequests(e.describeDeclined()))
 	}
 	if e.lacksProof() {
 		const reason = "the same pod spec failed requests in an earlier trial, and has not served five visitors' requests since"
@@ -137,7 +137,7 @@ func (e *evidence) comparisonDoubts() []doubt {
 	visitors := e.visitors.sum()
 	own := e.checks.sum().New
 	failsChecks := own.Failed > 0 && e.served() == 0 || e.checks.isRefused()
-	findsNothing := e.served() == 0 && visitors.New.NotFound > 0
+	findsNothing := e.served() == 0 && visitors.New.Declined > 0
 	isUnproven := e.failsMostVisitors() || failsChecks || findsNothing || e.hasInheritedDoubt() || e.lacksProof() || e.checksLookWrong()
 	const noBetter = "the new pod has not shown that it works, but neither have the old pods"
 	switch {

@@ -109,7 +109,7 @@ func (e *evidence) addTraffic(round collector.TrafficRound) {
 }
 
 // failsMostVisitors reports whether the new version has failed at least as many of their requests as it has answered. Once it has
-// shown that it can work, a 404 is an answer, and the outages that hit both versions are left out.
+// shown that it can work, a declined request is an answer, and the outages that hit both versions are left out.
 func (e *evidence) failsMostVisitors() bool {
 	sum := e.visitors.sum().New
 	if sum.Served() > 0 || e.checks.areProof() {

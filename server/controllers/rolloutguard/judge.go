@@ -6,6 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 )
@@ -21,8 +22,8 @@ const (
 	roomTimeWhileStopping = 35 * time.Second
 	// minRequests is how many of the visitors' requests the new pod must serve to make Holt's own needless.
 	minRequests = 20
-	// maxNotFound is how many 404s in a row rule out that visitors are only asking for the old version's hashed assets.
-	maxNotFound = 200
+	// maxDeclined is how many 404s in a row rule out that visitors are only asking for the old version's hashed assets.
+	maxDeclined = 200
 )
 
 // verdict ends a trial, unless its state is empty. In that case, the evidence may say what the trial is waiting for.
@@ -115,6 +116,10 @@ func (e *evidence) clearFailure() string {
 	}
 	failsMore := func(p *path) bool { return guard.Compare(p.paired.New, p.paired.Old) == guard.FailsMore }
 	if p := e.checks.find(failsMore); p != nil {
+		if p.lastFailure == nodestats.Timeout {
+			return fmt.Sprintf("%s; if it may take more than %s to answer, set the Deployment's annotation %s to false",
+				p.describe(), nodestats.CheckResponseTime, guard.ChecksAnnotation)
+		}
 		return p.describe() + e.warmUpHint()
 	}
 	if e.served() > 0 || e.watchedFor < minTime {
@@ -125,9 +130,9 @@ func (e *evidence) clearFailure() string {
 	visitorsHadTheirTurn := visitors.Old.Served() == 0 || visitors.New.Total >= minSuccesses || e.watchedFor >= e.shortLimit()
 	servesNothing := func(p *path) bool { return guard.Compare(p.paired.New, p.paired.Old) == guard.ServesNothing }
 	checksFindNothing := visitorsHadTheirTurn && e.checks.any(servesNothing)
-	visitorsFindNothing := visitors.New.NotFound >= maxNotFound && e.visitors.counts().Compare() == guard.ServesNothing
+	visitorsFindNothing := visitors.New.Declined >= maxDeclined && e.visitors.counts().Compare() == guard.ServesNothing
 	if checksFindNothing || visitorsFindNothing {
-		return e.describeNotFound()
+		return e.describeDeclined()
 	}
 	return ""
 }
@@ -169,10 +174,14 @@ func (t trial) skip() verdict {
 	return verdict{state: guard.Skipped, evidence: "there is no room for an extra pod: " + t.noRoom}
 }
 
-func (e *evidence) describeNotFound() string {
+func (e *evidence) describeDeclined() string {
+	status := "404 or another 4xx status"
+	if p := e.checks.find(func(p *path) bool { return guard.IsDeclined(p.last) }); p != nil {
+		status = string(p.last)
+	}
 	sum := e.visitors.sum().Plus(e.checks.sum())
-	return fmt.Sprintf("the new pod served none of %d requests and answered %d with 404, while the old pods served %d of %d",
-		sum.New.Total, sum.New.NotFound, sum.Old.Served(), sum.Old.Total) + e.howToAccept()
+	return fmt.Sprintf("the new pod served none of %d requests and answered %d with %s, while the old pods served %d of %d",
+		sum.New.Total, sum.New.Declined, status, sum.Old.Served(), sum.Old.Total) + e.howToAccept()
 }
 
 // describe sums up the requests, and says what the trial could not see.

@@ -140,6 +140,8 @@ func TestVerdicts(t *testing.T) {
 		{"old pods that wake slowly", []change{broken, before(startsWith(refused, time.Minute, ok))}, 61, "Rejected"},
 		{"no longer selected", []change{release(always(nodestats.NoRoute))}, 15, "Rejected: the sites lead to the old pods"},
 
+		{"only 400", []change{release(always("400")), load(20)}, 3, "Rejected: .*with 400" + accept},
+		{"only a redirect loop", []change{release(always(nodestats.RedirectLoop))}, 3, "Rejected: .*with redirect-loop" + accept},
 		{"only 404", []change{release(always(nodestats.NotFound))}, 3, "Rejected: .*with 404" + accept},
 		{"an API", []change{both(api)}, 3, "Passed"},
 		{"an API whose front page fails", []change{both(at("/", always("500"), ok))}, 3, "Undecided"},

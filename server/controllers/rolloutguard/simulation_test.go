@@ -63,7 +63,7 @@ func startSlowly(w *world) {
 func TestNoReleaseThatFailsEveryRequestPasses(t *testing.T) {
 	for seed := range uint64(1500) {
 		w := newEventfulWorld(seed)
-		outcome := pick(w, "500", "503", nodestats.NotFound, nodestats.BrokenBody, nodestats.GRPCFailed, nodestats.BadResponse, hangs)
+		outcome := pick(w, "500", "503", "400", nodestats.NotFound, nodestats.BrokenBody, nodestats.GRPCFailed, nodestats.BadResponse, hangs)
 		w.newer = always(outcome)
 		if seed%100 == 0 {
 			w.newer = always(nodestats.ConnectionRefused)

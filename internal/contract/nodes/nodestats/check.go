@@ -1,6 +1,9 @@
 package nodestats
 
-import "net/netip"
+import (
+	"net/netip"
+	"time"
+)
 
 // CheckPath answers a server's POST of a Check with a list of CheckResult. An agent of v0.4.0 answers 404.
 const CheckPath = "/stats/check"
@@ -13,6 +16,15 @@ const CheckUserAgent = "holt-guard/1"
 const (
 	MaxCheckedPaths = 32
 	MaxCheckedPods  = 32
+)
+
+// A node starts no request of a Check after CheckStartTime, and waits CheckResponseTime for each. So a pod that hangs delays the
+// results only once.
+const (
+	CheckStartTime    = 1500 * time.Millisecond
+	CheckResponseTime = 5 * time.Second
+	// MaxCheckTime is a little longer than the slowest Check takes.
+	MaxCheckTime = CheckStartTime + CheckResponseTime + time.Second
 )
 
 // Check asks a node to send one GET request of its own for each path that the sites of a namespace declare.

@@ -23,7 +23,7 @@ const (
 	// Suspicious means that the new version looks worse, but that chance may explain it.
 	Suspicious
 	FailsMore
-	// ServesNothing means that the new version answers with 404 wherever it does not fail, while the old one serves requests.
+	// ServesNothing means that the new version declines all requests that it does not fail, while the old one serves requests.
 	ServesNothing
 )
 
@@ -54,23 +54,23 @@ func (all Periods) Sum() (sum Period) {
 func (all Periods) Compare() Comparison {
 	result := all.CompareFailures()
 	sum := all.Sum()
-	// Hashed assets cause some 404s in every good release, so those count only if nothing else is served.
+	// Hashed assets cause some 404s in every good release, so declined requests count only if nothing else is served.
 	if result == FailsMore || sum.New.Served() > 0 || sum.Old.Served() == 0 {
 		return result
 	}
 	unserved := make(Periods, len(all))
 	for i, p := range all {
-		unserved[i].New = Tally{Total: p.New.Total, Failed: p.New.Failed + p.New.NotFound}
-		unserved[i].Old = Tally{Total: p.Old.Total, Failed: p.Old.Failed + p.Old.NotFound}
+		unserved[i].New = Tally{Total: p.New.Total, Failed: p.New.Failed + p.New.Declined}
+		unserved[i].Old = Tally{Total: p.Old.Total, Failed: p.Old.Failed + p.Old.Declined}
 	}
-	withNotFound := unserved.CompareFailures()
-	if withNotFound == FailsMore && sum.New.NotFound > 0 {
+	withDeclined := unserved.CompareFailures()
+	if withDeclined == FailsMore && sum.New.Declined > 0 {
 		return ServesNothing
 	}
-	return max(result, withNotFound)
+	return max(result, withDeclined)
 }
 
-// CompareFailures is like Compare, but never holds a 404 against a version.
+// CompareFailures is like Compare, but never holds a declined request against a version.
 func (all Periods) CompareFailures() Comparison {
 	if !all.HasGap() {
 		return NoWorse
