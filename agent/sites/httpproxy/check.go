@@ -15,7 +15,7 @@ import (
 const (
 	// checkLanes is how many requests of a check one pod or Service gets at a time.
 	checkLanes = 4
-	// A body that is longer or slower than this is not read to its end.
+	// checkBodyBytes is how much of a body is read. One that is longer, or that may be a stream, is read only for checkBodyTime.
 	checkBodyBytes = 1 << 20
 	checkBodyTime  = 300 * time.Millisecond
 )
@@ -123,9 +123,15 @@ func (p *Proxy) sendProbe(path checkedPath) *nodestats.CheckResult {
 	}
 	defer answer.close()
 	path.markRedirectLoop(answer)
-	defer time.AfterFunc(checkBodyTime, cancel).Stop()
-	io.CopyN(io.Discard, answer, checkBodyBytes) // an error becomes the response's outcome
+	isShort := answer.ContentLength >= 0 && answer.ContentLength <= checkBodyBytes
+	if !isShort {
+		defer time.AfterFunc(checkBodyTime, cancel).Stop()
+	}
+	read, _ := io.CopyN(io.Discard, answer, checkBodyBytes) // an error becomes the response's outcome
 	result.Outcome = answer.outcome
+	if isShort && read < answer.ContentLength && !result.Outcome.IsFailure() {
+		result.Outcome = nodestats.BrokenBody
+	}
 	return result
 }
 

@@ -154,6 +154,10 @@ func TestACheckClassifiesEachPod(t *testing.T) {
 			add("", func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/login", http.StatusFound) })
 			add(nodestats.Timeout, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 			add(nodestats.BrokenBody, func(w http.ResponseWriter, _ *http.Request) { beginBody(w, "1000") })
+			add(nodestats.BrokenBody, func(w http.ResponseWriter, r *http.Request) {
+				beginBody(w, "1000")
+				<-r.Context().Done()
+			})
 			add("", func(w http.ResponseWriter, r *http.Request) {
 				beginBody(w, "")
 				<-r.Context().Done()
