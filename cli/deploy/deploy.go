@@ -138,13 +138,7 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 	measuring, stopMeasuring := context.WithCancel(ctx)
 	defer stopMeasuring()
 	saveBaseline := d.startBaseline(measuring, p, scope)
-	checkSites := func(ctx context.Context) error { return d.checkSites(ctx, p, scope) }
-	// The sites are checked before awaitAddresses, which would sit out its patience if they fail their visitors.
-	rollOut := func(ctx context.Context) error {
-		err := runSteps(ctx, e.runStages, e.freeAddresses, checkSites, e.awaitAddresses, e.verifyAll)
-		e.revertIfRejected(ctx, p, err)
-		return err
-	}
+	rollOut := func(ctx context.Context) error { return e.rollOut(ctx, p, scope) }
 	checkVolumes := func(ctx context.Context) error { return d.checkPlannedVolumes(ctx, p.objects(), p.plannedVolumes) }
 	finish := func(ctx context.Context) error { return d.saveRelease(ctx, p, len(e.held) == 0) }
 	err := e.applyNamespaces(ctx)
@@ -167,6 +161,16 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 	d.say("%s", p.result(e.held))
 	d.printURLs(ctx, p.objects())
 	return nil
+}
+
+// rollOut applies a plan's stages and judges the result. It takes back a release that is rejected, or that fails and harms the sites.
+func (e *executor) rollOut(ctx context.Context, p *planner, scope siteScope) error {
+	checkSites := func(ctx context.Context) error { return e.checkSites(ctx, p, scope) }
+	// The sites are checked before awaitAddresses, which would sit out its patience if they fail their visitors.
+	err := runSteps(ctx, e.runStages, e.freeAddresses, checkSites, e.awaitAddresses, e.verifyAll)
+	err = e.rejectIfSitesAreWorse(ctx, p, scope, err)
+	e.revertIfRejected(ctx, p, err)
+	return err
 }
 
 // result returns the last word on a plan that has been carried out. held names the workloads that have not fully rolled out.

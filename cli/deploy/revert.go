@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -17,11 +18,34 @@ import (
 
 // This file takes a rejected release back. It is a rollback, limited to the objects that the deploy has reached.
 
+// recoveryAfterFailure is how long the sites may take to answer again once a rollout has failed, which has usually taken a while.
+const recoveryAfterFailure = 2 * time.Second
+
 // rejection is the error of a release that has failed a trial, has crashed right after one, or has made the sites worse.
 type rejection struct {
 	error
 	// isFinal means that the deploy would fail without a guard too.
 	isFinal bool
+}
+
+// rejectIfSitesAreWorse turns the failure of a rollout into a rejection if the part that has rolled out harms the sites.
+func (e *executor) rejectIfSitesAreWorse(ctx context.Context, p *planner, scope siteScope, failure error) error {
+	_, isRejection := errors.AsType[rejection](failure)
+	if failure == nil || isRejection || ctx.Err() != nil {
+		return failure
+	}
+	options := e.Options
+	options.Patience = min(e.Patience, recoveryAfterFailure)
+	impatient := newDeployed(e.name, e.reader, options)
+	impatient.project = e.project
+	verdict := impatient.checkSites(ctx, p, scope)
+	if verdict != nil && ctx.Err() == nil {
+		e.say("Warning: %v.", verdict)
+	}
+	if _, isWorse := errors.AsType[rejection](verdict); isWorse {
+		return rejection{error: failure, isFinal: true}
+	}
+	return failure
 }
 
 // revertIfRejected follows a deploy that has failed, while the lock is still held.

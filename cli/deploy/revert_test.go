@@ -1,13 +1,16 @@
 package deploy
 
 import (
+	"context"
 	"encoding/base64"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -223,4 +226,31 @@ func TestASiteThatWasPrunedToFreeItsHostComesBack(t *testing.T) {
 	failed := s.fail(s.manifests(fmt.Sprintf(site, "new")))
 	s.remove(failed.toPrune()[0])
 	expect(t, s.revert(failed), "create Ingress shop/old", "prune Ingress shop/new")
+}
+
+func TestAFailedRolloutIsTakenBackIfTheSitesAreWorse(t *testing.T) {
+	// The rollout fails at its first write, because the cluster of connect does not know all kinds.
+	rollOut := func(ctx context.Context, after nodestats.Outcome) string {
+		s := serving(t, webAndWorker)
+		s.history.Migrations = []string{"job/earlier"}
+		var out strings.Builder
+		var site nodestats.Outcome
+		d := s.connect(&out, &site)
+		d.Patience = time.Minute
+		p := s.fail(s.compose(edited(webAndWorker, "app:1", "app:2", "MODE: old", "MODE: new")))
+		scope := p.siteScope()
+		testkit.Must(t, runSteps(t.Context(), d.startBaseline(t.Context(), p, scope)))
+		site = after
+		err := d.newExecutor(&p.plan, "").rollOut(ctx, p, scope)
+		expect(t, err, "! <nil>", "! the sites")
+		return out.String()
+	}
+	expect(t, rollOut(t.Context(), "500"), "the sites work worse", "Nothing was rolled back, because job/earlier may have migrated", "! --no-guard")
+	expect(t, rollOut(t.Context(), ""), "! the sites", "! rolled back")
+
+	soon, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	expect(t, rollOut(soon, "502"), "the sites work worse")
+	cancel()
+	expect(t, rollOut(soon, "500"), "! the sites", "! rolled back")
 }
