@@ -244,12 +244,18 @@ func (h *history) finish(p *planner, live state) *release {
 		return nil
 	}
 	h.Running = nil
-	h.Migrations = nil
 	previous := h.running()
 	latest.Number = previous.Number + 1
 	latest.Changes = h.changes(p, &latest)
 	goesBack := p.rollback != nil && p.rollback.Number != previous.Number
-	if len(latest.Changes) == 0 && len(h.Releases) > 0 && !goesBack {
+	isSameRelease := len(latest.Changes) == 0 && len(h.Releases) > 0 && !goesBack
+	// A task that runs again makes no release, so it counts as a migration until there is one.
+	rerunsTask := slices.ContainsFunc(p.steps(), func(s *step) bool { return s.run != nil && s.mayMigrate() })
+	keepsMigrations := isSameRelease && p.rollback == nil && (rerunsTask || p.changesNothing())
+	if !keepsMigrations {
+		h.Migrations = nil
+	}
+	if isSameRelease {
 		return nil
 	}
 	h.Releases = slices.Insert(h.Releases, 0, latest)

@@ -8,6 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
@@ -59,6 +60,8 @@ type step struct {
 	mustBeHealthy bool
 	// outcome replaces "is ready" for a task that the step does not run.
 	outcome string
+	// earlierTrials has the evidence that each revision had before the command, unless it has been tried again since.
+	earlierTrials map[types.UID]string
 }
 
 // patch is a merge patch of fields that the project's files do not set. Later deploys leave those alone.
@@ -128,6 +131,8 @@ type version struct {
 	remarks  []string
 	// scope, unless nil, has the only objects that a rollback may prune.
 	scope sets.Set[key]
+	// undoesAll is set if taking a deploy back leaves the whole project on its newest release.
+	undoesAll bool
 	// isUnguarded is set if the user accepts the version without trials, and whatever it does to the sites.
 	isUnguarded bool
 	// immutable has the objects that cannot be changed in place, and protected has the error for each Namespace that the user may
@@ -149,11 +154,14 @@ type planner struct {
 	hasVerdicts bool
 	// ownBaseline is set once the deploy has measured the sites itself.
 	ownBaseline *baseline
+	// followsUnfinished is set if an earlier deploy had not succeeded when the plan was made.
+	followsUnfinished bool
 }
 
 func (p *planner) draft() error {
 	p.isRollback = p.rollback != nil
 	p.skipsTrials = p.isRollback || p.isUnguarded
+	p.followsUnfinished = len(p.project.history.Unfinished) > 0
 	autoscaled := p.autoscaled()
 	for _, objects := range p.version.stages {
 		var stage []*step
@@ -271,11 +279,15 @@ func (p *planner) settle(previewed []holtapi.PlannedObject) {
 		p.settleTask(s)
 		p.retryIfRejected(s)
 		s.setDefaultGuard(p.hasVerdicts)
+		if s.replacesPods {
+			s.earlierTrials = p.live.workload(s.live).evidenceByRevision()
+		}
 	}
 	p.restartAddressHolders()
 	evictBrokenPods(p.steps(), p.live)
 	p.tryPortsFirst()
 	p.warnIfUnguarded()
+	p.warnOfMovedPorts()
 	p.notes = append(p.notes, p.remarks...)
 }
 

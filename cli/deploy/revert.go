@@ -107,6 +107,8 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 			v.remarks = append(v.remarks, fmt.Sprintf("Warning: %s keeps its new version.", apply.Name(s.object)))
 		}
 	}
+	keepsItsChange := func(s *step) bool { return s.action != leavesAlone && !v.scope.Has(keyOf(s.object)) }
+	v.undoesAll = !p.followsUnfinished && len(v.remarks) == 0 && !slices.ContainsFunc(reached, keepsItsChange)
 	if err := checkRestorable(v, live); err != nil {
 		return nil, fmt.Errorf("the last good release cannot be restored: %w", err)
 	}
@@ -192,6 +194,9 @@ func (e *executor) revert(ctx context.Context, v *version, own *baseline) error 
 		if err := e.cluster.Apply(ctx, e.record.object()); err != nil {
 			return err
 		}
+	}
+	if v.undoesAll {
+		e.history.Unfinished = nil
 	}
 	e.history.dropBaseline(own)
 	return e.saveHistory(ctx)

@@ -254,3 +254,39 @@ func TestAFailedRolloutIsTakenBackIfTheSitesAreWorse(t *testing.T) {
 	cancel()
 	expect(t, rollOut(soon, "500"), "! the sites", "! rolled back")
 }
+
+func TestAJobThatHasRunAgainCountsUntilTheNextRelease(t *testing.T) {
+	withJob := edited(webAndWorker, "volumes: {data", "  migrate: {image: \"tool:1\", deploy: {mode: replicated-job}}\nvolumes: {data")
+	s := serving(t, withJob)
+	complete := func() { s.setStatus(s.state().ofKind(jobKind)[0], `{conditions: [{type: Complete, status: "True"}]}`) }
+	complete()
+	rerun := s.plan(s.compose(withJob, "migrate"))
+	testkit.Must(t, s.connect(io.Discard, nil).newExecutor(&rerun.plan, "").noteMigrations(t.Context(), rerun.steps()))
+	s.deploy(s.compose(withJob, "migrate"))
+	complete()
+	expect(t, s.history.Migrations, "job/migrate")
+	s.deploy(s.compose(withJob))
+	expect(t, s.history.Migrations, "job/migrate")
+	s.deploy(s.compose(edited(withJob, "app:1", "app:2")))
+	expect(t, s.history.Migrations, "[]")
+}
+
+func TestACompleteRollbackLeavesNothingUnfinished(t *testing.T) {
+	next := edited(webAndWorker, "app:1", "app:2")
+	isComplete := func(s *shop, failed *planner) bool {
+		v, err := failed.revertedVersion(failed.steps(), s.state())
+		testkit.Must(t, err)
+		return v.undoesAll
+	}
+	s := serving(t, webAndWorker)
+	expect(t, isComplete(s, s.fail(s.compose(next))), "true")
+	expect(t, isComplete(s, s.fail(s.compose(edited(next, "app:2", "app:3"), "web"))), "false")
+
+	s = serving(t, webAndWorker)
+	expect(t, isComplete(s, s.fail(s.compose(withUpdateConfig(next, "worker", "failure_action: continue")))), "false")
+
+	s = serving(t, webAndWorker)
+	failed := s.fail(s.compose(next))
+	s.setStatus(s.deployment("web"), `{conditions: [{type: `+string(guard.Condition)+`, status: "False"}]}`)
+	expect(t, isComplete(s, failed), "false")
+}

@@ -10,6 +10,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
@@ -160,15 +161,28 @@ func (w workload) hasCurrentTemplate() bool {
 	return equality.Semantic.DeepEqual(template, templateOf(w.live))
 }
 
-// trialEvidence says why a guard has let the current revision roll out, or returns "".
-func (w workload) trialEvidence() string {
-	switch w.guardState() {
-	case guard.Passed, guard.Undecided:
-		return "its trial: " + w.revisions[0].GetAnnotations()[guard.EvidenceAnnotation]
-	case guard.Skipped:
-		return "warning: it has rolled out without a trial: " + w.revisions[0].GetAnnotations()[guard.EvidenceAnnotation]
+func (w workload) evidenceByRevision() map[types.UID]string {
+	all := map[types.UID]string{}
+	for _, revision := range w.revisions {
+		all[revision.GetUID()] = revision.GetAnnotations()[guard.EvidenceAnnotation]
 	}
-	return ""
+	return all
+}
+
+// trialEvidence says why a guard has let the current revision roll out, or returns "". It does not repeat the earlier evidence.
+func (w workload) trialEvidence(earlier map[types.UID]string) string {
+	state := w.guardState()
+	if state != guard.Passed && state != guard.Undecided && state != guard.Skipped {
+		return ""
+	}
+	evidence := w.revisions[0].GetAnnotations()[guard.EvidenceAnnotation]
+	switch {
+	case state == guard.Skipped:
+		return "warning: it has rolled out without a trial: " + evidence
+	case evidence != "" && evidence == earlier[w.revisions[0].GetUID()]:
+		return "it got no new trial, because this version has rolled out before"
+	}
+	return "its trial: " + evidence
 }
 
 // isRejected reports whether a workload's status says that its guard has rejected the new version.

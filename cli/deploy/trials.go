@@ -9,7 +9,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 )
 
@@ -105,28 +107,62 @@ func (s *step) mayMigrate() bool {
 	return (s.replacesPods || s.action == replaces) && (!rolls(s.object) || hasFinished(s.live))
 }
 
-// tryPortsFirst splits each stage in which a workload with a port is tried, because its trial also vouches for the workers that
-// are built from the same code. Jobs, and the workloads that are new or down, do not wait, because the one on trial may need them.
+// tryPortsFirst holds the workers back if a workload with a port is tried, because its trial also vouches for the workers that are
+// built from the same code. A worker that no service needs follows the last stage with a trial. Any other stays ahead of the next stage.
 func (p *planner) tryPortsFirst() {
 	isTriedFirst := func(s *step) bool { return s.isTried() && p.hasPort(s.object) }
+	if p.skipsTrials || !slices.ContainsFunc(p.steps(), isTriedFirst) {
+		return
+	}
+	needed := p.neededWorkloads()
+	goesLast := func(s *step) bool { return p.isRunningWorker(s) && !needed.Has(serviceName(s.object)) }
+	isAwaited := func(s *step) bool { return s.isTried() && !goesLast(s) }
 	var stages [][]*step
-	for _, stage := range p.plan.stages {
-		if p.skipsTrials || !slices.ContainsFunc(stage, isTriedFirst) {
-			stages = append(stages, stage)
-			continue
-		}
+	var waiting []*step
+	for i, stage := range p.plan.stages {
+		hasPortOnTrial := slices.ContainsFunc(stage, isTriedFirst)
 		var first, followers []*step
 		for _, s := range stage {
-			isRunning := s.live != nil && (isServing(s.live) || is(s.live, cronJobKind))
-			if isRunning && s.action == changes && isStoppable(s.object) && !p.hasPort(s.object) {
+			switch {
+			case goesLast(s):
+				waiting = append(waiting, s)
+			case hasPortOnTrial && p.isRunningWorker(s):
 				followers = append(followers, s)
-			} else {
+			default:
 				first = append(first, s)
 			}
 		}
 		stages = append(stages, first, followers)
+		if !slices.ContainsFunc(slices.Concat(p.plan.stages[i+1:]...), isAwaited) {
+			stages = append(stages, waiting)
+			waiting = nil
+		}
 	}
-	p.plan.stages = stages
+	p.plan.stages = slices.DeleteFunc(stages, func(stage []*step) bool { return len(stage) == 0 })
+}
+
+// isRunningWorker reports whether a step changes a workload without a port that can wait for the trials of others. Jobs, and the
+// workloads that are new or down, cannot, because the one on trial may need them.
+func (p *planner) isRunningWorker(s *step) bool {
+	isRunning := s.live != nil && (isServing(s.live) || is(s.live, cronJobKind))
+	return isRunning && s.action == changes && isStoppable(s.object) && !p.hasPort(s.object)
+}
+
+// neededWorkloads names the Compose workloads that another service depends on, or proxies to.
+func (p *planner) neededWorkloads() sets.Set[string] {
+	needed := sets.New[string]()
+	if p.files == nil {
+		return needed
+	}
+	for _, service := range p.files.Services() {
+		for _, name := range service.DependsOn {
+			needed.Insert(compose.WorkloadName(name))
+		}
+	}
+	for _, u := range p.objects() {
+		needed.Insert(backendsOf(u)...)
+	}
+	return needed
 }
 
 // hasPort reports whether a workload's containers, or the Services that lead to it, declare a port.

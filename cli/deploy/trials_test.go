@@ -1,14 +1,19 @@
 package deploy
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"slices"
+	"strings"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 const webAndWorker = `
@@ -122,6 +127,82 @@ func TestTheServicesWithPortsAreTriedFirst(t *testing.T) {
 	unguarded := s.compose(next)
 	unguarded.isUnguarded = true
 	expect(t, order(&s.plan(unguarded).plan, changes), together)
+}
+
+func TestAWorkerWaitsForTheTrialsOfLaterStages(t *testing.T) {
+	const files = `
+services:
+  db: {image: "db:1", restart: always}
+  queue: {image: "app:1", restart: always}
+  worker: {image: "app:1", restart: always, depends_on: [db]}
+  migrate: {image: tool, depends_on: [db], deploy: {mode: replicated-job}}
+  app: {image: "app:1", restart: always, expose: [8000], depends_on: [migrate, queue]}
+  nginx: {image: "nginx:1", restart: always, depends_on: [app], x-holt: {host: shop.test, port: 80}}`
+	next := edited(files, "app:1", "app:2")
+	changed := func(s *shop, files string) string {
+		return strings.ReplaceAll(order(&s.planOf(files).plan, changes), "deployment/", "")
+	}
+	s := serving(t, files)
+	expect(t, changed(s, next), "queue, app, worker")
+	expect(t, changed(s, edited(next, "nginx:1", "nginx:2")), "queue, app, nginx, worker")
+	expect(t, changed(s, edited(next, "nginx:1", "nginx:2", "expose: [8000], ", "")), "queue, app, nginx, worker")
+	expect(t, changed(s, edited(next, "[migrate, queue]", "[migrate, queue, worker]")), "queue, worker, app")
+	expect(t, changed(s, withUpdateConfig(next, "app", "failure_action: continue")), "queue, worker, app")
+	s.setStatus(s.deployment("worker"), "{replicas: 1}")
+	expect(t, changed(s, next), "queue, worker, app")
+}
+
+func TestThePlanWarnsIfAServiceLeavesTheOldPodsBehind(t *testing.T) {
+	plan := func(oldPort, oldTarget, newPort, newTarget string) string {
+		const service = "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80, targetPort: %s}]}}"
+		const app = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {template: {metadata: {labels: {app: web}},
+  spec: {containers: [{name: c, image: %q, ports: [%s]}]}}}}`
+		s := newShop(t)
+		s.deploy(s.manifests(fmt.Sprintf(service, oldTarget), fmt.Sprintf(app, "app:1", oldPort)))
+		s.startAll()
+		return printed(&s.plan(s.manifests(fmt.Sprintf(service, newTarget), fmt.Sprintf(app, "app:2", newPort))).plan, false)
+	}
+	const plain = "{containerPort: 8000}"
+	const moved = "{containerPort: 9000}"
+	const named = "{name: http, containerPort: 8000}"
+	const namedAndMoved = "{name: http, containerPort: 9000}"
+	expect(t, plan(plain, "8000", moved, "9000"), "Warning: service/web", "from 8000 to 9000", "old pods of deployment/web", "named port")
+	expect(t, plan("", "8000", "", "9000"), "from 8000 to 9000")
+	expect(t, plan(plain, "null", moved, "9000"), "from 80 to 9000")
+	expect(t, plan(plain, "8000", namedAndMoved, "http"), "from 8000 to http")
+	expect(t, plan(named, "8000", namedAndMoved, "http"), "! Warning")
+	expect(t, plan(named, "http", namedAndMoved, "http"), "! Warning")
+	expect(t, plan(plain, "1234", plain, "8000"), "! Warning")
+	expect(t, plan("", "80", "", "null"), "! Warning")
+}
+
+func TestAnEarlierTrialIsNotReportedAgain(t *testing.T) {
+	s := serving(t, webAndWorker)
+	setRevision := func(name string, number int, state guard.State) {
+		revision := parse(t, fmt.Sprintf(`{apiVersion: apps/v1, kind: ReplicaSet, metadata: {name: %[1]s, uid: %[1]s, namespace: shop,
+  ownerReferences: [{uid: %[2]q, controller: true}], annotations: {deployment.kubernetes.io/revision: "%[3]d", %[4]s: %[5]q, %[6]s: it has served}}}`,
+			name, s.deployment("web").GetUID(), number, guard.StateAnnotation, state, guard.EvidenceAnnotation))
+		s.objects[keyOf(revision)] = revision
+	}
+	evidence := func(name string, states ...guard.State) (last string) {
+		d := s.connect(io.Discard, nil)
+		d.Diagnose = func(context.Context, *client.Client, string, string, string) (holtapi.Diagnosis, error) {
+			return holtapi.Diagnosis{}, nil
+		}
+		p := s.planOf(edited(webAndWorker, "MODE: old", "MODE: new"))
+		e := d.newExecutor(&p.plan, "")
+		web := p.steps()[slices.IndexFunc(p.steps(), func(s *step) bool { return s.replacesPods })]
+		for _, state := range states {
+			s.uids++
+			setRevision(name, 100+s.uids, state)
+			last = e.observe(t.Context(), web, s.state().workload(s.deployment("web"))).evidence
+		}
+		return last
+	}
+	setRevision("first", 1, guard.Passed)
+	expect(t, evidence("second", guard.Passed), "its trial: it has served")
+	expect(t, evidence("first", guard.Passed), "no new trial", "! it has served")
+	expect(t, evidence("second", guard.Trying, guard.Passed), "its trial: it has served")
 }
 
 func (s *shop) planOf(files string) *planner { return s.plan(s.compose(files)) }

@@ -167,9 +167,10 @@ func (e *executor) observe(ctx context.Context, s *step, w workload) (o observat
 	}
 	if w.guardState() == guard.Trying {
 		o.progress = fmt.Sprintf("is trying revision %d on one pod", revisionNumber(w.revisions[0]))
+		delete(s.earlierTrials, w.revisions[0].GetUID())
 	}
 	if s.action == changes && (s.replacesPods || isRejected(s.live)) && !e.plan.skipsTrials {
-		o.evidence = w.trialEvidence()
+		o.evidence = w.trialEvidence(s.earlierTrials)
 	}
 	o.updated = int64(len(w.pods))
 	o.restarts = w.restartCount()
