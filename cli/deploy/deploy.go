@@ -166,7 +166,6 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 // rollOut applies a plan's stages and judges the result. It takes back a release that is rejected, or that fails and harms the sites.
 func (e *executor) rollOut(ctx context.Context, p *planner, scope siteScope) error {
 	checkSites := func(ctx context.Context) error { return e.checkSites(ctx, p, scope) }
-	// The sites are checked before awaitAddresses, which would sit out its patience if they fail their visitors.
 	err := runSteps(ctx, e.runStages, e.freeAddresses, checkSites, e.awaitAddresses, e.verifyAll)
 	err = e.rejectIfSitesAreWorse(ctx, p, scope, err)
 	e.revertIfRejected(ctx, p, err)

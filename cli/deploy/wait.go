@@ -237,6 +237,15 @@ func (d *Deployed) diagnose(ctx context.Context, u object) (o observation, ok bo
 	return observation{why: recent.Diagnosis, faulty: hasError(recent.Diagnosis)}, true
 }
 
+// diagnose leaves out the findings that rest on past traffic, because the command may just have fixed their cause. Only the trials
+// and the check of the sites judge a release by its requests.
+func (e *executor) diagnose(ctx context.Context, u object) (o observation, ok bool) {
+	o, ok = e.Deployed.diagnose(ctx, u)
+	o.why.Findings = slices.DeleteFunc(o.why.Findings, func(f holtapi.Finding) bool { return f.OfTraffic })
+	o.faulty = hasError(o.why)
+	return o, ok
+}
+
 func hasError(d holtapi.Diagnosis) bool {
 	return len(d.Findings) > 0 && d.Findings[0].Severity == holtapi.SeverityError
 }

@@ -75,6 +75,8 @@ type Finding struct {
 	Log *LogExcerpt `json:"log,omitempty"`
 	// Advisory is set if the user may well intend the situation, such as a cordoned node.
 	Advisory bool `json:"advisory,omitempty"`
+	// OfTraffic is set if the finding rests on requests or connections that have failed. Its cause may have been fixed since.
+	OfTraffic bool `json:"ofTraffic,omitempty"`
 	// Output is what a program has printed about the cause, such as a termination message or the output of a probe. It may hold
 	// secrets, so a survey, from which alerts are made, keeps it out of Cause. An answer to a user has it there instead.
 	Output string `json:"-"`

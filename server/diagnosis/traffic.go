@@ -100,7 +100,7 @@ func (v visit) trafficTo(s *corev1.Service, route fsm.Key) (worst *failingTraffi
 		}
 		verdict, matters := v.judgeRequests(f, v.lastRepair(s, f))
 		traffic := failingTraffic{f, verdict, s}
-		if matters && traffic.isWorseThan(worst) && v.mayQuietly("get", f.Object) {
+		if matters && traffic.isWorseThan(worst) && v.mayQuietly("get", f.Object) && !v.mayBeRepairedBehind(traffic) {
 			worst = &traffic
 			*v.failing = append(*v.failing, f.Object, key)
 		}
@@ -111,12 +111,8 @@ func (v visit) trafficTo(s *corev1.Service, route fsm.Key) (worst *failingTraffi
 // lastRepair returns the time before which failures say nothing about the present: the last edit of the Service or the route,
 // or the time at which the oldest of its ready pods became ready. While its pods are starting normally, that time is now. If
 // the failures reached no pod, the edit of a NetworkPolicy counts too.
-func (v visit) lastRepair(s *corev1.Service, f observed.Failures) (last time.Time) {
-	for _, pod := range v.podsBehind(s) {
-		if podutil.Ready(pod) {
-			last = apps.Earlier(last, podutil.Condition(pod, corev1.PodReady).LastTransitionTime.Time)
-		}
-	}
+func (v visit) lastRepair(s *corev1.Service, f observed.Failures) time.Time {
+	last := firstReady(v.podsBehind(s))
 	if last.IsZero() && v.isStarting(s) {
 		return v.Now
 	}
@@ -134,6 +130,42 @@ func (v visit) lastRepair(s *corev1.Service, f observed.Failures) (last time.Tim
 		return policyEdited
 	}
 	return last
+}
+
+// firstReady returns the time at which the oldest of the ready pods became ready, or zero.
+func firstReady(all []*corev1.Pod) (first time.Time) {
+	for _, pod := range all {
+		if podutil.Ready(pod) {
+			first = apps.Earlier(first, podutil.Condition(pod, corev1.PodReady).LastTransitionTime.Time)
+		}
+	}
+	return first
+}
+
+// mayBeRepairedBehind reports whether a workload in the namespace has rolled out since a site's program last failed a request.
+// The program may be a proxy that only passed on the errors of that workload.
+func (v visit) mayBeRepairedBehind(t failingTraffic) bool {
+	reachedNoPod := slices.Contains([]nodestats.Outcome{nodestats.NoEndpoint, nodestats.ConnectionRefused, nodestats.Unreachable}, t.Outcome)
+	if !t.ofSite() || t.Outcome.IsRejection() || reachedNoPod {
+		return false
+	}
+	for _, resource := range []string{deployments, statefulSets, daemonSets} {
+		for _, key := range v.Observed.Edited(resource, t.service.Namespace) {
+			app, exists := v.View.Get(key)
+			if !exists || selects(t.service, apps.Template(app.Value).Labels) {
+				continue
+			}
+			ready := firstReady(slices.DeleteFunc(apps.Pods(v.View, app), func(pod *corev1.Pod) bool { return !podutil.Active(pod) }))
+			// The pods' conditions have no fractions of a second.
+			hasRolledOut := func(edit observed.Edit) bool {
+				return edit.Rollout && !edit.Created && !edit.Time.Truncate(time.Second).After(ready)
+			}
+			if ready.After(t.Since) && slices.ContainsFunc(v.Observed.Edits(key), hasRolledOut) && !t.HasFailedSince(ready) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // podsBehind returns the pods that a Service selects, regardless of the caller's permissions.
@@ -220,6 +252,7 @@ func (v visit) appTraffic(app *fsm.Object) {
 		f.Related = true
 		f.Harm = worst.harm()
 		f.Since = worst.Since
+		f.OfTraffic = true
 		return f.Severity == holtapi.SeverityError
 	})
 	if causes == 0 {
@@ -288,6 +321,7 @@ func (v visit) trafficFinding(t *failingTraffic, symptom string) holtapi.Finding
 		Harm:        t.harm(),
 		Unexplained: holtapi.Joined(symptom, evidence),
 		Since:       t.Since,
+		OfTraffic:   true,
 		OfReach:     !t.ofSite() || slices.Contains(outcomesOfReach, t.Outcome),
 	}
 	if t.ofSite() {
@@ -337,6 +371,7 @@ func (v visit) trafficEvidence(t *failingTraffic, symptom string) {
 	suspect := v.podWithWarnings(ready, pod)
 	v.amend(func() { v.at(pods, pod.Namespace, suspect.Name).suspects(suspect) }, func(cause *holtapi.Finding) bool {
 		cause.Advisory = cause.Advisory || f.Advisory
+		cause.OfTraffic = true
 		return true
 	})
 }

@@ -220,6 +220,7 @@ export interface Finding {
   resolvesItself?: boolean;
   log?: LogExcerpt;
   advisory?: boolean;
+  ofTraffic?: boolean;
 }
 
 /** holtapi.HealthCount */
@@ -338,6 +339,7 @@ export interface PlanReport {
   incomplete?: string;
   secretArguments?: boolean;
   composeRules?: boolean;
+  verdicts?: boolean;
 }
 
 /** holtapi.PlanRequest */

@@ -111,6 +111,11 @@ func (f Failures) Judge(notBefore time.Time) (v Verdict, failing bool) {
 	return v, !recovered && v.Failed >= needed && v.Percent() >= failingPercent && v.Last.Sub(first.Until) >= minSpan
 }
 
+// HasFailedSince reports whether a client has failed in a window that began at t or later.
+func (f Failures) HasFailedSince(t time.Time) bool {
+	return slices.ContainsFunc(f.windows, func(w Window) bool { return w.Failed > 0 && !w.From.Before(t) })
+}
+
 // HasOnlyFailedSince reports whether clients have come since t, and none of them has been served.
 func (f Failures) HasOnlyFailedSince(t time.Time) bool {
 	since := sum(slices.DeleteFunc(slices.Clone(f.windows), func(w Window) bool { return w.From.Before(t) }))

@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/server/console/consoletest"
 	"github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/diagnosis"
 )
 
 const deployments = "deployments.apps"
@@ -93,6 +94,29 @@ func TestARolloutEndsTheProblemEvenIfNoVisitorComes(t *testing.T) {
 		w.SetImage("shop", "shop:3")
 		w.elapse(time.Second)
 		w.wantProblems()
+	})
+}
+
+func TestARolloutBehindAProxyEndsTheProblemUntilTheNextFailure(t *testing.T) {
+	withShop(t, func(w *world) {
+		w.AddApp("default/backend", 1)
+		w.setTraffic(shopSite, 5, 5)
+		w.elapse(time.Minute)
+		w.setTraffic(shopSite, 0, 0)
+		w.AddApp("default/unrelated", 1)
+		w.elapse(time.Minute)
+		w.wantProblems("^error down deployment/shop")
+		site, _ := w.Store.View().Get(keyOf("ingresses.networking.k8s.io", "shop"))
+		x := diagnosis.Examiner{Config: w.cfg, View: w.Store.View(), Now: time.Now()}
+		if main := x.Examine(w.t.Context(), site).Findings[0]; !main.OfTraffic {
+			w.t.Errorf("holt deploy would wait for %+v", main)
+		}
+		w.SetImage("backend", "backend:2")
+		w.elapse(20 * time.Second)
+		w.wantProblems()
+		w.setTraffic(shopSite, 1, 1)
+		w.elapse(20 * time.Second)
+		w.wantProblems("^error down deployment/shop")
 	})
 }
 
