@@ -147,7 +147,7 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 		err = d.whileLocked(ctx, &p.plan, begin, push, saveBaseline, rollOut, checkVolumes, e.prune, finish)
 	}
 	_, isRejection := errors.AsType[rejection](err)
-	if err != nil && ctx.Err() != nil && !isRejection {
+	if err != nil && ctx.Err() != nil && !isRejection && !errors.Is(err, errUnchecked) {
 		return errors.New("the rollouts continue despite the interruption: run the command again to finish them")
 	}
 	if err != nil {

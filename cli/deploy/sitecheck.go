@@ -3,17 +3,20 @@ package deploy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/holtapi"
 )
@@ -24,11 +27,16 @@ const (
 	// baselineRequests is how many requests each path gets before the rollout. If all of them are served, guard.Compare needs
 	// only two samples that fail.
 	baselineRequests = 12
-	// baselineWait is how long a deploy waits for its baseline, so that a site that hangs does not hold up its own repair.
-	baselineWait = 3 * time.Second
+	// baselineWait is how long a deploy waits for its baseline, which is a little longer than a measurement can take.
+	baselineWait = holtapi.MaxSiteCheckTime + time.Second
 	// probedStartTime is how long new pods may take to answer once their probes have passed.
 	probedStartTime = 10 * time.Second
+	// maxStopTime is a little longer than an old pod of a Compose service goes on serving.
+	maxStopTime = 10 * time.Second
 )
+
+var errUnchecked = errors.New("the new release is running, but is unchecked and has not been saved, because the check of the sites was " +
+	"interrupted: run the command again to check it")
 
 // siteScope says what a deploy measures.
 type siteScope struct {
@@ -90,9 +98,7 @@ func (p *planner) siteScope() (scope siteScope) {
 
 // has reports whether a path belongs to the scope. A path that has had only visitors may lead to an exempt service.
 func (s siteScope) has(path holtapi.CheckedPath) bool {
-	isItsSite := func(u object) bool {
-		return u.GetKind() == path.Kind && u.GetNamespace() == path.Namespace && u.GetName() == path.Name
-	}
+	isItsSite := func(u object) bool { return isSiteOf(u, path.Target) }
 	return slices.ContainsFunc(s.sites, isItsSite) && (path.Own.Total > 0 || !s.hasExemptions)
 }
 
@@ -127,25 +133,17 @@ func (d *Deployed) startBaseline(ctx context.Context, p *planner, scope siteScop
 	if len(scope.sites) == 0 || d.history.baselineFor(p.selection) != nil {
 		return nil
 	}
-	var paths []holtapi.CheckedPath
-	var failure error
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		paths, failure = d.measureSites(ctx, scope, baselineRequests)
-	}()
+	await := measureAhead(func() ([]holtapi.CheckedPath, error) { return d.measureSites(ctx, scope, baselineRequests) })
 	return func(ctx context.Context) error {
-		select {
-		case <-done:
-		case <-time.After(baselineWait):
-			d.say("Note: the sites will not be checked after the rollout, because they did not answer in time before it.")
-			return nil
-		}
+		paths, failure := await()
 		if failure != nil && ctx.Err() == nil {
 			d.say("Note: the sites will not be checked after the rollout: %v", failure)
 		}
-		paths = slices.DeleteFunc(paths, func(path holtapi.CheckedPath) bool { return path.Own.Served()+path.Visitors.Served() == 0 })
-		if failure != nil || len(paths) == 0 {
+		if failure != nil {
+			return nil
+		}
+		paths = d.workingPaths(paths)
+		if len(paths) == 0 {
 			return nil
 		}
 		p.ownBaseline = &baseline{Services: p.selection.names(), Paths: paths}
@@ -154,24 +152,100 @@ func (d *Deployed) startBaseline(ctx context.Context, p *planner, scope siteScop
 	}
 }
 
+// measureAhead starts a measurement in the background, and returns a function that waits for its result.
+func measureAhead(measure func() ([]holtapi.CheckedPath, error)) (await func() ([]holtapi.CheckedPath, error)) {
+	var paths []holtapi.CheckedPath
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		paths, err = measure()
+	}()
+	return func() ([]holtapi.CheckedPath, error) {
+		select {
+		case <-done:
+			return paths, err
+		case <-time.After(baselineWait):
+			return nil, fmt.Errorf("the cluster has not measured them within %s", baselineWait)
+		}
+	}
+}
+
+// workingPaths returns the paths that have served a request, and mentions the others. It keeps quiet about one that only declines
+// Holt's requests, as the root of an API does, unless that leaves nothing to check.
+func (d *Deployed) workingPaths(paths []holtapi.CheckedPath) []holtapi.CheckedPath {
+	servesNothing := func(path holtapi.CheckedPath) bool { return path.Own.Served()+path.Visitors.Served() == 0 }
+	working := slices.DeleteFunc(slices.Clone(paths), servesNothing)
+	var unchecked []string
+	for _, path := range paths {
+		if servesNothing(path) && (path.Own.Failed > 0 || len(working) == 0) {
+			unchecked = append(unchecked, pathName(path.Target))
+		}
+	}
+	if len(unchecked) > 0 {
+		d.say("Note: %s will not be checked after the rollout, because no request was served there before it.", strings.Join(unchecked, ", "))
+	}
+	return working
+}
+
 // checkSites fails with a rejection if the sites work worse than they did before the rollout.
 func (d *Deployed) checkSites(ctx context.Context, p *planner, scope siteScope) error {
 	before := cmp.Or(p.ownBaseline, d.history.baselineFor(p.selection))
 	if before == nil || len(scope.sites) == 0 {
 		return nil
 	}
-	judge := siteJudge{Options: d.Options, before: before.Paths, startTime: d.Patience}
-	if !slices.ContainsFunc(p.steps(), (*step).startsUnprobedPods) {
+	judge := siteJudge{Options: d.Options, before: before.Paths, startTime: d.Patience, stopTime: min(d.Patience, maxStopTime),
+		probeAdvice: p.probeAdvice(), logsCommand: d.logsCommand(p.changedServices())}
+	if judge.probeAdvice == "" {
 		judge.startTime = min(d.Patience, probedStartTime)
 	}
 	judge.measure = func(ctx context.Context, requests int) ([]holtapi.CheckedPath, error) {
 		return d.measureSites(ctx, scope, requests)
 	}
-	return judge.run(ctx)
+	judge.stopping = func() []string { return p.stoppingBehind(scope, d.state()) }
+	judge.expectsResult = func(target nodestats.Target) bool { return scope.requests(target, d.state()) }
+	err := judge.run(ctx)
+	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
+		return errUnchecked
+	}
+	return err
+}
+
+// logsCommand returns the command that prints the logs of some services, or of all if there are none.
+func (d *Deployed) logsCommand(services []object) string {
+	names := sets.New[string]()
+	for _, u := range services {
+		names.Insert(serviceName(u))
+	}
+	return d.projectCommand(strings.Join(append([]string{"logs"}, sets.List(names)...), " "))
+}
+
+// probeAdvice returns "" unless the deploy starts pods that have no probe.
+func (p *planner) probeAdvice() string {
+	var unprobed []string
+	for _, s := range p.steps() {
+		if s.startsUnprobedPods() {
+			unprobed = append(unprobed, serviceName(s.object))
+		}
+	}
+	if len(unprobed) == 0 {
+		return ""
+	}
+	fix := "a readiness probe"
+	if p.isCompose {
+		fix = "expose or a healthcheck"
+	}
+	return fmt.Sprintf("Note: the new pods of %s may not be listening yet. Add %s, so that an old pod stays until the new one listens.",
+		strings.Join(unprobed, ", "), fix)
 }
 
 // startsUnprobedPods reports whether a workload's new pods may count as ready before they listen.
 func (s *step) startsUnprobedPods() bool {
 	lacksProbe := func(c corev1.Container) bool { return c.ReadinessProbe == nil && c.StartupProbe == nil }
-	return isWorkload(s.object) && s.action != leavesAlone && slices.ContainsFunc(typedPodSpec(s.object).Containers, lacksProbe)
+	return s.changesService() && slices.ContainsFunc(typedPodSpec(s.object).Containers, lacksProbe)
+}
+
+// changesService reports whether a step creates or changes a long-running workload.
+func (s *step) changesService() bool {
+	return isWorkload(s.object) && !is(s.object, jobKind) && s.action != leavesAlone && s.action != deletes
 }

@@ -1,15 +1,20 @@
 package deploy
 
 import (
+	"context"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -103,4 +108,68 @@ func TestOnlyNewPodsWithoutAProbeGetTheWholePatience(t *testing.T) {
 	} {
 		expect(t, slices.ContainsFunc(s.planOf(files).steps(), (*step).startsUnprobedPods), want)
 	}
+}
+
+func TestASlowSiteIsChecked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		await := measureAhead(func() ([]holtapi.CheckedPath, error) {
+			time.Sleep(nodestats.MaxCheckTime + time.Second)
+			return make([]holtapi.CheckedPath, 1), nil
+		})
+		if paths, err := await(); len(paths) != 1 {
+			t.Errorf("the slow site has no baseline: %v", err)
+		}
+	})
+}
+
+func TestAPathWithoutABaselineIsMentioned(t *testing.T) {
+	s := serving(t, webAndWorker)
+	site := nodestats.Timeout
+	var out strings.Builder
+	d := s.connect(&out, &site)
+	p := s.fail(s.compose(edited(webAndWorker, "app:1", "app:2")))
+	testkit.Must(t, runSteps(t.Context(), d.startBaseline(t.Context(), p, p.siteScope())))
+	expect(t, &out, "shop.test/ will not be checked")
+}
+
+func TestTheCheckNamesTheChangedServices(t *testing.T) {
+	s := serving(t, webAndWorker)
+	var site nodestats.Outcome
+	var out strings.Builder
+	d := s.connect(&out, &site)
+	p := s.fail(s.compose(edited(webAndWorker, "app:1", "app:2")))
+	scope := p.siteScope()
+	testkit.Must(t, runSteps(t.Context(), d.startBaseline(t.Context(), p, scope)))
+	site = "502"
+	expect(t, d.checkSites(t.Context(), p, scope), "holt project logs web worker --name shop")
+	expect(t, &out, "pods of worker may", "expose")
+
+	interrupted, cancel := context.WithCancel(t.Context())
+	cancel()
+	expect(t, errors.Is(d.checkSites(interrupted, p, scope), errUnchecked), "true")
+}
+
+func TestWhichPathsNeedAResult(t *testing.T) {
+	s := serving(t, webAndWorker)
+	scope := s.planOf(edited(webAndWorker, "app:1", "app:2")).siteScope()
+	target := nodestats.Target{Kind: "Ingress", Namespace: "shop", Name: scope.sites[0].GetName(), Host: "shop.test", Path: "/"}
+	expect(t, scope.requests(target, s.state()), "true")
+	removed := target
+	removed.Path = "/old"
+	expect(t, scope.requests(removed, s.state()), "false")
+	removed = target
+	removed.Host = "old.test"
+	expect(t, scope.requests(removed, s.state()), "false")
+	scope.services = nil
+	expect(t, scope.requests(target, s.state()), "false")
+}
+
+func TestOnlyOldPodsBehindAProxyDelayTheCheck(t *testing.T) {
+	s := serving(t, webAndWorker)
+	p := s.planOf(edited(webAndWorker, "app:1", "app:2"))
+	for _, service := range []string{"web", "worker", "db"} {
+		s.addPod(service, "phase: Running")
+		s.objects[key{podKind, "shop", service + "-1"}].SetDeletionTimestamp(new(metav1.Now()))
+	}
+	expect(t, p.stoppingBehind(p.siteScope(), s.state()), "[worker]")
 }

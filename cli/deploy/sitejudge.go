@@ -22,13 +22,20 @@ const (
 	maxSamples = 8
 	// retryTime is how long a sample is tried again if the cluster cannot take it, as while it elects a leader.
 	retryTime = 5 * time.Second
-	// minDeadRequests is how many requests must all fail to condemn a path that was too slow for a full baseline.
+	// maxEmptySamples is how often a path may be without a result before the check gives up on it.
+	maxEmptySamples = 3
+	// A path that served at least workingShare of Holt's own requests is dead once minDeadRequests in a row are not served. That
+	// holds even if it was too slow for a baseline that guard.Compare can use.
+	workingShare    = 0.75
 	minDeadRequests = 12
 )
 
 // startingOutcomes are what a site or a proxy in front of the app answers while the app does not listen yet, or is warming up.
 var startingOutcomes = []nodestats.Outcome{nodestats.NoEndpoint, nodestats.ConnectionRefused, nodestats.Unreachable, nodestats.Timeout,
 	"502", "503", "504"}
+
+// refusedOutcomes are those of them that suggest that nothing listens.
+var refusedOutcomes = []nodestats.Outcome{nodestats.ConnectionRefused, "502"}
 
 // siteJudge compares the sites after a rollout with their baseline.
 type siteJudge struct {
@@ -37,6 +44,13 @@ type siteJudge struct {
 	measure func(ctx context.Context, requests int) ([]holtapi.CheckedPath, error)
 	// startTime is how long the new pods may take to listen.
 	startTime time.Duration
+	// stopping names the services whose old pods may still answer, and stopTime is how long to wait for those to stop.
+	stopping func() []string
+	stopTime time.Duration
+	// expectsResult reports whether a path should still get Holt's own requests.
+	expectsResult func(nodestats.Target) bool
+	// probeAdvice, unless empty, is printed if the new pods seem not to listen. logsCommand shows the logs of the changed services.
+	probeAdvice, logsCommand string
 }
 
 // pathChange is one path before and after the rollout.
@@ -44,16 +58,36 @@ type pathChange struct {
 	before, after holtapi.CheckedPath
 	// samples counts those in after.
 	samples int
+	// latest counts Holt's own requests in the last sample that had any, and unserved those since a sample last had one served.
+	latest   guard.Tally
+	unserved uint64
 }
 
-// run takes samples for as long as a path looks worse, and returns a rejection once that is certain.
+// run returns a rejection if the sites are worse. While old pods may have given the answers, a good result is not final.
 func (j siteJudge) run(ctx context.Context) error {
+	deadline := time.Now().Add(j.stopTime)
+	stopping := j.stopping()
+	if err := j.judge(ctx); err != nil || len(stopping) == 0 {
+		return err
+	}
+	j.say("Waiting for the old pods of %s to stop, to check the sites without them.", strings.Join(stopping, ", "))
+	for len(j.stopping()) > 0 && time.Now().Before(deadline) {
+		if !sleep.For(ctx, sampleInterval) {
+			return ctx.Err()
+		}
+	}
+	return j.judge(ctx)
+}
+
+// judge takes samples for as long as a path looks worse, and returns a rejection once that is certain.
+func (j siteJudge) judge(ctx context.Context) error {
 	began := time.Now()
 	var doubtful []pathChange
 	for _, path := range j.before {
 		doubtful = append(doubtful, pathChange{before: path})
 	}
 	isWaiting := false
+	advice := j.probeAdvice
 	for isFirst := true; ; isFirst = false {
 		sample, err := j.sample(ctx)
 		switch {
@@ -63,13 +97,23 @@ func (j siteJudge) run(ctx context.Context) error {
 			j.say("Warning: the sites could not be checked after the rollout: %v", err)
 			return nil
 		case err != nil:
-			return fmt.Errorf("%s looks worse than before, and could not be checked again: %w; deploy again", doubtful[0].name(), err)
+			return fmt.Errorf("%s may work worse than before, and could not be checked again: %w; deploy again", doubtful[0].name(), err)
 		}
 		mayBeStarting := time.Since(began) < j.startTime
 		var remaining []pathChange
 		var starting, worse []string
 		for _, c := range addSample(doubtful, sample) {
+			isNoWorse := c.compare() == guard.NoWorse
+			if !isNoWorse && advice != "" && slices.Contains(refusedOutcomes, c.commonOutcome()) {
+				j.say("%s", advice)
+				advice = ""
+			}
 			switch {
+			case isNoWorse && (c.hasResult() || !j.expectsResult(c.before.Target)):
+			case isNoWorse && c.samples < maxEmptySamples:
+				remaining = append(remaining, c)
+			case isNoWorse:
+				j.say("Warning: %s could not be checked after the rollout, because too few requests have reached it.", c.name())
 			case mayBeStarting && c.looksLikeAStart():
 				starting = append(starting, c.name())
 				remaining = append(remaining, pathChange{before: c.before})
@@ -82,8 +126,8 @@ func (j siteJudge) run(ctx context.Context) error {
 			}
 		}
 		if len(worse) > 0 {
-			return rejection{error: fmt.Errorf("the sites work worse than before: %s; check the services' logs, fix the problem and deploy again",
-				strings.Join(worse, "; "))}
+			return rejection{error: fmt.Errorf("the sites work worse than before: %s; fix the problem and deploy again. To see the logs, run: %s",
+				strings.Join(worse, "; "), j.logsCommand)}
 		}
 		doubtful = remaining
 		if len(doubtful) == 0 {
@@ -110,32 +154,53 @@ func (j siteJudge) sample(ctx context.Context) ([]holtapi.CheckedPath, error) {
 	}
 }
 
-// addSample returns the paths that look worse even with the sample.
+// addSample adds a sample to each path, and returns the paths.
 func addSample(changes []pathChange, sample []holtapi.CheckedPath) []pathChange {
 	for i, c := range changes {
 		changes[i].samples++
 		at := slices.IndexFunc(sample, func(path holtapi.CheckedPath) bool { return path.Target == c.before.Target })
 		if at >= 0 {
-			changes[i].after = sample[at].Plus(c.after)
+			changes[i].add(sample[at])
 		}
 	}
-	return slices.DeleteFunc(changes, func(c pathChange) bool { return c.compare() == guard.NoWorse })
+	return changes
+}
+
+func (c *pathChange) add(sample holtapi.CheckedPath) {
+	c.after = sample.Plus(c.after)
+	if sample.Own.Total == 0 {
+		return
+	}
+	c.latest = sample.Own
+	c.unserved += sample.Own.Total
+	if sample.Own.Served() > 0 {
+		c.unserved = 0
+	}
+}
+
+// hasResult reports whether the path has had the kind of requests that showed it to work before the rollout.
+func (c pathChange) hasResult() bool {
+	if c.before.Own.Served() > 0 {
+		return c.after.Own.Total > 0
+	}
+	return c.after.Visitors.Total > 0 || c.after.Own.Served() > 0
 }
 
 func (c pathChange) compare() guard.Comparison { return max(c.compareOwn(), c.compareVisitors()) }
 
+// compareOwn does not let a few good answers clear a path that worked, because they may have come from an old pod.
 func (c pathChange) compareOwn() guard.Comparison {
-	before := c.before.Own
-	after := c.after.Own
-	result := guard.Compare(after, before)
-	alwaysServed := before.Total > 0 && before.Served() == before.Total
+	result := guard.Compare(c.after.Own, c.before.Own)
+	shareBefore := float64(c.before.Own.Served()) / float64(max(c.before.Own.Total, 1))
 	switch {
-	case !alwaysServed || after.Total == 0 || after.Served() > 0:
+	case shareBefore < workingShare:
 		return result
-	case after.Total >= minDeadRequests:
+	case c.unserved >= minDeadRequests:
 		return max(result, guard.FailsMore)
+	case c.latest.Served() < c.latest.Total:
+		return max(result, guard.Suspicious)
 	}
-	return max(result, guard.Suspicious)
+	return result
 }
 
 // compareVisitors ignores the visitors' 404s if Holt's own requests are served, because they may all come from one scanner.
@@ -156,8 +221,10 @@ func (c pathChange) commonOutcome() nodestats.Outcome {
 	return cmp.Or(c.after.Outcomes.Commonest(nodestats.Outcome.IsFailure), c.after.Outcomes.Commonest(guard.IsDeclined))
 }
 
-func (c pathChange) name() string {
-	return cmp.Or(c.before.Host, strings.ToLower(c.before.Kind)+"/"+c.before.Name+" at ") + c.before.Path
+func (c pathChange) name() string { return pathName(c.before.Target) }
+
+func pathName(t nodestats.Target) string {
+	return cmp.Or(t.Host, strings.ToLower(t.Kind)+"/"+t.Name+" at ") + t.Path
 }
 
 // String gives the evidence against the path.

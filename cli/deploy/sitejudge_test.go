@@ -69,20 +69,21 @@ func TestHowTheSitesAreJudged(t *testing.T) {
 		want          string
 		seconds       float64
 	}{
-		"a good release":         {healthy, works, nil, accepted, 0.3},
-		"a new login":            {healthy, always(nodestats.Unauthorized), nil, accepted, 0.3},
-		"always 500":             {healthy, always("500"), nil, "shop.test/ served 0 of 8 requests (it failed with 500), against 12 of 12 before", 0.85},
-		"always 400":             {healthy, always("400"), nil, "failed with 400", 0.85},
-		"always 404":             {healthy, always(nodestats.NotFound), nil, "failed with 404", 0.85},
-		"500 for a moment":       {healthy, onlyFor(500*time.Millisecond, "500"), nil, accepted, 2},
-		"a slow start":           {healthy, onlyFor(20*time.Second, "502"), nil, accepted, 20.5},
-		"it never listens":       {healthy, always("502"), nil, "rejected=true", 30.5},
-		"a baseline of one":      {sampled(works, nil, 1, 0), always("500"), nil, "rejected=true", 1.5},
-		"removed or asleep":      {healthy, nil, nil, accepted, 0.3},
-		"only the visitors fail": {busy, works, always("500"), "served 0 of 50 requests", 0.3},
-		"a scanner":              {busy, works, always(nodestats.NotFound), accepted, 0.3},
-		"an API without a root":  {sampled(always(nodestats.NotFound), works, baselineRequests, 0), always(nodestats.NotFound), nil, accepted, 0.3},
-		"a root that was broken": {sampled(always("500"), works, baselineRequests, 0), always("500"), nil, accepted, 0.3},
+		"a good release":          {healthy, works, nil, accepted, 0.3},
+		"a new login":             {healthy, always(nodestats.Unauthorized), nil, accepted, 0.3},
+		"always 500":              {healthy, always("500"), nil, "shop.test/ served 0 of 8 requests (it failed with 500), against 12 of 12 before", 0.85},
+		"always 400":              {healthy, always("400"), nil, "failed with 400", 0.85},
+		"always 404":              {healthy, always(nodestats.NotFound), nil, "failed with 404", 0.85},
+		"500 for a moment":        {healthy, onlyFor(500*time.Millisecond, "500"), nil, accepted, 2},
+		"a slow start":            {healthy, onlyFor(20*time.Second, "502"), nil, accepted, 20.5},
+		"it never listens":        {healthy, always("502"), nil, "rejected=true", 30.5},
+		"a baseline of one":       {sampled(works, nil, 1, 0), always("500"), nil, "rejected=true", 1.5},
+		"no result":               {healthy, nil, nil, "Warning: shop.test/ could not be checked", 1.4},
+		"only the visitors fail":  {busy, works, always("500"), "served 0 of 50 requests", 0.3},
+		"a scanner":               {busy, works, always(nodestats.NotFound), accepted, 0.3},
+		"an API without a root":   {sampled(always(nodestats.NotFound), works, baselineRequests, 0), always(nodestats.NotFound), works, accepted, 0.3},
+		"an API without visitors": {sampled(always(nodestats.NotFound), works, baselineRequests, 0), always(nodestats.NotFound), nil, "Warning", 1.4},
+		"a root that was broken":  {sampled(always("500"), works, baselineRequests, 0), always("500"), works, accepted, 0.3},
 	} {
 		got, took := judged(t, c.before, c.own, c.visitors)
 		if !strings.Contains(got, c.want) || took.Seconds() > c.seconds+0.6 || took.Seconds() < c.seconds-0.6 {
@@ -107,12 +108,18 @@ func TestBackgroundErrorsRejectNoRelease(t *testing.T) {
 }
 
 // judgedBy returns the output and the error of a judge that gets these samples.
-func judgedBy(t *testing.T, before []holtapi.CheckedPath, sample func(since time.Duration) ([]holtapi.CheckedPath, error)) (result string) {
+func judgedBy(t *testing.T, before []holtapi.CheckedPath, sample func(since time.Duration) ([]holtapi.CheckedPath, error),
+	adjustments ...func(*siteJudge)) (result string) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		began := time.Now()
 		j := siteJudge{Options: Options{Out: &out}, before: before, startTime: 30 * time.Second}
 		j.measure = func(context.Context, int) ([]holtapi.CheckedPath, error) { return sample(time.Since(began)) }
+		j.expectsResult = func(nodestats.Target) bool { return true }
+		j.stopping = func() []string { return nil }
+		for _, adjust := range adjustments {
+			adjust(&j)
+		}
 		err := j.run(t.Context())
 		_, isRejection := errors.AsType[rejection](err)
 		result = fmt.Sprintf("%srejected=%t %v", &out, isRejection, err)
@@ -147,4 +154,77 @@ func TestACheckThatFailsPassesNoSiteThatHasFailed(t *testing.T) {
 	for _, outcome := range []nodestats.Outcome{"500", "502"} {
 		expect(t, withOutage(outcome, time.Millisecond, time.Hour), "rejected=false", "no leader; deploy again")
 	}
+}
+
+// servedFirst serves some requests, and gives all later ones the outcome.
+func servedFirst(count int, outcome nodestats.Outcome) answers {
+	return func(time.Duration) nodestats.Outcome {
+		count--
+		if count >= 0 {
+			return ""
+		}
+		return outcome
+	}
+}
+
+func TestASmallBaselineCondemnsADeadSite(t *testing.T) {
+	for _, outcome := range []nodestats.Outcome{"500", nodestats.NotFound} {
+		for _, servedBefore := range []int{3, 4} {
+			for servedByOldPods := range sampleRequests {
+				before := sampled(servedFirst(servedBefore, nodestats.Timeout), nil, 4, 0)
+				got, _ := judged(t, before, servedFirst(servedByOldPods, outcome), nil)
+				if !strings.Contains(got, "rejected=true") {
+					t.Errorf("%d of 4 served before, and %d before only %s: %s", servedBefore, servedByOldPods, outcome, got)
+				}
+			}
+		}
+	}
+}
+
+func TestOldPodsThatStillAnswerPassNoRelease(t *testing.T) {
+	const drain = 7 * time.Second
+	healthy := []holtapi.CheckedPath{sampled(always(""), nil, baselineRequests, 0)}
+	judge := func(outcome nodestats.Outcome, stopTime time.Duration) string {
+		sample := func(since time.Duration) ([]holtapi.CheckedPath, error) {
+			if since < drain {
+				return healthy, nil
+			}
+			return []holtapi.CheckedPath{sampled(always(outcome), nil, sampleRequests, since)}, nil
+		}
+		return judgedBy(t, healthy, sample, func(j *siteJudge) {
+			began := time.Now()
+			j.stopTime = maxStopTime
+			j.stopping = func() []string {
+				if time.Since(began) < stopTime {
+					return []string{"app"}
+				}
+				return nil
+			}
+		})
+	}
+	expect(t, judge("500", drain), "old pods of app", "rejected=true")
+	expect(t, judge("500", time.Hour), "rejected=true")
+	expect(t, judge("", drain), "rejected=false <nil>")
+}
+
+func TestARemovedOrSleepingPathNeedsNoResult(t *testing.T) {
+	healthy := []holtapi.CheckedPath{sampled(always(""), nil, baselineRequests, 0)}
+	nothing := func(time.Duration) ([]holtapi.CheckedPath, error) { return nil, nil }
+	got := judgedBy(t, healthy, nothing, func(j *siteJudge) { j.expectsResult = func(nodestats.Target) bool { return false } })
+	expect(t, got, "rejected=false <nil>", "! Warning")
+}
+
+func TestAFailedCheckSaysWhatToDo(t *testing.T) {
+	healthy := []holtapi.CheckedPath{sampled(always(""), nil, baselineRequests, 0)}
+	judge := func(outcome nodestats.Outcome) string {
+		sample := func(time.Duration) ([]holtapi.CheckedPath, error) {
+			return []holtapi.CheckedPath{sampled(always(outcome), nil, sampleRequests, 0)}, nil
+		}
+		return judgedBy(t, healthy, sample, func(j *siteJudge) {
+			j.probeAdvice = "Add a probe."
+			j.logsCommand = "holt project logs app"
+		})
+	}
+	expect(t, judge("502"), "Add a probe.", "holt project logs app")
+	expect(t, judge("500"), "! Add a probe.", "holt project logs app")
 }

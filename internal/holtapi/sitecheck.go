@@ -12,6 +12,9 @@ const PathSiteCheck = "/holt/v1/site-check"
 // MaxSiteCheckRequests is the highest value of the parameter requests.
 const MaxSiteCheckRequests = 16
 
+// MaxSiteCheckTime bounds a check whose nodes do not answer.
+const MaxSiteCheckTime = 2 * nodestats.MaxCheckTime
+
 // SiteCheck says how the sites of a namespace have answered for a moment.
 type SiteCheck struct {
 	Paths []CheckedPath `json:"paths"`

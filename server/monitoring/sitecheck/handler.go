@@ -24,9 +24,6 @@ import (
 	"github.com/holt-project/holt/server/transport/fairness"
 )
 
-// timeLimit bounds a check whose nodes do not answer.
-const timeLimit = 15 * time.Second
-
 var limits = fairness.Limits{Seats: 8, Share: 2, Reserve: 2, Queue: 128, QueueShare: 16, Wait: 15 * time.Second}
 
 // Handler serves holtapi.PathSiteCheck.
@@ -65,7 +62,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 		return
 	}
 	defer leave()
-	ctx, cancel := context.WithTimeout(r.Context(), timeLimit)
+	ctx, cancel := context.WithTimeout(r.Context(), holtapi.MaxSiteCheckTime)
 	defer cancel()
 
 	m := measurement{source: h.source, paths: map[nodestats.Target]holtapi.CheckedPath{}}
