@@ -133,9 +133,22 @@ func (d *Deployed) startBaseline(ctx context.Context, p *planner, scope siteScop
 	if len(scope.sites) == 0 || d.history.baselineFor(p.selection) != nil {
 		return nil
 	}
-	await := measureAhead(func() ([]holtapi.CheckedPath, error) { return d.measureSites(ctx, scope, baselineRequests) })
+	measure := func() ([]holtapi.CheckedPath, error) { return d.measureSites(ctx, scope, baselineRequests) }
+	workloads := slices.DeleteFunc(p.live.members(p.project.record), func(u object) bool { return !isWorkload(u) })
+	stopping := func() []string { return scope.stoppingBehind(workloads, d.state()) }
+	wereStopping := scope.stoppingBehind(workloads, p.live)
+	await := measureAhead(measure)
 	return func(ctx context.Context) error {
 		paths, failure := await()
+		// Right after a rollback, the pods of the rejected release may have given the bad answers.
+		hasBadAnswers := func(path holtapi.CheckedPath) bool { return path.Own.Served() < path.Own.Total }
+		if len(wereStopping) > 0 && slices.ContainsFunc(paths, hasBadAnswers) {
+			d.say("Waiting for the old pods of %s to stop, to measure the sites without them.", strings.Join(wereStopping, ", "))
+			if !awaitStop(ctx, stopping, time.Now().Add(min(d.Patience, maxStopTime))) {
+				return ctx.Err()
+			}
+			paths, failure = measureAhead(measure)()
+		}
 		if failure != nil && ctx.Err() == nil {
 			d.say("Note: the sites will not be checked after the rollout: %v", failure)
 		}
@@ -202,7 +215,7 @@ func (d *Deployed) checkSites(ctx context.Context, p *planner, scope siteScope) 
 	judge.measure = func(ctx context.Context, requests int) ([]holtapi.CheckedPath, error) {
 		return d.measureSites(ctx, scope, requests)
 	}
-	judge.stopping = func() []string { return p.stoppingBehind(scope, d.state()) }
+	judge.stopping = func() []string { return scope.stoppingBehind(p.changedServices(), d.state()) }
 	judge.expectsResult = func(target nodestats.Target) bool { return scope.requests(target, d.state()) }
 	err := judge.run(ctx)
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {

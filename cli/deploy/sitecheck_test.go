@@ -149,6 +149,26 @@ func TestTheCheckNamesTheChangedServices(t *testing.T) {
 	expect(t, errors.Is(d.checkSites(interrupted, p, scope), errUnchecked), "true")
 }
 
+// writerFunc calls a function for each write.
+type writerFunc func()
+
+func (f writerFunc) Write(text []byte) (int, error) {
+	f()
+	return len(text), nil
+}
+
+func TestTheBaselineIsNotThatOfARejectedReleaseThatIsStopping(t *testing.T) {
+	s := serving(t, webAndWorker)
+	s.addPod("worker", "phase: Running")
+	s.objects[key{podKind, "shop", "worker-1"}].SetDeletionTimestamp(new(metav1.Now()))
+	site := nodestats.NotFound
+	recoverOnceWaiting := writerFunc(func() { site = "" })
+	d := s.connect(recoverOnceWaiting, &site)
+	p := s.fail(s.compose(edited(webAndWorker, "MODE: old", "MODE: new")))
+	testkit.Must(t, runSteps(t.Context(), d.startBaseline(t.Context(), p, p.siteScope())))
+	expect(t, p.ownBaseline != nil, "true")
+}
+
 func TestWhichPathsNeedAResult(t *testing.T) {
 	s := serving(t, webAndWorker)
 	scope := s.planOf(edited(webAndWorker, "app:1", "app:2")).siteScope()
@@ -171,5 +191,5 @@ func TestOnlyOldPodsBehindAProxyDelayTheCheck(t *testing.T) {
 		s.addPod(service, "phase: Running")
 		s.objects[key{podKind, "shop", service + "-1"}].SetDeletionTimestamp(new(metav1.Now()))
 	}
-	expect(t, p.stoppingBehind(p.siteScope(), s.state()), "[worker]")
+	expect(t, p.siteScope().stoppingBehind(p.changedServices(), s.state()), "[worker]")
 }

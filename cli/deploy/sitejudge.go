@@ -71,12 +71,20 @@ func (j siteJudge) run(ctx context.Context) error {
 		return err
 	}
 	j.say("Waiting for the old pods of %s to stop, to check the sites without them.", strings.Join(stopping, ", "))
-	for len(j.stopping()) > 0 && time.Now().Before(deadline) {
-		if !sleep.For(ctx, sampleInterval) {
-			return ctx.Err()
-		}
+	if !awaitStop(ctx, j.stopping, deadline) {
+		return ctx.Err()
 	}
 	return j.judge(ctx)
+}
+
+// awaitStop waits until nothing is stopping, or the deadline has passed. It returns false if ctx is canceled.
+func awaitStop(ctx context.Context, stopping func() []string, deadline time.Time) bool {
+	for len(stopping()) > 0 && time.Now().Before(deadline) {
+		if !sleep.For(ctx, sampleInterval) {
+			return false
+		}
+	}
+	return true
 }
 
 // judge takes samples for as long as a path looks worse, and returns a rejection once that is certain.

@@ -102,16 +102,16 @@ func (s siteScope) requests(target nodestats.Target, live state) bool {
 	})
 }
 
-// stoppingBehind names the changed services whose old pods are still stopping, and that no site leads to directly. Holt's proxy
+// stoppingBehind names the workloads whose old pods are still stopping, and that no site leads to directly. Holt's proxy
 // leaves such a pod at once, but a proxy in the project keeps using the connections that it has.
-func (p *planner) stoppingBehind(scope siteScope, live state) (names []string) {
-	for _, u := range p.changedServices() {
+func (s siteScope) stoppingBehind(workloads []object, live state) (names []string) {
+	for _, u := range workloads {
 		present := live.get(u)
 		isItsSite := func(site object) bool {
 			return slices.ContainsFunc(declaredPaths(site), func(path declaredPath) bool { return path.leadsTo(u, site, live) })
 		}
-		isReachable := slices.ContainsFunc(scope.services, func(service object) bool { return selects(service, u) })
-		if present == nil || !isReachable || slices.ContainsFunc(scope.sites, isItsSite) {
+		isReachable := slices.ContainsFunc(s.services, func(service object) bool { return selects(service, u) })
+		if present == nil || !isReachable || slices.ContainsFunc(s.sites, isItsSite) {
 			continue
 		}
 		isStopping := func(pod *corev1.Pod) bool { return pod.DeletionTimestamp != nil }
