@@ -193,7 +193,7 @@ func (s *shop) apply(u object) {
 	}
 	entry := metav1.ManagedFieldsEntry{Manager: manager}
 	if hasReplicas(u) {
-		entry.FieldsV1 = &metav1.FieldsV1{Raw: []byte(`{"f:spec":{"f:replicas":{}}}`)}
+		entry.FieldsV1 = metav1.NewFieldsV1(`{"f:spec":{"f:replicas":{}}}`)
 	}
 	stored.SetManagedFields([]metav1.ManagedFieldsEntry{entry})
 	s.objects[k] = stored

@@ -44,7 +44,7 @@ func (s *step) chosenGuard() string {
 
 // ownsField reports whether a manager owns a field with this name, at any depth.
 func ownsField(entry metav1.ManagedFieldsEntry, name string) bool {
-	return entry.FieldsV1 != nil && bytes.Contains(entry.FieldsV1.Raw, []byte(`"f:`+name+`"`))
+	return entry.FieldsV1 != nil && bytes.Contains(entry.FieldsV1.GetRawBytes(), []byte(`"f:`+name+`"`))
 }
 
 func (s *step) optsOut() bool { return s.chosenGuard() == "false" }

@@ -90,7 +90,7 @@ func TestAGuardThatWasSetByHandStays(t *testing.T) {
 	s := serving(t, webAndWorker)
 	web := s.deployment("web")
 	s.patch(patch{web, annotationPatch(map[string]any{guard.Annotation: "5m"})})
-	owned := &metav1.FieldsV1{Raw: []byte(`{"f:metadata":{"f:annotations":{"f:holt.dev/guard":{}}}}`)}
+	owned := metav1.NewFieldsV1(`{"f:metadata":{"f:annotations":{"f:holt.dev/guard":{}}}}`)
 	s.deployment("web").SetManagedFields(append(web.GetManagedFields(), metav1.ManagedFieldsEntry{Manager: "kubectl-annotate", FieldsV1: owned}))
 	s.deploy(s.compose(edited(webAndWorker, "app:1", "app:2")))
 	expect(t, s.guardOf("web"), "web=5m;")
