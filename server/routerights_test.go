@@ -179,6 +179,7 @@ var agentRoutes = []routeRow{
 	{"POST /volume-data/{kind}/{name}/{operation}", clusterAdmin, ""},
 	{"POST /images/settings", clusterAdmin, ""},
 	{"POST /stats/activity", clusterAdmin, ""},
+	{"POST /stats/check", clusterAdmin, ""},
 	{"POST /volume-backups/backup", clusterAdmin, ""},
 	{"POST /volume-backups/restore", clusterAdmin, ""},
 	{transferRoute, clusterAdmin, "GET /volumes/folder/x/export"},

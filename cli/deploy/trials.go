@@ -75,7 +75,7 @@ func (p *planner) warnIfUnguarded() {
 		return s.replacesPods && is(s.object, deploymentKind) && rolls(s.object) && s.chosenGuard() == ""
 	}
 	if !p.hasVerdicts && !p.skipsTrials && slices.ContainsFunc(p.steps(), wouldBeGuarded) {
-		p.notes = append(p.notes, "Warning: this release is not guarded, because some servers are too old for that. To upgrade them, run holt upgrade.")
+		p.notes = append(p.notes, "Warning: this release is not guarded, because some servers are too old for that. Upgrade them first.")
 	}
 }
 
