@@ -17,6 +17,8 @@ import (
 const (
 	// timePerNode bounds the rate of one follower's requests, so the interval grows in a large cluster.
 	timePerNode = 10 * time.Millisecond
+	// minPause follows a round that has taken longer than its interval.
+	minPause = 10 * time.Millisecond
 	// maxCounterAge bounds how old the counters are that a slow follower takes from a faster one.
 	maxCounterAge = time.Second
 )
@@ -33,7 +35,8 @@ func (c *Collector) FollowTraffic(ctx context.Context, namespace string, interva
 			return
 		}
 		deliver(round)
-		if !sleep.For(ctx, time.Until(began.Add(period))) {
+		pause := max(time.Until(began.Add(period)), minPause)
+		if !sleep.For(ctx, pause) {
 			return
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,8 +14,6 @@ import (
 )
 
 const maxAnswerBytes = 8 << 20
-
-var errTooSlow = errors.New("the agent has not responded in time")
 
 // question is a GET request that several subscribers may share.
 type question struct {
@@ -58,21 +55,20 @@ func share[T any](ctx context.Context, c *Collector, node *corev1.Node, q questi
 		return answer, ctx.Err()
 	}
 	r := c.join(requestKey{node.Name, node.UID, q.target}, q.maxAge, func(ctx context.Context) (any, error) { return fetch(ctx) })
-	var deadline <-chan time.Time
 	if q.isUrgent {
-		deadline = time.After(time.Until(r.began.Add(promptTimeout)))
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, r.began.Add(promptTimeout))
+		defer cancel()
 	}
 	select {
 	case <-r.done:
-	case <-deadline:
 	case <-ctx.Done():
-		return answer, ctx.Err()
 	}
 	select {
 	case <-r.done:
 		return r.answer.(T), r.err
 	default:
-		return answer, fmt.Errorf("node %s: %w", node.Name, errTooSlow)
+		return answer, fmt.Errorf("node %s: %w", node.Name, ctx.Err())
 	}
 }
 
@@ -89,7 +85,11 @@ func (c *Collector) join(key requestKey, maxAge time.Duration, fetch func(contex
 		defer cancel()
 		r.answer, r.err = fetch(ctx)
 		close(r.done)
-		time.AfterFunc(time.Until(r.began.Add(maxAge)), func() { c.forget(key, r) })
+		if remaining := time.Until(r.began.Add(maxAge)); remaining > 0 {
+			time.AfterFunc(remaining, func() { c.forget(key, r) })
+		} else {
+			c.forget(key, r)
+		}
 	}()
 	return r
 }

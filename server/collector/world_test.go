@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/collector"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 )
@@ -96,9 +97,8 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 			answer = []nodestats.CheckResult{{Service: r.Host}}
 		}
 	})
-	select {
-	case <-time.After(delay):
-	case <-r.Context().Done():
+	// The race detector crashes if several goroutines of a bubble run timers that are already due.
+	if delay > 0 && !sleep.For(r.Context(), delay) {
 		return nil, r.Context().Err()
 	}
 	err := json.NewEncoder(response).Encode(answer)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"sync"
@@ -79,6 +80,13 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(body))}, err
 }
 
+// requests returns how often each node has been asked. A request to n2 may still be running.
+func (w *world) requests() map[string]int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return maps.Clone(w.asked)
+}
+
 func TestShowsWhatAnswers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		ctx := context.Background()
@@ -132,13 +140,13 @@ func TestAsksSeldom(t *testing.T) {
 		}
 		ask()
 		ask()
-		if w.asked["n1"] != 1 || w.asked["n2"] != 1 {
-			t.Fatalf("asked %v", w.asked)
+		if w.requests()["n1"] != 1 || w.requests()["n2"] != 1 {
+			t.Fatalf("asked %v", w.requests())
 		}
 		time.Sleep(time.Minute)
 		ask()
-		if w.asked["n1"] != 2 || w.asked["n2"] != 2 {
-			t.Fatalf("asked %v", w.asked)
+		if w.requests()["n1"] != 2 || w.requests()["n2"] != 2 {
+			t.Fatalf("asked %v", w.requests())
 		}
 	})
 }
@@ -153,8 +161,8 @@ func TestFollowsWhileThereIsNeed(t *testing.T) {
 		defer cancel()
 		time.Sleep(time.Minute)
 		pod := ct.Get[*corev1.Pod](w.Cluster, "p1")
-		if len(w.asked) > 0 || w.g.Known(pod) != nil {
-			t.Fatalf("asked %v", w.asked)
+		if len(w.requests()) > 0 || w.g.Known(pod) != nil {
+			t.Fatalf("asked %v", w.requests())
 		}
 		w.Create(&autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: metav1.ObjectMeta{Name: "web"},
 			Spec: autoscalingv2.HorizontalPodAutoscalerSpec{MaxReplicas: 2, ScaleTargetRef: autoscalingv2.CrossVersionObjectReference{
