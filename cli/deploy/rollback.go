@@ -145,7 +145,9 @@ func (v *version) noteVariables(service string, d compose.Difference, restores b
 	if restores {
 		note("Warning: these variables of %s go back to what they were then: %s.", d.Changed)
 	} else {
-		note("Note: these variables of %s have changed since, and keep their present values unless you add --restore-variables: %s.", d.Changed)
+		// Without the number, a second rollback would go one release further back.
+		flags := fmt.Sprintf("--to %d --restore-variables", v.rollback.Number)
+		note("Note: these variables of %s have changed since, and keep their present values unless you add "+flags+": %s.", d.Changed)
 	}
 	note("Note: these variables of %s have been removed since, and come back: %s.", d.Removed)
 	if d.InOtherCommand {

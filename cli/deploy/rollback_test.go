@@ -23,7 +23,7 @@ func TestARollbackKeepsThePresentVariables(t *testing.T) {
 	values := func() string {
 		return fmt.Sprintln(s.image("web"), s.variable("web", "PASSWORD"), s.variable("web", "LEGACY"), s.variable("web", "ADDED"))
 	}
-	expect(t, s.rollback(RollbackOptions{}), "--restore-variables: ADDED, PASSWORD.", "come back: LEGACY.", "! rotated")
+	expect(t, s.rollback(RollbackOptions{}), "--to 1 --restore-variables: ADDED, PASSWORD.", "come back: LEGACY.", "! rotated")
 	expect(t, values(), "web:1 rotated kept new")
 
 	// Undoing a failed deploy restores what was running, which is not what the restored deploy had.
