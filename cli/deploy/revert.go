@@ -107,6 +107,7 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 			v.remarks = append(v.remarks, fmt.Sprintf("Warning: %s keeps its new version.", apply.Name(s.object)))
 		}
 	}
+	v.remarks = append(v.remarks, p.unrestorableSecrets(reached)...)
 	keepsItsChange := func(s *step) bool { return s.action != leavesAlone && !v.scope.Has(keyOf(s.object)) }
 	v.undoesAll = !p.followsUnfinished && len(v.remarks) == 0 && !slices.ContainsFunc(reached, keepsItsChange)
 	if err := checkRestorable(v, live); err != nil {
@@ -164,6 +165,20 @@ func earlierSecrets(reached []*step, scope sets.Set[key]) (secrets []object) {
 		}
 	}
 	return secrets
+}
+
+// unrestorableSecrets warns about the Secrets of manifests that an earlier, unfinished deploy may have changed.
+func (p *planner) unrestorableSecrets(reached []*step) (warnings []string) {
+	if p.isCompose || !p.followsUnfinished {
+		return nil
+	}
+	for _, s := range reached {
+		if is(s.object, secretKind) && s.live != nil {
+			warnings = append(warnings, fmt.Sprintf("Warning: %s keeps the values of an earlier deploy that did not finish, because no release "+
+				"has Secrets. If the sites still fail, deploy its last good values.", apply.Name(s.object)))
+		}
+	}
+	return warnings
 }
 
 // revert applies the reverted version. It forgets only the deploy's own baseline, because the sites may still be broken by an

@@ -110,6 +110,13 @@ func TestManifestsGoBackWithTheirConfiguration(t *testing.T) {
 	s.deploy(files("old"))
 	expect(t, s.revert(s.fail(files("new"))), "change Secret shop/login", "change ConfigMap shop/settings", "change Deployment shop/web: configuration")
 	expect(t, printed(&s.plan(files("old")).plan, false), "No service changes")
+
+	const warning = "secret/login keeps the values of an earlier deploy"
+	s.deploy(files("old"))
+	expect(t, s.revert(s.fail(files("new"))), "! "+warning)
+	s.deploy(files("old"))
+	s.fail(files("new"))
+	expect(t, s.revert(s.fail(files("newer"))), warning)
 }
 
 func TestAPauseAlsoHoldsForASecondDeployOfTheSameFiles(t *testing.T) {
