@@ -223,7 +223,7 @@ func (p *planner) draftStep(s *step) error {
 		s.applies = nil
 	case p.staysFinished(s):
 		park(s)
-	case isStoppable(s.live) && isStopped(s.live):
+	case isStoppable(s.live) && isStopped(s.live) && !s.staysAtZero():
 		s.after = append(s.after, resumption(s))
 	}
 	if p.files != nil && is(u, jobKind) && s.action != changes {

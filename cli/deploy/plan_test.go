@@ -196,3 +196,10 @@ func TestPodsThatCannotBeListedDoNotCountAsStopped(t *testing.T) {
 	testkit.Must(t, err)
 	expect(t, (&Deployed{}).confirmDiscard(t.Context(), p, live), "pods are forbidden")
 }
+
+func TestAServiceThatItsFileScalesToZeroIsUnchanged(t *testing.T) {
+	const files = "services: {spare: {image: a, scale: 0}}"
+	s := newShop(t)
+	s.deploy(s.compose(files))
+	expect(t, s.deploy(s.compose(files)), "No service changes")
+}

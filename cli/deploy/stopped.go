@@ -79,6 +79,13 @@ func nodeSelectorPatch(value any) map[string]any {
 	return map[string]any{"template": map[string]any{"spec": map[string]any{"nodeSelector": map[string]any{stoppedAnnotation: value}}}}
 }
 
+// staysAtZero reports whether the files scale a workload to 0 that no command has stopped or parked, so that nothing needs to be undone.
+func (s *step) staysAtZero() bool {
+	_, isMarked := s.live.GetAnnotations()[stoppedAnnotation]
+	_, isParked := s.live.GetAnnotations()[parkedAnnotation]
+	return isScaledToZero(s.object) && !isMarked && !isParked
+}
+
 // resumption returns the patch that a stopped workload needs after it has been applied. What the files say wins.
 func resumption(s *step) patch {
 	content := startPatch(s.live)
