@@ -33,6 +33,9 @@ func keySecret(live state, c *record) object {
 
 // withConfiguration stamps the workloads among some manifests, and adds the key's Secret if they need it.
 func withConfiguration(objects []object, live state, c *record) []object {
+	for _, u := range objects {
+		encodeStringData(u)
+	}
 	used := uses(slices.DeleteFunc(slices.Clone(objects), func(u object) bool { return !followsConfiguration(u) }))
 	isUsedSecret := func(u object) bool { return is(u, secretKind) && used[keyOf(u)] != "" }
 	if slices.ContainsFunc(objects, isUsedSecret) {
@@ -40,6 +43,26 @@ func withConfiguration(objects []object, live state, c *record) []object {
 	}
 	stampConfiguration(objects, c)
 	return objects
+}
+
+// encodeStringData moves the stringData of a Secret into its data, as the API would. Nobody owns a key that was applied as stringData,
+// so neither a later deploy nor a rollback could remove it. It leaves a malformed Secret for the API to reject.
+func encodeStringData(u object) {
+	texts, found, err := unstructured.NestedStringMap(u.Object, "stringData")
+	if !is(u, secretKind) || !found || err != nil {
+		return
+	}
+	if u.Object["data"] == nil {
+		u.Object["data"] = map[string]any{}
+	}
+	data, isMap := u.Object["data"].(map[string]any)
+	if !isMap {
+		return
+	}
+	for name, text := range texts {
+		data[name] = base64.StdEncoding.EncodeToString([]byte(text))
+	}
+	delete(u.Object, "stringData")
 }
 
 // followsConfiguration leaves out Jobs, which must not run again because a password has changed.

@@ -44,6 +44,8 @@ type shop struct {
 	options compose.Options
 	// isOld makes the cluster one without PlanReport.Verdicts.
 	isOld bool
+	// unusedPods is what a check of the sites reports.
+	unusedPods []string
 }
 
 func newShop(t *testing.T) *shop {
@@ -120,6 +122,9 @@ func (s *shop) fail(v *version) *planner {
 	s.t.Helper()
 	p := s.plan(v)
 	s.history.begin(p)
+	for _, u := range p.missingCopies() {
+		s.apply(u)
+	}
 	s.write(&p.plan)
 	return p
 }
@@ -128,7 +133,7 @@ func (s *shop) fail(v *version) *planner {
 func (s *shop) deploy(v *version) string {
 	s.t.Helper()
 	p := s.fail(v)
-	for _, old := range p.toPrune() {
+	for _, old := range append(p.toPrune(), s.state().goodCopies(s.record)...) {
 		s.remove(old)
 	}
 	s.history.finish(p, s.state())
@@ -180,7 +185,9 @@ func (s *shop) apply(u object) {
 	stored := u.DeepCopy()
 	if old := s.objects[k]; old != nil {
 		stored.SetUID(old.GetUID())
-		stored.SetAnnotations(labels.Merge(old.GetAnnotations(), u.GetAnnotations()))
+		if len(old.GetAnnotations()) > 0 {
+			stored.SetAnnotations(labels.Merge(old.GetAnnotations(), u.GetAnnotations()))
+		}
 		if hasReplicas(old) && !hasReplicas(u) {
 			stored = withReplicas(stored, field[int64](old, "spec.replicas"))
 		}
@@ -230,7 +237,7 @@ func (s *shop) addPod(service, status string) {
 	owner := s.deployment(service)
 	s.setStatus(owner, "{replicas: 1, updatedReplicas: 1, availableReplicas: 1}")
 	pod := parse(s.t, fmt.Sprintf(`{apiVersion: v1, kind: Pod, status: {%s},
-  metadata: {name: %s-1, namespace: shop, ownerReferences: [{uid: %q, controller: true}]}}`, status, service, owner.GetUID()))
+  metadata: {name: %[2]s-1, uid: %[2]s-1, namespace: shop, ownerReferences: [{uid: %q, controller: true}]}}`, status, service, owner.GetUID()))
 	s.objects[keyOf(pod)] = pod
 }
 

@@ -24,6 +24,7 @@ func (p *planner) findLeftovers() error {
 		case is(live, apply.Namespace, apply.Definition) && desired[keyOf(live)] != nil:
 		case desired[keyOf(live)] != nil:
 			common = append(common, live)
+		case isGoodCopy(live):
 		case p.rollback != nil && !p.rollbackMayPrune(live):
 		case p.scope != nil && !p.scope.Has(keyOf(live)):
 		case p.files != nil && servesAny(live, sets.New(p.files.Inactive...)):

@@ -102,6 +102,9 @@ func (d *Deployed) saveRelease(ctx context.Context, p *planner, isRolledOut bool
 		d.history.dropBaseline(d.history.baselineFor(p.selection))
 		return d.saveHistory(ctx)
 	}
+	if err := d.deleteGoodCopies(ctx, d.state().goodCopies(d.record)); err != nil {
+		return fmt.Errorf("the new version is running, but could not be saved for a rollback: %w", err)
+	}
 	latest := d.history.finish(p, d.state())
 	if latest != nil {
 		latest.User = d.userName(ctx)

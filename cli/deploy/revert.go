@@ -21,7 +21,7 @@ import (
 // recoveryAfterFailure is how long the sites may take to answer again once a rollout has failed, which has usually taken a while.
 const recoveryAfterFailure = 2 * time.Second
 
-// rejection is the error of a release that has failed a trial, has crashed right after one, or has made the sites worse.
+// rejection is the error of a release that has failed in a guarded Deployment, or has made the sites worse.
 type rejection struct {
 	error
 	// isFinal means that the deploy would fail without a guard too.
@@ -57,10 +57,14 @@ func (e *executor) revertIfRejected(ctx context.Context, p *planner, failure err
 	v, err := p.revertedVersion(e.reached, e.state())
 	if err != nil {
 		e.say("Nothing was rolled back, because %v.", err)
-	} else if err := e.revert(ctx, v, p.ownBaseline); err != nil {
-		e.say("Warning: the services could not be rolled back: %v", err)
 	} else {
-		e.isReverted = true
+		err = e.revert(ctx, v, p.ownBaseline)
+		e.isReverted = err == nil
+		if err != nil && ctx.Err() != nil {
+			e.say("Warning: the rollback was interrupted, so some services may still run the rejected release.")
+		} else if err != nil {
+			e.say("Warning: the services could not be rolled back: %v", err)
+		}
 	}
 	if !rejected.isFinal {
 		e.say("To accept this release anyway, run the command again with --no-guard.")
@@ -92,10 +96,9 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 		return nil, errors.New("the last good release was made from another kind of files")
 	}
 	v := &version{isCompose: p.isCompose, isNamed: true, rollback: h.running(), scope: p.revertScope(reached, live)}
-	stage := slices.DeleteFunc(v.rollback.restorable(v.rollback.objects(), live), func(u object) bool { return !v.scope.Has(keyOf(u)) })
-	v.stages = [][]object{stage}
+	restored := append(v.rollback.restorable(v.rollback.objects(), live), live.goodSecrets(p.project.record)...)
+	v.stages = [][]object{slices.DeleteFunc(restored, func(u object) bool { return !v.scope.Has(keyOf(u)) })}
 	if !p.isCompose {
-		v.stages[0] = append(stage, earlierSecrets(reached, v.scope)...)
 		sources := slices.DeleteFunc(p.live.members(p.project.record), func(u object) bool { return !is(u, secretKind, configMapKind) })
 		stampConfiguration(append(sources, v.objects()...), p.project.record)
 	} else if !v.rollback.StableNames {
@@ -107,7 +110,6 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 			v.remarks = append(v.remarks, fmt.Sprintf("Warning: %s keeps its new version.", apply.Name(s.object)))
 		}
 	}
-	v.remarks = append(v.remarks, p.unrestorableSecrets(reached)...)
 	keepsItsChange := func(s *step) bool { return s.action != leavesAlone && !v.scope.Has(keyOf(s.object)) }
 	v.undoesAll = !p.followsUnfinished && len(v.remarks) == 0 && !slices.ContainsFunc(reached, keepsItsChange)
 	if err := checkRestorable(v, live); err != nil {
@@ -135,6 +137,11 @@ func (p *planner) revertScope(reached []*step, live state) sets.Set[key] {
 			scope.Insert(keyOf(s.object))
 		}
 	}
+	for _, l := range p.leftovers { // the old version may need one that an earlier deploy has changed
+		if !p.isCompose && is(l.live, secretKind, configMapKind) {
+			scope.Insert(keyOf(l.live))
+		}
+	}
 	shared := uses(others)
 	for k := range uses(optedOut) {
 		if shared[k] == "" {
@@ -152,33 +159,6 @@ func (p *planner) revertScope(reached []*step, live state) sets.Set[key] {
 		}
 	}
 	return scope
-}
-
-// earlierSecrets returns the Secrets of manifests as they were before the deploy changed them, because no release has them.
-func earlierSecrets(reached []*step, scope sets.Set[key]) (secrets []object) {
-	for _, s := range reached {
-		if is(s.object, secretKind) && s.action == changes && scope.Has(keyOf(s.object)) {
-			earlier := s.object.DeepCopy()
-			delete(earlier.Object, "stringData")
-			earlier.Object["data"] = maps.Clone(field[map[string]any](s.live, "data"))
-			secrets = append(secrets, earlier)
-		}
-	}
-	return secrets
-}
-
-// unrestorableSecrets warns about the Secrets of manifests that an earlier, unfinished deploy may have changed.
-func (p *planner) unrestorableSecrets(reached []*step) (warnings []string) {
-	if p.isCompose || !p.followsUnfinished {
-		return nil
-	}
-	for _, s := range reached {
-		if is(s.object, secretKind) && s.live != nil {
-			warnings = append(warnings, fmt.Sprintf("Warning: %s keeps the values of an earlier deploy that did not finish, because no release "+
-				"has Secrets. If the sites still fail, deploy its last good values.", apply.Name(s.object)))
-		}
-	}
-	return warnings
 }
 
 // revert applies the reverted version. It forgets only the deploy's own baseline, because the sites may still be broken by an
@@ -203,6 +183,10 @@ func (e *executor) revert(ctx context.Context, v *version, own *baseline) error 
 		}
 	}
 	e.sayAll(v.remarks)
+	isStillNeeded := func(goodCopy object) bool { return !v.scope.Has(originalOf(goodCopy)) }
+	if err := e.deleteGoodCopies(ctx, slices.DeleteFunc(e.state().goodCopies(e.record), isStillNeeded)); err != nil {
+		return err
+	}
 	if e.Update { // or the next deploy would get the rejected images too
 		clear(e.record.pins)
 		maps.Copy(e.record.pins, v.rollback.Pins)

@@ -103,20 +103,13 @@ func TestManifestsGoBackWithTheirConfiguration(t *testing.T) {
 	s := newShop(t)
 	files := func(value string) *version {
 		return s.manifests(fmt.Sprintf("{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}, data: {a: %s}}", value),
-			fmt.Sprintf("{apiVersion: v1, kind: Secret, metadata: {name: login}, data: {a: %s}}", base64.StdEncoding.EncodeToString([]byte(value))),
+			fmt.Sprintf("{apiVersion: v1, kind: Secret, metadata: {name: login}, type: Opaque, data: {a: %s}}", base64.StdEncoding.EncodeToString([]byte(value))),
 			`{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {template: {spec: {containers:
   [{name: c, envFrom: [{configMapRef: {name: settings}}, {secretRef: {name: login}}]}]}}}}`)
 	}
 	s.deploy(files("old"))
 	expect(t, s.revert(s.fail(files("new"))), "change Secret shop/login", "change ConfigMap shop/settings", "change Deployment shop/web: configuration")
 	expect(t, printed(&s.plan(files("old")).plan, false), "No service changes")
-
-	const warning = "secret/login keeps the values of an earlier deploy"
-	s.deploy(files("old"))
-	expect(t, s.revert(s.fail(files("new"))), "! "+warning)
-	s.deploy(files("old"))
-	s.fail(files("new"))
-	expect(t, s.revert(s.fail(files("newer"))), warning)
 }
 
 func TestAPauseAlsoHoldsForASecondDeployOfTheSameFiles(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/cli/apply"
@@ -49,10 +50,11 @@ func (p project) restoredVersion(live state, o RollbackOptions) (*version, error
 	for _, stage := range target.Stages {
 		v.stages = append(v.stages, target.restorable(stage, live))
 	}
-	if !target.Compose {
-		// A release does not include the Secrets, so those stay as they are.
+	if !target.Compose && len(v.stages) > 0 {
+		// A release does not include the Secrets, so those get the values of the last good deploy.
+		v.stages[0] = append(v.stages[0], live.goodSecrets(p.record)...)
 		secrets := slices.DeleteFunc(live.members(p.record), func(u object) bool { return !is(u, secretKind) })
-		stampConfiguration(append(v.objects(), secrets...), p.record)
+		stampConfiguration(append(secrets, v.objects()...), p.record)
 	}
 	if target.Compose && !target.StableNames {
 		keepStableNames(v, running)
@@ -62,8 +64,12 @@ func (p project) restoredVersion(live state, o RollbackOptions) (*version, error
 			return nil, err
 		}
 	}
-	if len(target.Omitted) > 0 {
-		v.remarks = append(v.remarks, fmt.Sprintf("Warning: these objects stay as they are: %s.", strings.Join(target.Omitted, ", ")))
+	omitted := sets.New(target.Omitted...)
+	for _, u := range v.objects() {
+		omitted.Delete(keyOf(u).String())
+	}
+	if len(omitted) > 0 {
+		v.remarks = append(v.remarks, fmt.Sprintf("Warning: these objects stay as they are: %s.", strings.Join(sets.List(omitted), ", ")))
 	}
 	for _, job := range slices.DeleteFunc(live.members(p.record), func(u object) bool { return !isUnfinishedJob(u) }) {
 		v.remarks = append(v.remarks, fmt.Sprintf("Warning: %s is still running, and the rollback does not stop it. To stop it, run: %s",

@@ -102,19 +102,42 @@ func (s siteScope) has(path holtapi.CheckedPath) bool {
 	return slices.ContainsFunc(s.sites, isItsSite) && (path.Own.Total > 0 || !s.hasExemptions)
 }
 
-// measureSites has the cluster count the visitors' requests for a moment, and send some of its own to each path.
+// askSites has the cluster count the visitors' requests in a namespace for a moment, and send some of its own to each path.
+func (d *Deployed) askSites(ctx context.Context, scope siteScope, namespace string, requests int) (check holtapi.SiteCheck, err error) {
+	services := sets.New[string]()
+	for _, u := range scope.services {
+		if u.GetNamespace() == namespace {
+			services.Insert(u.GetName())
+		}
+	}
+	query := url.Values{"namespace": {namespace}, "service": sets.List(services), "requests": {strconv.Itoa(requests)}}
+	err = d.API.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathSiteCheck, Query: query.Encode()}, &check)
+	return check, err
+}
+
+// stoppingInUse names the workloads whose old pods may still answer through a proxy of the project.
+func (d *Deployed) stoppingInUse(ctx context.Context, scope siteScope, workloads []object) []string {
+	live := d.state()
+	if len(scope.stoppingBehind(workloads, live, nil)) == 0 {
+		return nil
+	}
+	unused := sets.New[key]()
+	for _, namespace := range namespacesOf(workloads) {
+		check, _ := d.askSites(ctx, scope, namespace, 0) // after an error, all pods count as in use
+		for _, name := range check.UnusedPods {
+			unused.Insert(key{podKind, namespace, name})
+		}
+	}
+	return scope.stoppingBehind(workloads, live, unused)
+}
+
+// measureSites returns how the paths of the scope answer.
 func (d *Deployed) measureSites(ctx context.Context, scope siteScope, requests int) ([]holtapi.CheckedPath, error) {
 	namespaces := namespacesOf(scope.sites)
 	checks := make([]holtapi.SiteCheck, len(namespaces))
-	err := together(namespaces, func(i int, namespace string) error {
-		services := sets.New[string]()
-		for _, u := range scope.services {
-			if u.GetNamespace() == namespace {
-				services.Insert(u.GetName())
-			}
-		}
-		query := url.Values{"namespace": {namespace}, "service": sets.List(services), "requests": {strconv.Itoa(requests)}}
-		return d.API.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathSiteCheck, Query: query.Encode()}, &checks[i])
+	err := together(namespaces, func(i int, namespace string) (err error) {
+		checks[i], err = d.askSites(ctx, scope, namespace, requests)
+		return err
 	})
 	var paths []holtapi.CheckedPath
 	for _, check := range checks {
@@ -135,8 +158,8 @@ func (d *Deployed) startBaseline(ctx context.Context, p *planner, scope siteScop
 	}
 	measure := func() ([]holtapi.CheckedPath, error) { return d.measureSites(ctx, scope, baselineRequests) }
 	workloads := slices.DeleteFunc(p.live.members(p.project.record), func(u object) bool { return !isWorkload(u) })
-	stopping := func() []string { return scope.stoppingBehind(workloads, d.state()) }
-	wereStopping := scope.stoppingBehind(workloads, p.live)
+	stopping := func() []string { return d.stoppingInUse(ctx, scope, workloads) }
+	wereStopping := scope.stoppingBehind(workloads, p.live, nil)
 	await := measureAhead(measure)
 	return func(ctx context.Context) error {
 		paths, failure := await()
@@ -215,7 +238,7 @@ func (d *Deployed) checkSites(ctx context.Context, p *planner, scope siteScope) 
 	judge.measure = func(ctx context.Context, requests int) ([]holtapi.CheckedPath, error) {
 		return d.measureSites(ctx, scope, requests)
 	}
-	judge.stopping = func() []string { return scope.stoppingBehind(p.changedServices(), d.state()) }
+	judge.stopping = func() []string { return d.stoppingInUse(ctx, scope, p.changedServices()) }
 	judge.expectsResult = func(target nodestats.Target) bool { return scope.requests(target, d.state()) }
 	err := judge.run(ctx)
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {

@@ -46,7 +46,7 @@ func (s *shop) connect(out io.Writer, site *nodestats.Outcome) *Deployed {
 	mux.HandleFunc("GET "+holtapi.PathSiteCheck, func(w http.ResponseWriter, r *http.Request) {
 		requests, err := strconv.Atoi(r.FormValue("requests"))
 		testkit.Must(s.t, err)
-		var check holtapi.SiteCheck
+		check := holtapi.SiteCheck{UnusedPods: s.unusedPods}
 		for name, host := range map[string]string{s.state().ofKind(ingressKind)[0].GetName(): "shop.test", "foreign": "foreign.test"} {
 			path := sampled(always(*site), nil, requests, 0)
 			path.Target = nodestats.Target{Kind: "Ingress", Namespace: "shop", Name: name, Host: host, Path: "/"}
@@ -191,5 +191,8 @@ func TestOnlyOldPodsBehindAProxyDelayTheCheck(t *testing.T) {
 		s.addPod(service, "phase: Running")
 		s.objects[key{podKind, "shop", service + "-1"}].SetDeletionTimestamp(new(metav1.Now()))
 	}
-	expect(t, p.siteScope().stoppingBehind(p.changedServices(), s.state()), "[worker]")
+	d := s.connect(io.Discard, new(nodestats.Outcome))
+	expect(t, d.stoppingInUse(t.Context(), p.siteScope(), p.changedServices()), "[worker]")
+	s.unusedPods = []string{"worker-1"}
+	expect(t, d.stoppingInUse(t.Context(), p.siteScope(), p.changedServices()), "[]")
 }

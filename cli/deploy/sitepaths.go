@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
@@ -103,8 +104,8 @@ func (s siteScope) requests(target nodestats.Target, live state) bool {
 }
 
 // stoppingBehind names the workloads whose old pods are still stopping, and that no site leads to directly. Holt's proxy
-// leaves such a pod at once, but a proxy in the project keeps using the connections that it has.
-func (s siteScope) stoppingBehind(workloads []object, live state) (names []string) {
+// leaves such a pod at once, but a proxy in the project keeps using the connections that it has. The unused pods do not count.
+func (s siteScope) stoppingBehind(workloads []object, live state, unused sets.Set[key]) (names []string) {
 	for _, u := range workloads {
 		present := live.get(u)
 		isItsSite := func(site object) bool {
@@ -114,7 +115,9 @@ func (s siteScope) stoppingBehind(workloads []object, live state) (names []strin
 		if present == nil || !isReachable || slices.ContainsFunc(s.sites, isItsSite) {
 			continue
 		}
-		isStopping := func(pod *corev1.Pod) bool { return pod.DeletionTimestamp != nil }
+		isStopping := func(pod *corev1.Pod) bool {
+			return pod.DeletionTimestamp != nil && !unused.Has(key{podKind, pod.Namespace, pod.Name})
+		}
 		if slices.ContainsFunc(live.podsOf(present), isStopping) {
 			names = append(names, serviceName(u))
 		}

@@ -45,15 +45,18 @@ type observation struct {
 	state, progress string
 	// evidence says why a guard has let the rollout continue.
 	evidence string
-	// isRejected says that the failure is a guard's verdict.
-	isRejected bool
+	// isRejected says that the failure is a guard's verdict. isReplacing says that a guarded Deployment still has old pods.
+	isRejected, isReplacing bool
 	// isSilent means that nothing is printed once the object is ready.
 	isSilent bool
 }
 
-// condemnsRelease reports whether a workload that has failed a wait was rejected by its guard, or has crashed soon after its trial.
+// condemnsRelease reports whether a workload that has failed a wait was rejected by its guard, could not replace its old pods,
+// or has crashed soon after its trial. One that someone has paused by hand has failed, but says nothing about the release.
 func (o observation) condemnsRelease() bool {
-	return o.isRejected || o.evidence != "" && o.restarts > 0
+	cannotStart := o.isReplacing && o.faulty && !o.failed
+	crashesAfterTrial := o.evidence != "" && o.restarts > 0
+	return o.isRejected || cannotStart || crashesAfterTrial
 }
 
 // waiter tracks one object during a wait.

@@ -72,3 +72,21 @@ func TestAWorkloadThatIsStillStartingIsNotBlamed(t *testing.T) {
 		t.Errorf("after the timeout, the culprits are %s", got)
 	}
 }
+
+func TestWhichFailuresCondemnTheRelease(t *testing.T) {
+	for name, c := range map[string]struct {
+		observation
+		want bool
+	}{
+		"a verdict":                       {observation{failed: true, faulty: true, isRejected: true}, true},
+		"a missing image on trial":        {observation{faulty: true, isReplacing: true}, true},
+		"a crash after the trial":         {observation{faulty: true, restarts: 1, evidence: "it was ready"}, true},
+		"a pause by hand on trial":        {observation{failed: true, faulty: true, isReplacing: true}, false},
+		"a slow pull on trial":            {observation{isReplacing: true}, false},
+		"a missing image without a trial": {observation{faulty: true}, false},
+	} {
+		if got := c.condemnsRelease(); got != c.want {
+			t.Errorf("%s condemns the release: %t, want %t", name, got, c.want)
+		}
+	}
+}

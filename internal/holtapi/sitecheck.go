@@ -20,6 +20,9 @@ type SiteCheck struct {
 	Paths []CheckedPath `json:"paths"`
 	// Incomplete says why some of Holt's own requests could not be sent.
 	Incomplete string `json:"incomplete,omitempty"`
+	// UnusedPods names the pods that are stopping, and to which no client of a Service is still connected. It leaves out those for
+	// which that is unknown.
+	UnusedPods []string `json:"unusedPods,omitempty"`
 }
 
 // CheckedPath counts the requests for one host and path that a site declares.

@@ -42,6 +42,12 @@ func (c *Collector) FollowTraffic(ctx context.Context, namespace string, interva
 	}
 }
 
+// CurrentTraffic returns a single round, which only describes the present.
+func (c *Collector) CurrentTraffic(ctx context.Context, namespace string) TrafficRound {
+	f := &follower{collector: c, namespace: namespace, nodes: map[string]*followedNode{}}
+	return f.round(ctx, c.readyNodes(), 0)
+}
+
 // follower turns the counters of one namespace into rounds.
 type follower struct {
 	collector *Collector

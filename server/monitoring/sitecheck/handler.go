@@ -67,9 +67,11 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 
 	m := measurement{source: h.source, paths: map[nodestats.Target]holtapi.CheckedPath{}}
 	m.countVisitors(ctx, namespace)
+	// This follows the visitors' window, in which the proxies have stopped making new connections to those pods.
+	unused := unusedPods(ctx, h.view(), h.source, namespace)
 	check := nodestats.Check{Namespace: namespace, SkippedServices: skippedServices(h.view(), namespace, query["service"])}
 	err = m.sendRequests(ctx, check, requests)
-	result := holtapi.SiteCheck{Paths: m.sorted()}
+	result := holtapi.SiteCheck{Paths: m.sorted(), UnusedPods: unused}
 	if err != nil {
 		result.Incomplete = err.Error()
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,6 +20,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/collector"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/monitoring/sitecheck"
 )
@@ -30,7 +32,10 @@ type sites struct {
 	delay   time.Duration
 	failure error
 	skipped atomic.Value
+	round   collector.TrafficRound
 }
+
+func (s *sites) CurrentTraffic(context.Context, string) collector.TrafficRound { return s.round }
 
 func (s *sites) CountVisitors(_ context.Context, _ string, window time.Duration) map[nodestats.Target]nodestats.Traffic {
 	time.Sleep(window)
@@ -96,5 +101,32 @@ func TestOnlyTheNamedServicesThatAreAwakeAndAgreeGetRequests(t *testing.T) {
 	ask(t, c, source, "namespace=default&requests=1&service=asleep&service=private&service=web")
 	if got := source.skipped.Load(); got != "[asleep foreign private]" {
 		t.Errorf("the skipped Services are %v", got)
+	}
+}
+
+func TestAStoppingPodIsUnusedOnlyIfThatIsCertain(t *testing.T) {
+	c := ct.New(t)
+	for i, name := range []string{"connected", "direct", "running", "unused"} {
+		template := ct.Template(map[string]string{"app": name}, "a")
+		pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
+		pod.Namespace = metav1.NamespaceDefault
+		pod.Name = name
+		pod.Finalizers = []string{"example.com/keep"}
+		c.Create(pod)
+		ct.EditStatus(c, name, func(pod *corev1.Pod) { pod.Status.PodIP = fmt.Sprint("10.0.0.", i+1) })
+		if name != "running" {
+			c.Delete(ct.Get[*corev1.Pod](c, name))
+		}
+	}
+	c.Create(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: "direct"},
+		Spec: corev1.ServiceSpec{Selector: map[string]string{"app": "direct"}, ClusterIP: corev1.ClusterIPNone}})
+	source := &sites{}
+	source.round.Endpoints = map[netip.Addr]collector.Endpoint{netip.MustParseAddr("10.0.0.1"): {Open: nodestats.Open{Connections: 1}}}
+	if got := ask(t, c, source, "namespace=default&requests=0"); !strings.Contains(got, `"unusedPods":["unused"]`) {
+		t.Errorf("the answer is %s", got)
+	}
+	source.round.Silent = []string{"agent-1"}
+	if got := ask(t, c, source, "namespace=default&requests=0"); strings.Contains(got, "unusedPods") {
+		t.Errorf("with a silent node, the answer is %s", got)
 	}
 }

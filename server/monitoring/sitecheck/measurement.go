@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/holtapi"
+	"github.com/holt-project/holt/server/collector"
 )
 
 const (
@@ -27,6 +28,7 @@ const (
 // Source counts the visitors' requests, and sends Holt's own. Package collector documents it.
 type Source interface {
 	CountVisitors(ctx context.Context, namespace string, window time.Duration) map[nodestats.Target]nodestats.Traffic
+	CurrentTraffic(ctx context.Context, namespace string) collector.TrafficRound
 	Check(ctx context.Context, check nodestats.Check) ([]nodestats.CheckResult, error)
 }
 
