@@ -134,7 +134,6 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 		hasBegun = true
 		return d.begin(ctx, p)
 	}
-	copySecrets := func(ctx context.Context) error { return d.saveGoodCopies(ctx, p) }
 	scope := p.siteScope()
 	measuring, stopMeasuring := context.WithCancel(ctx)
 	defer stopMeasuring()
@@ -145,7 +144,7 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 	err := e.applyNamespaces(ctx)
 	if err == nil {
 		// Pruning comes last, so that a failed deploy leaves the objects of the old version in place.
-		err = d.whileLocked(ctx, &p.plan, begin, copySecrets, push, saveBaseline, rollOut, checkVolumes, e.prune, finish)
+		err = d.whileLocked(ctx, &p.plan, begin, push, saveBaseline, rollOut, checkVolumes, e.prune, finish)
 	}
 	_, isRejection := errors.AsType[rejection](err)
 	if err != nil && ctx.Err() != nil && !isRejection && !errors.Is(err, errUnchecked) {

@@ -11,7 +11,7 @@
 //
 //   - Nothing outside a Compose project is read, and nothing is built, before Source.Allow has agreed to the project's requests.
 //   - A pushed image is the one that this run has built.
-//   - The planner never talks to the cluster, and the executor writes nothing that is not in the plan.
+//   - The planner never talks to the cluster, and the executor writes none of the user's objects that is not in the plan.
 //   - Nothing in the cluster changes before Options.Confirm has agreed.
 //   - The project's record lists an object's kind and namespace before the object is applied, so an interrupted deploy
 //     never loses track of an object.
@@ -19,8 +19,8 @@
 //   - An object belongs to a project if it has the project's label, and holt deploy has applied it. A PVC needs only the label.
 //   - A PersistentVolumeClaim is never deleted, not even indirectly by deleting its owner, except by Remove with volumes.
 //   - A deploy succeeds only if each workload still has the pod template that it has applied.
-//   - A rollback writes only restorableKinds and the Secrets of the variables that it keeps, and only in the record's namespace.
-//     The one that follows a rejection also restores the Secrets that the same command has changed.
+//   - A rollback writes only restorableKinds, the Secrets of the variables that it keeps, and the Secrets that an unfinished deploy
+//     has copied, and only in the record's namespace.
 //   - The same files and images give the same objects, so an unchanged deploy restarts nothing.
 //
 // One goroutine runs a command and prints. It sends independent requests together, while others watch the objects and renew the

@@ -121,10 +121,10 @@ func (s *shop) plan(v *version) *planner {
 func (s *shop) fail(v *version) *planner {
 	s.t.Helper()
 	p := s.plan(v)
-	s.history.begin(p)
 	for _, u := range p.missingCopies() {
 		s.apply(u)
 	}
+	s.history.begin(p)
 	s.write(&p.plan)
 	return p
 }

@@ -3,7 +3,9 @@ package deploy
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -12,7 +14,7 @@ import (
 )
 
 // A release cannot hold the Secrets of manifests, because the role view reads it. A deploy therefore copies a Secret before it changes
-// it. The copy is a Secret in the same namespace, and lasts until the values have been restored or a deploy has succeeded.
+// it. The copy is a Secret too, and lasts until the values have been restored or a release is saved.
 
 // copyOfAnnotation names the Secret whose last good values a copy has.
 const copyOfAnnotation = "holt.dev/last-good-values-of"
@@ -29,45 +31,80 @@ func (s state) goodCopies(c *record) []object {
 	return slices.DeleteFunc(s.members(c), func(u object) bool { return !isGoodCopy(u) })
 }
 
+// mayRestoreSecret reports whether a rollback may write a live Secret's values, and whether the API would let it.
+func (h *history) mayRestoreSecret(live object) bool {
+	return is(live, secretKind) && h.isInReach(live) && !field[bool](live, "immutable")
+}
+
+// newCopy returns a copy of a live Secret.
+func (p project) newCopy(secret object) object {
+	sum := sha256.Sum256([]byte(secret.GetName())) // the two names together may be too long
+	u := newObject(secretKind, secret.GetNamespace(), fmt.Sprintf("%s.%x", p.record.name, sum[:8]))
+	u.SetLabels(map[string]string{partOfLabel: p.record.id()})
+	u.SetAnnotations(map[string]string{copyOfAnnotation: secret.GetName()})
+	u.Object["data"] = maps.Clone(field[map[string]any](secret, "data"))
+	return u
+}
+
+// copyOf returns the copy with the last good values of a live Secret, or nil.
+func (p project) copyOf(secret object, live state) object {
+	if !p.history.mayRestoreSecret(secret) || !slices.Contains(p.history.CopiedSecrets, secret.GetName()) {
+		return nil
+	}
+	return live.get(p.newCopy(secret))
+}
+
 // missingCopies returns a copy of each Secret that the plan changes, unless an unfinished deploy has made one already.
 func (p *planner) missingCopies() (copies []object) {
-	if p.isCompose || p.isRollback || len(p.project.history.Releases) == 0 {
+	h := p.project.history
+	if p.isCompose || p.isRollback || len(h.Releases) == 0 {
 		return nil
 	}
 	for _, s := range p.steps() {
-		if !is(s.object, secretKind) || s.action != changes {
-			continue
-		}
-		sum := sha256.Sum256([]byte(s.live.GetName())) // the two names together may be too long
-		u := newObject(secretKind, s.live.GetNamespace(), fmt.Sprintf("%s.%x", p.project.record.name, sum[:8]))
-		u.SetLabels(map[string]string{partOfLabel: p.project.record.id()})
-		u.SetAnnotations(map[string]string{copyOfAnnotation: s.live.GetName()})
-		u.Object["data"] = s.live.DeepCopy().Object["data"]
-		if p.live.get(u) == nil {
-			copies = append(copies, u)
+		if s.action == changes && h.mayRestoreSecret(s.live) && p.project.copyOf(s.live, p.live) == nil {
+			copies = append(copies, p.project.newCopy(s.live))
 		}
 	}
 	return copies
 }
 
-// goodSecrets returns the project's Secrets that have a copy, with the values of that copy.
-func (s state) goodSecrets(c *record) (secrets []object) {
-	members := byKey(s.members(c))
-	for _, goodCopy := range s.goodCopies(c) {
-		original := members[originalOf(goodCopy)]
-		if original == nil {
+// goodSecrets returns the project's Secrets that have a copy, with the values of that copy. The keys that others maintain are left out.
+func (p project) goodSecrets(live state) (secrets []object) {
+	for _, secret := range live.members(p.record) {
+		goodCopy := p.copyOf(secret, live)
+		if goodCopy == nil {
 			continue
 		}
-		u := newObject(secretKind, original.GetNamespace(), original.GetName())
-		u.SetLabels(original.GetLabels())
-		u.SetAnnotations(original.GetAnnotations())
-		u.Object["type"] = original.Object["type"]
-		u.Object["data"] = goodCopy.DeepCopy().Object["data"]
+		data := maps.Clone(field[map[string]any](goodCopy, "data"))
+		maps.DeleteFunc(data, func(name string, _ any) bool { return isKeyOfOthers(secret, name) })
+		u := newObject(secretKind, secret.GetNamespace(), secret.GetName())
+		u.SetLabels(secret.GetLabels())
+		u.SetAnnotations(secret.GetAnnotations())
+		u.Object["type"] = secret.Object["type"]
+		u.Object["data"] = data
 		secrets = append(secrets, u)
 	}
 	return secrets
 }
 
+// isKeyOfOthers reports whether a key of a live Secret has a field manager, and holt deploy is not among those.
+func isKeyOfOthers(secret object, name string) bool {
+	var owners []string
+	for _, entry := range secret.GetManagedFields() {
+		var fields struct {
+			Data map[string]struct{} `json:"f:data"`
+		}
+		if entry.FieldsV1 == nil || json.Unmarshal(entry.FieldsV1.GetRawBytes(), &fields) != nil {
+			continue
+		}
+		if _, isOwner := fields.Data["f:"+name]; isOwner {
+			owners = append(owners, entry.Manager)
+		}
+	}
+	return len(owners) > 0 && !slices.Contains(owners, manager)
+}
+
+// saveGoodCopies must come before the history names the copies, or an interruption could validate one that is left from earlier.
 func (d *Deployed) saveGoodCopies(ctx context.Context, p *planner) error {
 	return together(p.missingCopies(), func(_ int, u object) error {
 		stored, err := d.cluster.Store(ctx, u)
@@ -79,7 +116,6 @@ func (d *Deployed) saveGoodCopies(ctx context.Context, p *planner) error {
 	})
 }
 
-// deleteGoodCopies must come before the history says that the project is good. A copy that outlived that would later restore old values.
 func (d *Deployed) deleteGoodCopies(ctx context.Context, copies []object) error {
 	return together(copies, func(_ int, u object) error {
 		if err := d.cluster.Delete(ctx, u, metav1.DeletePropagationBackground); err != nil {

@@ -3,6 +3,8 @@ package deploy
 import (
 	"fmt"
 	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // withLogin returns manifests whose Deployment uses a Secret with a name and some stringData.
@@ -54,4 +56,46 @@ func TestStringDataIsAppliedAsData(t *testing.T) {
 		encodeStringData(u)
 		expect(t, u.Object, want)
 	}
+}
+
+func TestWhichSecretsAreNotRestored(t *testing.T) {
+	for name, change := range map[string]func(secret object){
+		"one of Holt's own":        func(u object) { u.SetName("holt-alert-receivers") },
+		"an immutable one":         func(u object) { u.Object["immutable"] = true },
+		"one in another namespace": func(u object) { u.SetNamespace("other") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t)
+			files := func(values string) *version {
+				v := s.withLogin("login", values)
+				change(byKey(v.objects())[key{secretKind, "shop", "login"}])
+				return v
+			}
+			s.deploy(files("a: good"))
+			failed := s.fail(files("a: bad"))
+			expect(t, len(s.state().goodCopies(s.record)), "0")
+			expect(t, s.revert(failed), "keeps its new version", "! change Secret")
+		})
+	}
+}
+
+func TestACopyThatV040HasLeftBehindIsIgnored(t *testing.T) {
+	s := newShop(t)
+	s.deploy(s.withLogin("login", "a: first"))
+	s.fail(s.withLogin("login", "a: second"))
+	s.history.Unfinished = nil // its rollback keeps the Secret and the copy
+	s.history.CopiedSecrets = nil
+	s.revert(s.fail(s.withLogin("login", "a: bad")))
+	expect(t, s.login(), "map[a:second]")
+}
+
+func TestARollbackLeavesTheKeysOfOthersAlone(t *testing.T) {
+	s := newShop(t)
+	s.deploy(s.withLogin("login", "a: good, shared: good, token: expired"))
+	s.fail(s.withLogin("login", "a: bad, shared: good"))
+	s.objects[key{secretKind, "shop", "login"}].SetManagedFields([]metav1.ManagedFieldsEntry{
+		{Manager: manager, FieldsV1: metav1.NewFieldsV1(`{"f:data":{"f:a":{},"f:shared":{}}}`)},
+		{Manager: "renewer", FieldsV1: metav1.NewFieldsV1(`{"f:data":{".":{},"f:shared":{},"f:token":{}}}`)},
+	})
+	expect(t, fmt.Sprintf("%s", dataOf(s.goodSecrets(s.state())[0])), "map[a:good shared:good]")
 }

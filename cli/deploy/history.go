@@ -50,6 +50,8 @@ type history struct {
 	Attempts int `json:"attempts,omitempty"`
 	// Migrations names the workloads that may have migrated data since the project was last good as a whole.
 	Migrations []string `json:"migrations,omitempty"`
+	// CopiedSecrets names the Secrets whose copies are valid. v0.4.0 does not know the copies, and drops this field when it deploys.
+	CopiedSecrets []string `json:"copiedSecrets,omitempty"`
 	// Baseline is that of the first deploy that has neither succeeded nor been taken back.
 	Baseline *baseline `json:"baseline,omitempty"`
 
@@ -128,10 +130,13 @@ func (h *history) unpack(packed []byte) error {
 	return nil
 }
 
-func (h *history) mayRestore(u object) bool {
-	// Some of Holt's own ConfigMaps are protected from the role edit.
-	isHolts := is(u, configMapKind) && strings.HasPrefix(u.GetName(), "holt-")
-	return u.GetNamespace() == h.namespace && is(u, restorableKinds...) && !isHolts
+func (h *history) mayRestore(u object) bool { return is(u, restorableKinds...) && h.isInReach(u) }
+
+// isInReach reports whether an object is where those who can change the history could write it too.
+func (h *history) isInReach(u object) bool {
+	// Some of Holt's own ConfigMaps and Secrets are protected from the role edit.
+	isHolts := is(u, configMapKind, secretKind) && strings.HasPrefix(u.GetName(), "holt-")
+	return u.GetNamespace() == h.namespace && !isHolts
 }
 
 // all returns the releases and Running.
@@ -207,6 +212,11 @@ func (h *history) begin(p *planner) {
 	if p.rollback != nil {
 		h.RollingBackTo = p.rollback.Number
 	}
+	copied := sets.New(h.CopiedSecrets...)
+	for _, u := range p.missingCopies() {
+		copied.Insert(originalOf(u).name)
+	}
+	h.CopiedSecrets = sets.List(copied)
 	if !p.changesNothing() {
 		h.Attempts++
 		h.Unfinished = sets.List(sets.New(h.Unfinished...).Insert(p.selection.names()...))
@@ -233,6 +243,7 @@ func (h *history) dropBaseline(b *baseline) {
 // finish records a plan that has succeeded. It returns the new release, or nil if the plan has made none.
 func (h *history) finish(p *planner, live state) *release {
 	h.RollingBackTo = 0
+	h.CopiedSecrets = nil
 	h.dropBaseline(h.baselineFor(p.selection))
 	h.Unfinished = slices.DeleteFunc(h.Unfinished, p.selection.has)
 	if p.selection != nil && len(h.Releases) == 0 { // it knows too little about the project

@@ -92,6 +92,9 @@ func (d *Deployed) begin(ctx context.Context, p *planner) error {
 	if err := together(p.releaseSecrets, func(_ int, secret object) error { return d.cluster.Apply(ctx, secret) }); err != nil {
 		return err
 	}
+	if err := d.saveGoodCopies(ctx, p); err != nil {
+		return err
+	}
 	d.history.begin(p)
 	return d.saveHistory(ctx)
 }

@@ -96,7 +96,7 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 		return nil, errors.New("the last good release was made from another kind of files")
 	}
 	v := &version{isCompose: p.isCompose, isNamed: true, rollback: h.running(), scope: p.revertScope(reached, live)}
-	restored := append(v.rollback.restorable(v.rollback.objects(), live), live.goodSecrets(p.project.record)...)
+	restored := append(v.rollback.restorable(v.rollback.objects(), live), p.project.goodSecrets(live)...)
 	v.stages = [][]object{slices.DeleteFunc(restored, func(u object) bool { return !v.scope.Has(keyOf(u)) })}
 	if !p.isCompose {
 		sources := slices.DeleteFunc(p.live.members(p.project.record), func(u object) bool { return !is(u, secretKind, configMapKind) })
@@ -104,8 +104,9 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 	} else if !v.rollback.StableNames {
 		keepStableNames(v, byKey(p.objects()))
 	}
+	inVersion := byKey(v.objects())
 	for _, s := range reached {
-		isRestored := h.mayRestore(s.object) || is(s.object, secretKind)
+		isRestored := h.mayRestore(s.object) || inVersion[keyOf(s.object)] != nil || p.isCompose && is(s.object, secretKind)
 		if s.action == changes && (!isRestored || s.optsOut()) {
 			v.remarks = append(v.remarks, fmt.Sprintf("Warning: %s keeps its new version.", apply.Name(s.object)))
 		}

@@ -52,7 +52,7 @@ func (p project) restoredVersion(live state, o RollbackOptions) (*version, error
 	}
 	if !target.Compose && len(v.stages) > 0 {
 		// A release does not include the Secrets, so those get the values of the last good deploy.
-		v.stages[0] = append(v.stages[0], live.goodSecrets(p.record)...)
+		v.stages[0] = append(v.stages[0], p.goodSecrets(live)...)
 		secrets := slices.DeleteFunc(live.members(p.record), func(u object) bool { return !is(u, secretKind) })
 		stampConfiguration(append(secrets, v.objects()...), p.record)
 	}

@@ -51,14 +51,6 @@ type observation struct {
 	isSilent bool
 }
 
-// condemnsRelease reports whether a workload that has failed a wait was rejected by its guard, could not replace its old pods,
-// or has crashed soon after its trial. One that someone has paused by hand has failed, but says nothing about the release.
-func (o observation) condemnsRelease() bool {
-	cannotStart := o.isReplacing && o.faulty && !o.failed
-	crashesAfterTrial := o.evidence != "" && o.restarts > 0
-	return o.isRejected || cannotStart || crashesAfterTrial
-}
-
 // waiter tracks one object during a wait.
 type waiter struct {
 	object
@@ -150,6 +142,14 @@ func (w *waiter) starting() bool {
 		return true
 	}
 	return w.last.restarts == 0 && time.Since(w.faultySince) < w.last.grace
+}
+
+// condemnsRelease reports whether a workload that has failed a wait was rejected by its guard, could not replace its old pods,
+// or has crashed soon after its trial. One that is only slow, or that someone has paused by hand, says nothing about the release.
+func (w *waiter) condemnsRelease() bool {
+	cannotStart := w.last.isReplacing && w.last.faulty && !w.last.failed && !w.starting()
+	crashesAfterTrial := w.last.evidence != "" && w.last.restarts > 0
+	return w.last.isRejected || cannotStart || crashesAfterTrial
 }
 
 // hopeless reports whether it is time to give up on the object.

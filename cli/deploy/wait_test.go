@@ -81,11 +81,16 @@ func TestWhichFailuresCondemnTheRelease(t *testing.T) {
 		"a verdict":                       {observation{failed: true, faulty: true, isRejected: true}, true},
 		"a missing image on trial":        {observation{faulty: true, isReplacing: true}, true},
 		"a crash after the trial":         {observation{faulty: true, restarts: 1, evidence: "it was ready"}, true},
+		"a crash without a trial":         {observation{faulty: true, restarts: 2}, false},
+		"another fault after the trial":   {observation{faulty: true, evidence: "it was ready"}, false},
 		"a pause by hand on trial":        {observation{failed: true, faulty: true, isReplacing: true}, false},
+		"a probe within its time":         {observation{faulty: true, grace: time.Minute, isReplacing: true}, false},
 		"a slow pull on trial":            {observation{isReplacing: true}, false},
 		"a missing image without a trial": {observation{faulty: true}, false},
 	} {
-		if got := c.condemnsRelease(); got != c.want {
+		w := &waiter{}
+		w.update(c.observation)
+		if got := w.condemnsRelease(); got != c.want {
 			t.Errorf("%s condemns the release: %t, want %t", name, got, c.want)
 		}
 	}

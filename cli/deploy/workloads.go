@@ -60,7 +60,7 @@ func (e *executor) awaitWorkloads(ctx context.Context, stage []*step, isLast boo
 	}
 	if len(pending) > 0 {
 		err := fmt.Errorf("the command failed at %s: fix the problem above and %s", names(blamed), e.next)
-		if slices.ContainsFunc(blamed, func(w *waiter) bool { return w.last.condemnsRelease() }) {
+		if slices.ContainsFunc(blamed, (*waiter).condemnsRelease) {
 			failsWithoutGuard := func(w *waiter) bool { return !w.last.isRejected }
 			return rejection{error: err, isFinal: slices.ContainsFunc(blamed, failsWithoutGuard)}
 		}
@@ -172,7 +172,8 @@ func (e *executor) observe(ctx context.Context, s *step, w workload) (o observat
 	if s.action == changes && (s.replacesPods || isRejected(s.live)) && !e.plan.skipsTrials {
 		o.evidence = w.trialEvidence(s.earlierTrials)
 	}
-	o.isReplacing = !e.plan.skipsTrials && w.guardState() != "" && len(w.oldPods) > 0
+	isGuarded := !e.plan.skipsTrials && guard.IsRequested(w.live.GetAnnotations()) && is(w.live, deploymentKind) && rolls(w.live)
+	o.isReplacing = isGuarded && len(w.oldPods) > 0
 	o.updated = int64(len(w.pods))
 	o.restarts = w.restartCount()
 	return o

@@ -63,13 +63,6 @@ func TestAReadyPodOnTrialIsNoFault(t *testing.T) {
 	}
 }
 
-func TestOnlyACrashAfterATrialCondemnsARelease(t *testing.T) {
-	crashed := observation{faulty: true, restarts: 2}
-	tried := observation{faulty: true, evidence: "its trial: it stayed ready"}
-	both := observation{faulty: true, restarts: 2, evidence: tried.evidence}
-	expect(t, []bool{crashed.condemnsRelease(), tried.condemnsRelease(), both.condemnsRelease()}, "[false false true]")
-}
-
 func TestOnlyAPlanWithoutTrialsSkipsOne(t *testing.T) {
 	for _, skipsTrials := range []bool{false, true} {
 		s := serving(t, webAndWorker)

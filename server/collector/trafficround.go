@@ -5,7 +5,13 @@ import (
 	"net/netip"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/contract/nodes/nodesupport"
+	"github.com/holt-project/holt/internal/contract/workloads/autoscale"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // Endpoint is what the proxies of all nodes have sent to one address.
@@ -28,6 +34,17 @@ type TrafficRound struct {
 	Endpoints map[netip.Addr]Endpoint
 	// Silent names the ready nodes that did not answer. Their requests are in a later round.
 	Silent []string
+}
+
+// MayLackClients reports whether Open may be too low, because a node has not answered or is too old to count its clients.
+func (r TrafficRound) MayLackClients(view fsm.View) bool {
+	for o := range view.List(nodes, "") {
+		node := o.Value.(*corev1.Node)
+		if podrules.NodeReady(node) && nodesupport.Lacks(node, autoscale.SupportAnnotation) {
+			return true
+		}
+	}
+	return len(r.Silent) > 0
 }
 
 // TrafficSource is the part of a Collector that a trial needs.

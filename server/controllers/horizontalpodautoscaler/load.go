@@ -10,9 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holt-project/holt/internal/contract/nodes/nodesupport"
 	"github.com/holt-project/holt/internal/contract/workloads/autoscale"
-	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/collector"
 )
 
@@ -138,20 +136,9 @@ func (t *planner) demandOf(source *autoscalingv2.PodsMetricSource) (demand, erro
 	d := demand{at: t.traffic.Time, replicas: replicas, average: measured.average}
 	current := t.scale.Spec.Replicas
 	wouldShrink := replicas < current && current > ptr.Deref(t.hpa.Spec.MinReplicas, 1)
-	if wouldShrink && t.lacksNodes() {
+	if wouldShrink && t.traffic.MayLackClients(t.view) {
 		d.replicas = current
 		return d, errIncomplete
 	}
 	return d, nil
-}
-
-// lacksNodes reports whether the latest round may lack clients. Those of a pod can be on any node.
-func (t *planner) lacksNodes() bool {
-	for o := range t.view.List("nodes", "") {
-		node := o.Value.(*corev1.Node)
-		if podrules.NodeReady(node) && nodesupport.Lacks(node, autoscale.SupportAnnotation) {
-			return true
-		}
-	}
-	return len(t.traffic.Silent) > 0
 }

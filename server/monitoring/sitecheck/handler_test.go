@@ -106,7 +106,7 @@ func TestOnlyTheNamedServicesThatAreAwakeAndAgreeGetRequests(t *testing.T) {
 
 func TestAStoppingPodIsUnusedOnlyIfThatIsCertain(t *testing.T) {
 	c := ct.New(t)
-	for i, name := range []string{"connected", "direct", "running", "unused"} {
+	for i, name := range []string{"connected", "direct", "published", "running", "unused"} {
 		template := ct.Template(map[string]string{"app": name}, "a")
 		pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
 		pod.Namespace = metav1.NamespaceDefault
@@ -120,6 +120,8 @@ func TestAStoppingPodIsUnusedOnlyIfThatIsCertain(t *testing.T) {
 	}
 	c.Create(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: "direct"},
 		Spec: corev1.ServiceSpec{Selector: map[string]string{"app": "direct"}, ClusterIP: corev1.ClusterIPNone}})
+	c.Create(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: "published"},
+		Spec: corev1.ServiceSpec{Selector: map[string]string{"app": "published"}, Ports: []corev1.ServicePort{{Port: 80}}, PublishNotReadyAddresses: true}})
 	source := &sites{}
 	source.round.Endpoints = map[netip.Addr]collector.Endpoint{netip.MustParseAddr("10.0.0.1"): {Open: nodestats.Open{Connections: 1}}}
 	if got := ask(t, c, source, "namespace=default&requests=0"); !strings.Contains(got, `"unusedPods":["unused"]`) {

@@ -21,7 +21,7 @@ func unusedPods(ctx context.Context, view fsm.View, source Source, namespace str
 	ctx, stop := context.WithTimeout(ctx, maxWindow)
 	defer stop()
 	round := source.CurrentTraffic(ctx, namespace)
-	if len(round.Silent) > 0 {
+	if round.MayLackClients(view) {
 		return nil
 	}
 	isConnected := func(address netip.Addr) bool { return round.Endpoints[address].Open.Connections > 0 }
@@ -34,19 +34,20 @@ func unusedPods(ctx context.Context, view fsm.View, source Source, namespace str
 }
 
 // stoppingBehindProxies returns the pods that are being deleted, and whose connections the Service proxies count. The clients of
-// a headless Service reach a pod directly.
+// a headless Service reach a pod directly, and a Service that publishes unready pods goes on making connections to them.
 func stoppingBehindProxies(view fsm.View, namespace string) (pods []*corev1.Pod) {
-	var headless []labels.Selector
+	var lasting []labels.Selector
 	for o := range view.List("services", namespace) {
 		spec := o.Value.(*corev1.Service).Spec
-		if spec.ClusterIP == corev1.ClusterIPNone && len(spec.Selector) > 0 {
-			headless = append(headless, labels.SelectorFromSet(spec.Selector))
+		keepsLeadingThere := spec.ClusterIP == corev1.ClusterIPNone || spec.PublishNotReadyAddresses
+		if keepsLeadingThere && len(spec.Selector) > 0 {
+			lasting = append(lasting, labels.SelectorFromSet(spec.Selector))
 		}
 	}
 	for o := range view.List("pods", namespace) {
 		pod := o.Value.(*corev1.Pod)
 		selectsPod := func(selector labels.Selector) bool { return selector.Matches(labels.Set(pod.Labels)) }
-		if pod.DeletionTimestamp != nil && !slices.ContainsFunc(headless, selectsPod) {
+		if pod.DeletionTimestamp != nil && !slices.ContainsFunc(lasting, selectsPod) {
 			pods = append(pods, pod)
 		}
 	}
