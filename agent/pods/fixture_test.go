@@ -519,7 +519,7 @@ func (a *api) Services(namespace string) []*corev1.Service {
 	return out
 }
 
-func (a *api) ConfigMap(_ context.Context, _, name string) (*corev1.ConfigMap, error) {
+func (a *api) ConfigMap(_ context.Context, _ *corev1.Pod, name string) (*corev1.ConfigMap, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if m := a.maps[name]; m != nil {
@@ -557,7 +557,7 @@ func (a *api) Volume(_ context.Context, pod *corev1.Pod, v *corev1.Volume) (*cor
 	return nil, fmt.Errorf("PVC is not bound: %s/%s", pod.Namespace, name)
 }
 
-func (a *api) Secret(_ context.Context, _, name string) (*corev1.Secret, error) {
+func (a *api) Secret(_ context.Context, _ *corev1.Pod, name string) (*corev1.Secret, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s, ok := a.secrets[name]

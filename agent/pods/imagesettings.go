@@ -44,6 +44,6 @@ type givenSecrets struct {
 	all []corev1.Secret
 }
 
-func (g givenSecrets) Secret(_ context.Context, _, name string) (*corev1.Secret, error) {
+func (g givenSecrets) Secret(_ context.Context, _ *corev1.Pod, name string) (*corev1.Secret, error) {
 	return &g.all[slices.IndexFunc(g.all, func(s corev1.Secret) bool { return s.Name == name })], nil
 }

@@ -54,7 +54,7 @@ func pullSecrets(source oci.Source, log *slog.Logger) func(context.Context, *cor
 			}
 			// Continue with the other Secrets after an error. Errors other than NotFound are kept, and shown if the pull
 			// fails.
-			some, err := loginsOf(ctx, source, pod.Namespace, secret.Name)
+			some, err := loginsOf(ctx, source, pod, secret.Name)
 			if err != nil {
 				log.Warn("ignoring an image pull secret", "secret", secret.Name, "error", err)
 			}
@@ -84,8 +84,8 @@ type login struct {
 	auth  image.Auth
 }
 
-func loginsOf(ctx context.Context, source oci.Source, namespace, name string) ([]login, error) {
-	secret, err := source.Secret(ctx, namespace, name)
+func loginsOf(ctx context.Context, source oci.Source, pod *corev1.Pod, name string) ([]login, error) {
+	secret, err := source.Secret(ctx, pod, name)
 	if err != nil {
 		return nil, err
 	}

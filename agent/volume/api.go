@@ -13,10 +13,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 )
 
 var (
@@ -47,15 +49,24 @@ func NewAPI(c *client.Client, node, dir string) API {
 }
 
 // ConfigMap implements Source.
-func (c API) ConfigMap(ctx context.Context, namespace, name string) (*corev1.ConfigMap, error) {
+func (c API) ConfigMap(ctx context.Context, pod *corev1.Pod, name string) (*corev1.ConfigMap, error) {
 	o := &corev1.ConfigMap{}
-	return o, c.client.Get(ctx, configMapsGVR, namespace, name, o)
+	return o, c.getFor(ctx, pod, configMapsGVR, name, o)
 }
 
 // Secret implements Source.
-func (c API) Secret(ctx context.Context, namespace, name string) (*corev1.Secret, error) {
+func (c API) Secret(ctx context.Context, pod *corev1.Pod, name string) (*corev1.Secret, error) {
 	o := &corev1.Secret{}
-	return o, c.client.Get(ctx, secretsGVR, namespace, name, o)
+	return o, c.getFor(ctx, pod, secretsGVR, name, o)
+}
+
+// getFor reads a ConfigMap or a Secret with the values that the pod's version gets.
+func (c API) getFor(ctx context.Context, pod *corev1.Pod, resource schema.GroupVersionResource, name string, out client.Object) error {
+	request := client.Request{Method: http.MethodGet, Path: client.Path(resource, pod.Namespace, name, "")}
+	if version := pod.Annotations[podconfig.VersionAnnotation]; version != "" {
+		request.Query = url.Values{podconfig.VersionParameter: {version}}.Encode()
+	}
+	return c.client.Do(ctx, request, out)
 }
 
 // Token implements Source.

@@ -5,7 +5,10 @@ import (
 	"sync"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 )
 
 // cacheLifetime is how long a read is shared. It is half of rereadInterval, so a pod that uses a cached read does not have
@@ -20,7 +23,8 @@ type Cache struct {
 	reads sync.Map // *cachedRead by objectKey
 }
 
-type objectKey struct{ resource, namespace, name string }
+// objectKey has the version of the pod, because an unfinished deploy gives its two versions different values.
+type objectKey struct{ resource, namespace, name, podVersion string }
 
 type cachedRead struct {
 	began  time.Time
@@ -30,9 +34,9 @@ type cachedRead struct {
 
 // readObject returns an object in the pod's namespace, which the caller must not modify. Only Refresh uses a cached read,
 // and only one that began after the pod's last update, so a file never goes back to an older version.
-func readObject[T any](ctx context.Context, b *bundle, resource, name string, get func(context.Context, string, string) (T, error)) (T, error) {
+func readObject[T any](ctx context.Context, b *bundle, resource, name string, get func(context.Context, *corev1.Pod, string) (T, error)) (T, error) {
 	cache := b.set.node.Cache
-	key := objectKey{resource, b.pod.Namespace, name}
+	key := objectKey{resource, b.pod.Namespace, name, b.pod.Annotations[podconfig.VersionAnnotation]}
 	if stored, ok := cache.reads.Load(key); ok && !b.sharedAfter.IsZero() {
 		if r := stored.(*cachedRead); r.began.After(b.sharedAfter) {
 			if due := rereadAfter(r.began); due.Before(b.next) {
@@ -42,7 +46,7 @@ func readObject[T any](ctx context.Context, b *bundle, resource, name string, ge
 		}
 	}
 	began := time.Now()
-	object, err := get(ctx, b.pod.Namespace, name)
+	object, err := get(ctx, b.pod, name)
 	// NotFound is cached like an object. Other errors are not, so the next read tries again.
 	if err == nil || apierrors.IsNotFound(err) {
 		r := &cachedRead{began, object, err}

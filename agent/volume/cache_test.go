@@ -19,6 +19,7 @@ import (
 
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -30,12 +31,12 @@ type clock struct {
 	away  atomic.Bool
 }
 
-func (c *clock) ConfigMap(_ context.Context, namespace, _ string) (*corev1.ConfigMap, error) {
+func (c *clock) ConfigMap(_ context.Context, pod *corev1.Pod, _ string) (*corev1.ConfigMap, error) {
 	c.reads.Add(1)
 	if c.away.Load() {
 		return nil, errors.New("no server answers")
 	}
-	return &corev1.ConfigMap{Data: map[string]string{"time": fmt.Sprint(time.Now().UnixNano()), "namespace": namespace}}, nil
+	return &corev1.ConfigMap{Data: map[string]string{"time": fmt.Sprint(time.Now().UnixNano()), "namespace": pod.Namespace}}, nil
 }
 
 // clockPod has one volume of a clock.
@@ -124,6 +125,24 @@ func TestAFailedReadIsNotShared(t *testing.T) {
 		api.away.Store(false)
 		if made, err := b.Refresh(t.Context(), b.pod, field); err != nil || b.age(t, made) != 0 {
 			t.Errorf("the files are %s old: %v", b.age(t, made), err)
+		}
+	})
+}
+
+func TestPodsOfTwoVersionsShareNoRead(t *testing.T) {
+	testkit.RequireRoot(t)
+	synctest.Test(t, func(t *testing.T) {
+		newPod := newClockPods(t, &clock{})
+		older := newPod("default")
+		newer := newPod("default")
+		newer.pod.Annotations = map[string]string{podconfig.VersionAnnotation: "2"}
+		for _, p := range []clockPod{older, newer} {
+			_, err := p.Make(t.Context(), p.pod, field)
+			testkit.Must(t, err)
+			time.Sleep(time.Second)
+		}
+		if made, err := older.Refresh(t.Context(), older.pod, field); err != nil || older.age(t, made) != 0 {
+			t.Errorf("the files are %s old, so they are those of the other version: %v", older.age(t, made), err)
 		}
 	})
 }

@@ -21,8 +21,8 @@ import (
 
 // Source provides the content of volumes. For a missing object, it returns an error that satisfies apierrors.IsNotFound.
 type Source interface {
-	ConfigMap(ctx context.Context, namespace, name string) (*corev1.ConfigMap, error)
-	Secret(ctx context.Context, namespace, name string) (*corev1.Secret, error)
+	ConfigMap(ctx context.Context, pod *corev1.Pod, name string) (*corev1.ConfigMap, error)
+	Secret(ctx context.Context, pod *corev1.Pod, name string) (*corev1.Secret, error)
 	// Token requests a token for the pod's service account that is bound to the pod. An empty audience means the API
 	// server.
 	Token(ctx context.Context, pod *corev1.Pod, audience string, lifetime time.Duration) (Token, error)

@@ -36,14 +36,14 @@ type source struct {
 	fail    error
 }
 
-func (s *source) ConfigMap(_ context.Context, _, name string) (*corev1.ConfigMap, error) {
+func (s *source) ConfigMap(_ context.Context, _ *corev1.Pod, name string) (*corev1.ConfigMap, error) {
 	if m := s.maps[name]; m != nil {
 		return m, s.fail
 	}
 	return nil, apierrors.NewNotFound(corev1.Resource("configmaps"), name)
 }
 
-func (s *source) Secret(_ context.Context, _, name string) (*corev1.Secret, error) {
+func (s *source) Secret(_ context.Context, _ *corev1.Pod, name string) (*corev1.Secret, error) {
 	if m := s.secrets[name]; m != nil {
 		return m, s.fail
 	}

@@ -14,11 +14,11 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
+	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 )
 
-// configurationAnnotation has a hash of the project's ConfigMaps and Secrets that a pod uses, so that a change of those replaces the
-// pod. Only manifests need it, because the Secrets of a Compose project are named after their content.
-const configurationAnnotation = "holt.dev/configuration"
+// The pods of manifests get a hash of their configuration in podconfig.VersionAnnotation, so that a change of that replaces them. A Compose
+// project needs none, because its Secrets are named after their content.
 
 // keySecret returns the Secret whose key goes into that hash. Without a key, a reader of pods could test guesses of a password.
 func keySecret(live state, c *record) object {
@@ -68,7 +68,7 @@ func encodeStringData(u object) {
 // followsConfiguration leaves out Jobs, which must not run again because a password has changed.
 func followsConfiguration(u object) bool { return isWorkload(u) && !is(u, jobKind) }
 
-// stampConfiguration sets configurationAnnotation in the workloads among the objects, from the others among them.
+// stampConfiguration sets podconfig.VersionAnnotation in the workloads among the objects, from the others among them.
 func stampConfiguration(objects []object, c *record) {
 	sources := byKey(objects)
 	var secret []byte
@@ -96,6 +96,6 @@ func stampConfiguration(objects []object, c *record) {
 		if is(u, podKind) {
 			pod = u
 		}
-		pod.SetAnnotations(labels.Merge(pod.GetAnnotations(), labels.Set{configurationAnnotation: hex.EncodeToString(hash.Sum(nil)[:8])}))
+		pod.SetAnnotations(labels.Merge(pod.GetAnnotations(), labels.Set{podconfig.VersionAnnotation: hex.EncodeToString(hash.Sum(nil)[:8])}))
 	}
 }

@@ -131,8 +131,9 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 	}
 	hasBegun := false
 	begin := func(ctx context.Context) error {
-		hasBegun = true
-		return d.begin(ctx, p)
+		err := d.begin(ctx, p)
+		hasBegun = err == nil
+		return err
 	}
 	scope := p.siteScope()
 	measuring, stopMeasuring := context.WithCancel(ctx)
@@ -151,7 +152,8 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 		return errors.New("the rollouts continue despite the interruption: run the command again to finish them")
 	}
 	if err != nil {
-		if e.isReverted {
+		othersMayBeNewer := p.followsAbandoned && p.selection != nil
+		if e.isReverted && !othersMayBeNewer {
 			d.say("The guarded services are on release %d, and your files are unchanged.", d.history.Releases[0].Number)
 		} else if hasBegun && p.rollback == nil && len(d.history.Releases) > 0 && len(d.history.Unfinished) > 0 {
 			d.say("To bring the whole project back to its last good deploy, run: %s", d.projectCommand("rollback"))

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
@@ -121,9 +122,13 @@ func (s *shop) plan(v *version) *planner {
 func (s *shop) fail(v *version) *planner {
 	s.t.Helper()
 	p := s.plan(v)
-	for _, u := range p.missingCopies() {
+	var mu sync.Mutex
+	testkit.Must(s.t, p.makeCopies(func(u object) (object, error) {
+		mu.Lock()
+		defer mu.Unlock()
 		s.apply(u)
-	}
+		return s.objects[keyOf(u)], nil
+	}))
 	s.history.begin(p)
 	s.write(&p.plan)
 	return p

@@ -50,8 +50,11 @@ type history struct {
 	Attempts int `json:"attempts,omitempty"`
 	// Migrations names the workloads that may have migrated data since the project was last good as a whole.
 	Migrations []string `json:"migrations,omitempty"`
-	// CopiedSecrets names the Secrets whose copies are valid. v0.4.0 does not know the copies, and drops this field when it deploys.
-	CopiedSecrets []string `json:"copiedSecrets,omitempty"`
+	// IsAbandoned is set from the beginning of a deploy until it has been taken back, or the project is good as a whole. The pods that
+	// serve may then be newer than the last good release.
+	IsAbandoned bool `json:"abandoned,omitempty"`
+	// Copied names the ConfigMaps and Secrets whose copies are valid. v0.4.0 does not know the copies, and drops this field when it deploys.
+	Copied []string `json:"copied,omitempty"`
 	// Baseline is that of the first deploy that has neither succeeded nor been taken back.
 	Baseline *baseline `json:"baseline,omitempty"`
 
@@ -212,13 +215,9 @@ func (h *history) begin(p *planner) {
 	if p.rollback != nil {
 		h.RollingBackTo = p.rollback.Number
 	}
-	copied := sets.New(h.CopiedSecrets...)
-	for _, u := range p.missingCopies() {
-		copied.Insert(originalOf(u).name)
-	}
-	h.CopiedSecrets = sets.List(copied)
 	if !p.changesNothing() {
 		h.Attempts++
+		h.IsAbandoned = true
 		h.Unfinished = sets.List(sets.New(h.Unfinished...).Insert(p.selection.names()...))
 	}
 }
@@ -243,7 +242,7 @@ func (h *history) dropBaseline(b *baseline) {
 // finish records a plan that has succeeded. It returns the new release, or nil if the plan has made none.
 func (h *history) finish(p *planner, live state) *release {
 	h.RollingBackTo = 0
-	h.CopiedSecrets = nil
+	h.Copied = nil
 	h.dropBaseline(h.baselineFor(p.selection))
 	h.Unfinished = slices.DeleteFunc(h.Unfinished, p.selection.has)
 	if p.selection != nil && len(h.Releases) == 0 { // it knows too little about the project
@@ -255,6 +254,7 @@ func (h *history) finish(p *planner, live state) *release {
 		return nil
 	}
 	h.Running = nil
+	h.IsAbandoned = false
 	previous := h.running()
 	latest.Number = previous.Number + 1
 	latest.Changes = h.changes(p, &latest)

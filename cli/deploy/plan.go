@@ -154,14 +154,16 @@ type planner struct {
 	hasVerdicts bool
 	// ownBaseline is set once the deploy has measured the sites itself.
 	ownBaseline *baseline
-	// followsUnfinished is set if an earlier deploy had not succeeded when the plan was made.
-	followsUnfinished bool
+	// followsUnfinished is set if an earlier deploy had not succeeded when the plan was made, and followsAbandoned if that has not
+	// been taken back either.
+	followsUnfinished, followsAbandoned bool
 }
 
 func (p *planner) draft() error {
 	p.isRollback = p.rollback != nil
 	p.skipsTrials = p.isRollback || p.isUnguarded
 	p.followsUnfinished = len(p.project.history.Unfinished) > 0
+	p.followsAbandoned = p.project.history.IsAbandoned
 	autoscaled := p.autoscaled()
 	for _, objects := range p.version.stages {
 		var stage []*step

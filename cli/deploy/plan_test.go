@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/cli/compose"
+	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -149,7 +150,7 @@ func TestPodsOfManifestsFollowTheirConfiguration(t *testing.T) {
 	other := newShop(t)
 	other.deploy(other.manifests(web, "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}, data: {a: one}}",
 		"{apiVersion: v1, kind: Secret, metadata: {name: login}, stringData: {a: new}}"))
-	expect(t, templateOf(other.deployment("web")).Annotations, "! "+templateOf(s.deployment("web")).Annotations[configurationAnnotation])
+	expect(t, templateOf(other.deployment("web")).Annotations, "! "+templateOf(s.deployment("web")).Annotations[podconfig.VersionAnnotation])
 }
 
 func TestAProxyOfV040FollowsItsBackendUntilTheProjectIsMigrated(t *testing.T) {

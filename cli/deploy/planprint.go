@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/cli/display"
+	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 )
@@ -126,7 +127,7 @@ func differences(before, after object) []string {
 	old := templateOf(before)
 	next := templateOf(after)
 	all := workDifferences(old, next)
-	if old.Annotations[configurationAnnotation] != next.Annotations[configurationAnnotation] {
+	if old.Annotations[podconfig.VersionAnnotation] != next.Annotations[podconfig.VersionAnnotation] {
 		all = append(all, "configuration")
 	}
 	switch {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
+	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
@@ -125,7 +126,7 @@ func (d *Deployed) tryChanges(ctx context.Context, v *version, live state) {
 // keepsOldPods reports whether the API accepts a change, but nothing would restart the containers with it.
 func keepsOldPods(live, changed object) bool {
 	if is(live, podKind) {
-		hasSameConfiguration := live.GetAnnotations()[configurationAnnotation] == changed.GetAnnotations()[configurationAnnotation]
+		hasSameConfiguration := live.GetAnnotations()[podconfig.VersionAnnotation] == changed.GetAnnotations()[podconfig.VersionAnnotation]
 		return !hasSameConfiguration || !reflect.DeepEqual(podSpec(live), podSpec(changed))
 	}
 	return is(live, replicaSetKind) && !reflect.DeepEqual(podTemplate(live), podTemplate(changed))

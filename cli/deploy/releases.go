@@ -92,7 +92,15 @@ func (d *Deployed) begin(ctx context.Context, p *planner) error {
 	if err := together(p.releaseSecrets, func(_ int, secret object) error { return d.cluster.Apply(ctx, secret) }); err != nil {
 		return err
 	}
-	if err := d.saveGoodCopies(ctx, p); err != nil {
+	// The same holds for the copies, or an interruption could make the history vouch for one that is left from earlier.
+	store := func(u object) (object, error) {
+		stored, err := d.cluster.Store(ctx, u)
+		if err == nil {
+			d.view.Add(stored)
+		}
+		return stored, err
+	}
+	if err := p.makeCopies(store); err != nil {
 		return err
 	}
 	d.history.begin(p)
@@ -101,11 +109,16 @@ func (d *Deployed) begin(ctx context.Context, p *planner) error {
 
 // saveRelease records a plan that has succeeded. One whose rollouts are held back stays unfinished.
 func (d *Deployed) saveRelease(ctx context.Context, p *planner, isRolledOut bool) error {
+	copies := d.state().goodCopies(d.record)
 	if !isRolledOut {
+		// Pods that the files hold back may rely on reloading their configuration.
+		if err := d.stopWithholding(ctx, copies); err != nil {
+			return err
+		}
 		d.history.dropBaseline(d.history.baselineFor(p.selection))
 		return d.saveHistory(ctx)
 	}
-	if err := d.deleteGoodCopies(ctx, d.state().goodCopies(d.record)); err != nil {
+	if err := d.deleteGoodCopies(ctx, copies); err != nil {
 		return fmt.Errorf("the new version is running, but could not be saved for a rollback: %w", err)
 	}
 	latest := d.history.finish(p, d.state())

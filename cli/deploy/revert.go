@@ -58,7 +58,7 @@ func (e *executor) revertIfRejected(ctx context.Context, p *planner, failure err
 	if err != nil {
 		e.say("Nothing was rolled back, because %v.", err)
 	} else {
-		err = e.revert(ctx, v, p.ownBaseline)
+		err = e.revert(ctx, v, p)
 		e.isReverted = err == nil
 		if err != nil && ctx.Err() != nil {
 			e.say("Warning: the rollback was interrupted, so some services may still run the rejected release.")
@@ -120,8 +120,11 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 }
 
 // revertScope returns the objects that go back. A workload stays if it has opted out, or if its guard has kept its old pods anyway,
-// so that holt status goes on explaining the rejection.
+// so that holt status goes on explaining the rejection. After an abandoned deploy, any old pods may be that one's, so all go back.
 func (p *planner) revertScope(reached []*step, live state) sets.Set[key] {
+	if p.followsAbandoned {
+		reached = p.steps()
+	}
 	scope := sets.New[key]()
 	var optedOut, others []object
 	for _, s := range reached {
@@ -131,7 +134,7 @@ func (p *planner) revertScope(reached []*step, live state) sets.Set[key] {
 			scope.Insert(keyOf(s.object))
 		case s.optsOut():
 			optedOut = append(optedOut, s.object)
-		case present != nil && isRejected(present):
+		case present != nil && isRejected(present) && !p.followsAbandoned:
 			others = append(others, s.object)
 		default:
 			others = append(others, s.object)
@@ -164,7 +167,7 @@ func (p *planner) revertScope(reached []*step, live state) sets.Set[key] {
 
 // revert applies the reverted version. It forgets only the deploy's own baseline, because the sites may still be broken by an
 // earlier deploy, which has reached other services.
-func (e *executor) revert(ctx context.Context, v *version, own *baseline) error {
+func (e *executor) revert(ctx context.Context, v *version, failed *planner) error {
 	p, _, err := e.previewPlan(ctx, v)
 	if err != nil {
 		return err
@@ -198,7 +201,8 @@ func (e *executor) revert(ctx context.Context, v *version, own *baseline) error 
 	if v.undoesAll {
 		e.history.Unfinished = nil
 	}
-	e.history.dropBaseline(own)
+	e.history.IsAbandoned = failed.followsAbandoned
+	e.history.dropBaseline(failed.ownBaseline)
 	return e.saveHistory(ctx)
 }
 

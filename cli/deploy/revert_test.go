@@ -57,6 +57,16 @@ func TestAServiceThatIsRejectedOrHasOptedOutStays(t *testing.T) {
 	expect(t, s.revert(failed), "change web: image", "deployment/worker keeps its new version", "! change worker")
 }
 
+func TestAfterAnAbandonedDeployAllServicesGoBack(t *testing.T) {
+	s := serving(t, webAndWorker)
+	s.fail(s.compose(edited(webAndWorker, "app:1", "app:2")))
+	failed := s.fail(s.compose(edited(webAndWorker, "app:1", "app:3")))
+	s.setStatus(s.deployment("web"), `{conditions: [{type: `+string(guard.Condition)+`, status: "False"}]}`)
+	v, err := failed.revertedVersion(failed.plan.stages[0], s.state())
+	testkit.Must(t, err)
+	expect(t, printed(&s.plan(v).plan, true), "change web: image", "change worker: image")
+}
+
 func TestWhenNothingGoesBack(t *testing.T) {
 	next := edited(webAndWorker, "app:1", "app:2")
 	s := newShop(t)

@@ -170,7 +170,10 @@ func culprits(pending []*waiter) []*waiter {
 	if !slices.ContainsFunc(pending, func(w *waiter) bool { return w.last.failed }) {
 		return pending
 	}
-	return slices.DeleteFunc(slices.Clone(pending), func(w *waiter) bool { return !w.last.failed && w.starting() })
+	return slices.DeleteFunc(slices.Clone(pending), func(w *waiter) bool {
+		hasRecovered := !w.last.faulty && w.last.restarts == 0
+		return !w.last.failed && (w.starting() || hasRecovered)
+	})
 }
 
 // report prints what is new about an object, and reports whether the wait for it is over.

@@ -65,7 +65,9 @@ func TestAWorkloadThatIsStillStartingIsNotBlamed(t *testing.T) {
 	failed := observed("failed", observation{failed: true})
 	crashing := observed("crashing", observation{faulty: true, restarts: 1})
 	starting := observed("starting", observation{})
-	if got := names(culprits([]*waiter{failed, crashing, starting})); got != "deployment/failed, deployment/crashing" {
+	recovered := observed("recovered", observation{faulty: true})
+	recovered.update(observation{})
+	if got := names(culprits([]*waiter{failed, crashing, starting, recovered})); got != "deployment/failed, deployment/crashing" {
 		t.Errorf("after a failure, the culprits are %s", got)
 	}
 	if got := names(culprits([]*waiter{starting})); got != "deployment/starting" {

@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/objects/keptconfig"
 	"github.com/holt-project/holt/server/objects/writepath"
@@ -49,4 +50,13 @@ func (rd *reader) getKeptConfig(r *request) (*fsm.Object, error) {
 	}
 	o, _ := keptconfig.ForPods(v, r.key()) // at least the copy exists
 	return o, nil
+}
+
+// forPod answers a node's request with the values that its pod gets, if it names the pod's version.
+func (rd *reader) forPod(r *request, o *fsm.Object) *fsm.Object {
+	version := r.query.Get(podconfig.VersionParameter)
+	if _, isAgent := r.user.NodeName(); !isAgent || version == "" {
+		return o
+	}
+	return keptconfig.ForVersion(rd.store.View(), o, version)
 }

@@ -8,6 +8,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 	"github.com/holt-project/holt/server/api"
 )
 
@@ -119,4 +120,32 @@ func TestAPullSecretIsKeptButATokenIsNot(t *testing.T) {
 	if got.Type != corev1.SecretTypeDockerConfigJson || string(got.Data[corev1.DockerConfigJsonKey]) != "{}" {
 		t.Errorf("the node got %+v", got)
 	}
+}
+
+func TestOnlyOldPodsGetTheLastGoodValues(t *testing.T) {
+	c := newCluster(t, func(cfg *api.Config) { cfg.Auth = inNodesGroup{} })
+	create := func(name, annotation, value string) *corev1.ConfigMap {
+		body := fmt.Sprintf(`{"metadata":{"name":%q,"annotations":{%s}},"data":{"k":%q}}`, name, annotation, value)
+		return c.configMap(c.must("POST", configMaps, body, 201))
+	}
+	copyOfOld := fmt.Sprintf(`%q:"old"`, podconfig.CopyOfAnnotation)
+	change := podconfig.Change{Copy: "copy", CopyUID: create("copy", copyOfOld, "good").UID, NewVersions: []string{"2"}}
+	note := fmt.Sprintf("%q:%q", podconfig.ChangeAnnotation, change.Encode())
+	create("old", note, "new")
+	create("other", note, "new")
+	const query = "?" + podconfig.VersionParameter + "="
+	expect := func(got answer, want, reader string) {
+		if value := c.configMap(got).Data["k"]; value != want {
+			t.Errorf("%s got the value %s, want %s", reader, value, want)
+		}
+	}
+	expect(c.getAsNode(oldConfig+query+"1", 200), "good", "an old pod")
+	expect(c.getAsNode(oldConfig+query+"2", 200), "new", "a new pod")
+	expect(c.getAsNode(oldConfig, 200), "new", "a Job")
+	expect(c.must("GET", oldConfig+query+"1", "", 200), "new", "a user")
+	expect(c.getAsNode(configMaps+"/other"+query+"1", 200), "new", "a pod of an object that names the copy of another")
+
+	c.must("DELETE", configMaps+"/copy", "", 200)
+	create("copy", copyOfOld, "forged")
+	expect(c.getAsNode(oldConfig+query+"1", 200), "new", "an old pod whose copy was replaced")
 }

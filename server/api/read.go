@@ -26,6 +26,8 @@ func (rd *reader) get(ctx context.Context, r *request) (response, error) {
 	o, err := rd.store.Get(ctx, r.key(), version)
 	if errors.Is(err, fsm.ErrNotFound) {
 		o, err = rd.getKeptConfig(r)
+	} else if err == nil {
+		o = rd.forPod(r, o)
 	}
 	// Check the kind even if the read failed. If its CRD is gone, the client must learn that, not that one object is missing.
 	if kindErr := refreshKind(rd.kinds, r); kindErr != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/cluster/problem"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
+	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
@@ -63,7 +64,7 @@ func (v visit) nextPodOf(app *fsm.Object, version appVersion) {
 	v.isOfPreviousVersion = version.isPrevious
 	template := version.template
 	for _, need := range podrules.RequiredSources(&template.Spec) {
-		v.source(need)
+		v.source(need, template.Annotations[podconfig.VersionAnnotation])
 	}
 	if _, isPod := app.Value.(*corev1.Pod); isPod { // only its containers start again
 		return
@@ -104,10 +105,10 @@ func (v visit) risk(cause, next, command string) {
 }
 
 // source checks a Secret or a ConfigMap, and the key that the pod needs from it.
-func (v visit) source(need podrules.Source) {
+func (v visit) source(need podrules.Source, configuration string) {
 	at := v.at(need.Resource, v.key.Namespace, need.Name)
 	o, exists := keptconfig.ForPods(v.View, at.key)
-	fine := exists && (need.Key == "" || hasKey(o.Value, need.Key))
+	fine := exists && (need.Key == "" || hasKey(keptconfig.ForVersion(v.View, o, configuration).Value, need.Key))
 	// holt why asks even if all is fine, because its list of what it has not checked would otherwise reveal the answer.
 	if fine && v.Survey {
 		return

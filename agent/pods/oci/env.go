@@ -17,8 +17,8 @@ import (
 // Source provides the objects that an environment refers to. For a missing object, it returns an error that satisfies
 // apierrors.IsNotFound.
 type Source interface {
-	ConfigMap(ctx context.Context, namespace, name string) (*corev1.ConfigMap, error)
-	Secret(ctx context.Context, namespace, name string) (*corev1.Secret, error)
+	ConfigMap(ctx context.Context, pod *corev1.Pod, name string) (*corev1.ConfigMap, error)
+	Secret(ctx context.Context, pod *corev1.Pod, name string) (*corev1.Secret, error)
 }
 
 // Surroundings holds the facts about the node and the cluster that a container's environment can refer to.
@@ -115,14 +115,14 @@ func addFrom(ctx context.Context, out *Variables, pod *corev1.Pod, from *corev1.
 	case from.ConfigMapRef != nil:
 		optional = from.ConfigMapRef.Optional
 		var m *corev1.ConfigMap
-		m, err = source.ConfigMap(ctx, pod.Namespace, from.ConfigMapRef.Name)
+		m, err = source.ConfigMap(ctx, pod, from.ConfigMapRef.Name)
 		if err == nil {
 			values = m.Data
 		}
 	case from.SecretRef != nil:
 		optional = from.SecretRef.Optional
 		var s *corev1.Secret
-		s, err = source.Secret(ctx, pod.Namespace, from.SecretRef.Name)
+		s, err = source.Secret(ctx, pod, from.SecretRef.Name)
 		if err == nil {
 			for k, v := range s.Data {
 				values[k] = string(v)
@@ -158,14 +158,14 @@ func valueFrom(ctx context.Context, pod *corev1.Pod, c *corev1.Container, from *
 		return value, err == nil, err
 	case from.ConfigMapKeyRef != nil:
 		ref := from.ConfigMapKeyRef
-		m, err := source.ConfigMap(ctx, pod.Namespace, ref.Name)
+		m, err := source.ConfigMap(ctx, pod, ref.Name)
 		if err == nil {
 			value, ok = m.Data[ref.Key]
 		}
 		return value, ok, lookupError(err, ok, ref.Optional, "ConfigMap", pod.Namespace+"/"+ref.Name, ref.Key)
 	case from.SecretKeyRef != nil:
 		ref := from.SecretKeyRef
-		s, err := source.Secret(ctx, pod.Namespace, ref.Name)
+		s, err := source.Secret(ctx, pod, ref.Name)
 		if err == nil {
 			var data []byte
 			data, ok = s.Data[ref.Key]

@@ -24,14 +24,14 @@ type objects struct {
 	secrets map[string]map[string][]byte
 }
 
-func (o objects) ConfigMap(_ context.Context, _, name string) (*corev1.ConfigMap, error) {
+func (o objects) ConfigMap(_ context.Context, _ *corev1.Pod, name string) (*corev1.ConfigMap, error) {
 	if data, ok := o.maps[name]; ok {
 		return &corev1.ConfigMap{Data: data}, nil
 	}
 	return nil, apierrors.NewNotFound(corev1.Resource("configmaps"), name)
 }
 
-func (o objects) Secret(_ context.Context, _, name string) (*corev1.Secret, error) {
+func (o objects) Secret(_ context.Context, _ *corev1.Pod, name string) (*corev1.Secret, error) {
 	if data, ok := o.secrets[name]; ok {
 		return &corev1.Secret{Data: data}, nil
 	}

@@ -6,5 +6,7 @@
 // A finalizer would not do. Argo CD waits for a pruned object to disappear, so a rejected release would block the sync that
 // repairs it, and Helm 3 cannot roll back to an object that still exists.
 //
+// ForVersion serves the copies that holt deploy makes of the objects that it changes.
+//
 // The functions are pure. Their results share memory with the store, and must not be modified.
 package keptconfig

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 )
 
 // withLogin returns manifests whose Deployment uses a Secret with a name and some stringData.
@@ -29,7 +31,7 @@ func TestASecretGoesBackToItsLastGoodValues(t *testing.T) {
 			s := newShop(t)
 			s.deploy(s.withLogin("login", "a: first"))
 			s.deploy(s.withLogin("login", "a: good"))
-			configuration := templateOf(s.deployment("web")).Annotations[configurationAnnotation]
+			configuration := templateOf(s.deployment("web")).Annotations[podconfig.VersionAnnotation]
 			s.fail(s.withLogin("login", "a: bad, b: added"))
 			goBack(s)
 			expect(t, s.login(), "map[a:good]")
@@ -84,7 +86,7 @@ func TestACopyThatV040HasLeftBehindIsIgnored(t *testing.T) {
 	s.deploy(s.withLogin("login", "a: first"))
 	s.fail(s.withLogin("login", "a: second"))
 	s.history.Unfinished = nil // its rollback keeps the Secret and the copy
-	s.history.CopiedSecrets = nil
+	s.history.Copied = nil
 	s.revert(s.fail(s.withLogin("login", "a: bad")))
 	expect(t, s.login(), "map[a:second]")
 }
@@ -98,4 +100,19 @@ func TestARollbackLeavesTheKeysOfOthersAlone(t *testing.T) {
 		{Manager: "renewer", FieldsV1: metav1.NewFieldsV1(`{"f:data":{".":{},"f:shared":{},"f:token":{}}}`)},
 	})
 	expect(t, fmt.Sprintf("%s", dataOf(s.goodSecrets(s.state())[0])), "map[a:good shared:good]")
+}
+
+func TestOnlyTheNewPodsGetTheNewValuesUntilTheRollback(t *testing.T) {
+	s := newShop(t)
+	version := func() string { return templateOf(s.deployment("web")).Annotations[podconfig.VersionAnnotation] }
+	isWithheldFrom := func(version string) bool {
+		_, isWithheld := podconfig.Withheld(s.applied[key{secretKind, "shop", "login"}].GetAnnotations(), version)
+		return isWithheld
+	}
+	s.deploy(s.withLogin("login", "a: good"))
+	good := version()
+	failed := s.fail(s.withLogin("login", "a: bad"))
+	expect(t, []bool{isWithheldFrom(good), isWithheldFrom(version())}, "[true false]")
+	s.revert(failed)
+	expect(t, isWithheldFrom(good), "false")
 }
