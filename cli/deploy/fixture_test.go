@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
@@ -122,10 +121,7 @@ func (s *shop) plan(v *version) *planner {
 func (s *shop) fail(v *version) *planner {
 	s.t.Helper()
 	p := s.plan(v)
-	var mu sync.Mutex
 	testkit.Must(s.t, p.makeCopies(func(u object) (object, error) {
-		mu.Lock()
-		defer mu.Unlock()
 		s.apply(u)
 		return s.objects[keyOf(u)], nil
 	}))

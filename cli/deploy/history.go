@@ -53,8 +53,9 @@ type history struct {
 	// IsAbandoned is set from the beginning of a deploy until it has been taken back, or the project is good as a whole. The pods that
 	// serve may then be newer than the last good release.
 	IsAbandoned bool `json:"abandoned,omitempty"`
-	// Copied names the ConfigMaps and Secrets whose copies are valid. v0.4.0 does not know the copies, and drops this field when it deploys.
-	Copied []string `json:"copied,omitempty"`
+	// GoodSecrets has the copy with the last good values of each Secret, by name. v0.4.0 does not know the copies, and voids them by
+	// dropping this field.
+	GoodSecrets map[string]copyReference `json:"goodSecrets,omitempty"`
 	// Baseline is that of the first deploy that has neither succeeded nor been taken back.
 	Baseline *baseline `json:"baseline,omitempty"`
 
@@ -242,7 +243,7 @@ func (h *history) dropBaseline(b *baseline) {
 // finish records a plan that has succeeded. It returns the new release, or nil if the plan has made none.
 func (h *history) finish(p *planner, live state) *release {
 	h.RollingBackTo = 0
-	h.Copied = nil
+	h.GoodSecrets = nil
 	h.dropBaseline(h.baselineFor(p.selection))
 	h.Unfinished = slices.DeleteFunc(h.Unfinished, p.selection.has)
 	if p.selection != nil && len(h.Releases) == 0 { // it knows too little about the project

@@ -86,7 +86,7 @@ func TestACopyThatV040HasLeftBehindIsIgnored(t *testing.T) {
 	s.deploy(s.withLogin("login", "a: first"))
 	s.fail(s.withLogin("login", "a: second"))
 	s.history.Unfinished = nil // its rollback keeps the Secret and the copy
-	s.history.Copied = nil
+	s.history.GoodSecrets = nil
 	s.revert(s.fail(s.withLogin("login", "a: bad")))
 	expect(t, s.login(), "map[a:second]")
 }
@@ -102,17 +102,42 @@ func TestARollbackLeavesTheKeysOfOthersAlone(t *testing.T) {
 	expect(t, fmt.Sprintf("%s", dataOf(s.goodSecrets(s.state())[0])), "map[a:good shared:good]")
 }
 
-func TestOnlyTheNewPodsGetTheNewValuesUntilTheRollback(t *testing.T) {
+func TestEachVersionKeepsItsValuesUntilTheRollback(t *testing.T) {
 	s := newShop(t)
-	version := func() string { return templateOf(s.deployment("web")).Annotations[podconfig.VersionAnnotation] }
-	isWithheldFrom := func(version string) bool {
-		_, isWithheld := podconfig.Withheld(s.applied[key{secretKind, "shop", "login"}].GetAnnotations(), version)
-		return isWithheld
+	var versions []string
+	deploy := func(values string) *planner {
+		p := s.fail(s.withLogin("login", values))
+		versions = append(versions, templateOf(s.deployment("web")).Annotations[podconfig.VersionAnnotation])
+		return p
 	}
-	s.deploy(s.withLogin("login", "a: good"))
-	good := version()
-	failed := s.fail(s.withLogin("login", "a: bad"))
-	expect(t, []bool{isWithheldFrom(good), isWithheldFrom(version())}, "[true false]")
+	// withheld lists the keys that each version gets from a copy, with the values there.
+	withheld := func() (all []string) {
+		for _, version := range versions {
+			earlier, _ := podconfig.For(s.applied[key{secretKind, "shop", "login"}].GetAnnotations(), version)
+			var values []string
+			for _, name := range earlier.Keys {
+				values = append(values, name+"="+string(dataOf(s.objects[key{secretKind, "shop", earlier.Copy}])[name]))
+			}
+			all = append(all, fmt.Sprint(values))
+		}
+		return all
+	}
+	deploy("a: first, same: x")
+	s.deploy(s.withLogin("login", "a: first, same: x"))
+	deploy("a: second, same: x")
+	expect(t, withheld(), "[[a=first] []]")
+	deploy("a: third, b: added, same: x")
+	expect(t, withheld(), "[[a=first b=] [a=second b=] []]")
+	failed := deploy("a: first, same: x")
+	expect(t, withheld(), "[[] [a=second] [a=third b=added] []]")
 	s.revert(failed)
-	expect(t, isWithheldFrom(good), "false")
+	expect(t, withheld(), "[[] [] [] []]")
+}
+
+func TestACopyThatSomeoneHasReplacedIsNotRestored(t *testing.T) {
+	s := newShop(t)
+	s.deploy(s.withLogin("login", "a: good"))
+	s.fail(s.withLogin("login", "a: bad"))
+	s.state().goodCopies(s.record)[0].SetUID("another")
+	expect(t, len(s.goodSecrets(s.state())), "0")
 }

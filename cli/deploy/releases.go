@@ -92,7 +92,6 @@ func (d *Deployed) begin(ctx context.Context, p *planner) error {
 	if err := together(p.releaseSecrets, func(_ int, secret object) error { return d.cluster.Apply(ctx, secret) }); err != nil {
 		return err
 	}
-	// The same holds for the copies, or an interruption could make the history vouch for one that is left from earlier.
 	store := func(u object) (object, error) {
 		stored, err := d.cluster.Store(ctx, u)
 		if err == nil {

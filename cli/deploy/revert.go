@@ -75,6 +75,10 @@ func (e *executor) revertIfRejected(ctx context.Context, p *planner, failure err
 func (p *planner) revertedVersion(reached []*step, live state) (*version, error) {
 	h := p.project.history
 	good := byKey(h.running().objects())
+	affected := reached
+	if p.followsAbandoned {
+		affected = p.steps()
+	}
 	isPausing := func(s *step) bool {
 		isChanged := s.action != leavesAlone || !equality.Semantic.DeepEqual(s.object, good[keyOf(s.object)])
 		return isChanged && s.object.GetAnnotations()[compose.FailureActionAnnotation] == compose.FailureActionPause
@@ -85,17 +89,17 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 			migrations.Insert(apply.Name(u))
 		}
 	}
-	switch at := slices.IndexFunc(reached, isPausing); {
+	switch at := slices.IndexFunc(affected, isPausing); {
 	case len(h.Releases) == 0:
 		return nil, errors.New("the project has no saved release")
 	case len(migrations) > 0:
 		return nil, fmt.Errorf("%s may have migrated data that the old version cannot use", strings.Join(sets.List(migrations), " and "))
 	case at >= 0:
-		return nil, fmt.Errorf("%s has failure_action: pause", serviceName(reached[at].object))
+		return nil, fmt.Errorf("%s has failure_action: pause", serviceName(affected[at].object))
 	case h.running().Compose != p.isCompose:
 		return nil, errors.New("the last good release was made from another kind of files")
 	}
-	v := &version{isCompose: p.isCompose, isNamed: true, rollback: h.running(), scope: p.revertScope(reached, live)}
+	v := &version{isCompose: p.isCompose, isNamed: true, rollback: h.running(), scope: p.revertScope(affected, live)}
 	restored := append(v.rollback.restorable(v.rollback.objects(), live), p.project.goodSecrets(live)...)
 	v.stages = [][]object{slices.DeleteFunc(restored, func(u object) bool { return !v.scope.Has(keyOf(u)) })}
 	if !p.isCompose {
@@ -112,7 +116,8 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 		}
 	}
 	keepsItsChange := func(s *step) bool { return s.action != leavesAlone && !v.scope.Has(keyOf(s.object)) }
-	v.undoesAll = !p.followsUnfinished && len(v.remarks) == 0 && !slices.ContainsFunc(reached, keepsItsChange)
+	coversEarlierDeploys := !p.followsUnfinished || p.followsAbandoned && p.selection == nil
+	v.undoesAll = coversEarlierDeploys && len(v.remarks) == 0 && !slices.ContainsFunc(affected, keepsItsChange)
 	if err := checkRestorable(v, live); err != nil {
 		return nil, fmt.Errorf("the last good release cannot be restored: %w", err)
 	}
@@ -122,9 +127,6 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 // revertScope returns the objects that go back. A workload stays if it has opted out, or if its guard has kept its old pods anyway,
 // so that holt status goes on explaining the rejection. After an abandoned deploy, any old pods may be that one's, so all go back.
 func (p *planner) revertScope(reached []*step, live state) sets.Set[key] {
-	if p.followsAbandoned {
-		reached = p.steps()
-	}
 	scope := sets.New[key]()
 	var optedOut, others []object
 	for _, s := range reached {
@@ -141,8 +143,8 @@ func (p *planner) revertScope(reached []*step, live state) sets.Set[key] {
 			scope.Insert(keyOf(s.object))
 		}
 	}
-	for _, l := range p.leftovers { // the old version may need one that an earlier deploy has changed
-		if !p.isCompose && is(l.live, secretKind, configMapKind) {
+	for _, l := range p.leftovers {
+		if p.followsAbandoned { // that deploy may have changed or created it
 			scope.Insert(keyOf(l.live))
 		}
 	}
@@ -201,7 +203,7 @@ func (e *executor) revert(ctx context.Context, v *version, failed *planner) erro
 	if v.undoesAll {
 		e.history.Unfinished = nil
 	}
-	e.history.IsAbandoned = failed.followsAbandoned
+	e.history.IsAbandoned = failed.followsAbandoned && !v.undoesAll
 	e.history.dropBaseline(failed.ownBaseline)
 	return e.saveHistory(ctx)
 }

@@ -65,6 +65,12 @@ func TestAfterAnAbandonedDeployAllServicesGoBack(t *testing.T) {
 	v, err := failed.revertedVersion(failed.plan.stages[0], s.state())
 	testkit.Must(t, err)
 	expect(t, printed(&s.plan(v).plan, true), "change web: image", "change worker: image")
+	expect(t, v.undoesAll, "true")
+
+	// That includes a service that is no longer in the files.
+	s = serving(t, webAndWorker)
+	s.fail(s.compose(edited(webAndWorker, "app:1", "app:2")))
+	expect(t, s.revert(s.fail(s.compose(edited(webAndWorker, "  worker:", "  renamed:")))), "change worker: image")
 }
 
 func TestWhenNothingGoesBack(t *testing.T) {

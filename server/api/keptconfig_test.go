@@ -129,8 +129,11 @@ func TestOnlyOldPodsGetTheLastGoodValues(t *testing.T) {
 		return c.configMap(c.must("POST", configMaps, body, 201))
 	}
 	copyOfOld := fmt.Sprintf(`%q:"old"`, podconfig.CopyOfAnnotation)
-	change := podconfig.Change{Copy: "copy", CopyUID: create("copy", copyOfOld, "good").UID, NewVersions: []string{"2"}}
-	note := fmt.Sprintf("%q:%q", podconfig.ChangeAnnotation, change.Encode())
+	uid := create("copy", copyOfOld, "good").UID
+	note := fmt.Sprintf("%q:%q", podconfig.EarlierAnnotation, podconfig.Encode([]podconfig.Earlier{
+		{Versions: []string{"1"}, Copy: "copy", CopyUID: uid, Keys: []string{"k"}},
+		{Versions: []string{"0"}, Copy: "copy", CopyUID: uid, Keys: []string{"another"}},
+	}))
 	create("old", note, "new")
 	create("other", note, "new")
 	const query = "?" + podconfig.VersionParameter + "="
@@ -141,6 +144,7 @@ func TestOnlyOldPodsGetTheLastGoodValues(t *testing.T) {
 	}
 	expect(c.getAsNode(oldConfig+query+"1", 200), "good", "an old pod")
 	expect(c.getAsNode(oldConfig+query+"2", 200), "new", "a new pod")
+	expect(c.getAsNode(oldConfig+query+"0", 200), "new", "an old pod for which no deploy has changed the key")
 	expect(c.getAsNode(oldConfig, 200), "new", "a Job")
 	expect(c.must("GET", oldConfig+query+"1", "", 200), "new", "a user")
 	expect(c.getAsNode(configMaps+"/other"+query+"1", 200), "new", "a pod of an object that names the copy of another")

@@ -2,5 +2,5 @@
 //
 // Both versions name the same ConfigMaps and Secrets, so the old one would otherwise start with the values that are on trial. holt
 // deploy copies an object before it changes it, and notes the copy in the object. An agent says for which version it reads an object,
-// and the server answers with the values of the copy unless that is the new version. Users always read the object itself.
+// and the server answers with the values of the copy if that is an old version. Users always read the object itself.
 package podconfig

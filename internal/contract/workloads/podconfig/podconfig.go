@@ -14,29 +14,40 @@ const (
 	VersionParameter = "podConfiguration"
 	// CopyOfAnnotation of a copy has the name of its original, which is of the same kind and in the same namespace.
 	CopyOfAnnotation = "holt.dev/last-good-values-of"
-	// ChangeAnnotation of an original has a Change as JSON.
-	ChangeAnnotation = "holt.dev/unfinished-change"
+	// EarlierAnnotation of an original has a list of Earlier as JSON.
+	EarlierAnnotation = "holt.dev/earlier-values"
 )
 
-// Change says where an object's last good values are. It is in the original and has the copy's UID, because the right to create an
-// object must not be enough to give other values to pods.
-type Change struct {
-	Copy    string    `json:"copy"`
-	CopyUID types.UID `json:"copyUID"`
-	// NewVersions are the versions whose pods get the new values.
-	NewVersions []string `json:"newVersions"`
+// Earlier says where some versions find the values that they had before a deploy. It is in the original and has the copy's UID,
+// because the right to create an object must not be enough to give other values to pods.
+type Earlier struct {
+	Versions []string  `json:"versions"`
+	Copy     string    `json:"copy"`
+	CopyUID  types.UID `json:"copyUID"`
+	// Keys are those that deploys have added, changed or removed since. All others come from the original.
+	Keys []string `json:"keys"`
 }
 
-// Encode returns the value of ChangeAnnotation.
-func (c Change) Encode() string {
-	encoded, _ := json.Marshal(c) // strings always encode
+// Encode returns the value of EarlierAnnotation.
+func Encode(all []Earlier) string {
+	encoded, _ := json.Marshal(all) // strings always encode
 	return string(encoded)
 }
 
-// Withheld returns the change in an object's annotations, if the pods of a version must not get it.
-func Withheld(annotations map[string]string, version string) (change Change, isWithheld bool) {
-	if version == "" || json.Unmarshal([]byte(annotations[ChangeAnnotation]), &change) != nil {
-		return change, false
+// Decode returns the list in an object's annotations. A malformed one counts as empty.
+func Decode(annotations map[string]string) (all []Earlier) {
+	if json.Unmarshal([]byte(annotations[EarlierAnnotation]), &all) != nil {
+		return nil
 	}
-	return change, !slices.Contains(change.NewVersions, version)
+	return all
+}
+
+// For returns where the pods of a version find their values, unless they get the object's own.
+func For(annotations map[string]string, version string) (earlier Earlier, exists bool) {
+	for _, earlier := range Decode(annotations) {
+		if slices.Contains(earlier.Versions, version) {
+			return earlier, true
+		}
+	}
+	return earlier, false
 }
