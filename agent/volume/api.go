@@ -63,7 +63,7 @@ func (c API) Secret(ctx context.Context, pod *corev1.Pod, name string) (*corev1.
 // getFor reads a ConfigMap or a Secret with the values that the pod's version gets.
 func (c API) getFor(ctx context.Context, pod *corev1.Pod, resource schema.GroupVersionResource, name string, out client.Object) error {
 	request := client.Request{Method: http.MethodGet, Path: client.Path(resource, pod.Namespace, name, "")}
-	if version := pod.Annotations[podconfig.VersionAnnotation]; version != "" {
+	if version := podconfig.VersionOf(&pod.ObjectMeta); version != "" {
 		request.Query = url.Values{podconfig.VersionParameter: {version}}.Encode()
 	}
 	return c.client.Do(ctx, request, out)

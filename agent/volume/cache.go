@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 )
@@ -23,8 +24,7 @@ type Cache struct {
 	reads sync.Map // *cachedRead by objectKey
 }
 
-// objectKey has the version of the pod, because an unfinished deploy gives its two versions different values.
-type objectKey struct{ resource, namespace, name, podVersion string }
+type objectKey struct{ resource, namespace, name string }
 
 type cachedRead struct {
 	began  time.Time
@@ -34,9 +34,10 @@ type cachedRead struct {
 
 // readObject returns an object in the pod's namespace, which the caller must not modify. Only Refresh uses a cached read,
 // and only one that began after the pod's last update, so a file never goes back to an older version.
-func readObject[T any](ctx context.Context, b *bundle, resource, name string, get func(context.Context, *corev1.Pod, string) (T, error)) (T, error) {
+func readObject[T metav1.Object](ctx context.Context, b *bundle, resource, name string,
+	get func(context.Context, *corev1.Pod, string) (T, error)) (T, error) {
 	cache := b.set.node.Cache
-	key := objectKey{resource, b.pod.Namespace, name, b.pod.Annotations[podconfig.VersionAnnotation]}
+	key := objectKey{resource, b.pod.Namespace, name}
 	if stored, ok := cache.reads.Load(key); ok && !b.sharedAfter.IsZero() {
 		if r := stored.(*cachedRead); r.began.After(b.sharedAfter) {
 			if due := rereadAfter(r.began); due.Before(b.next) {
@@ -48,7 +49,9 @@ func readObject[T any](ctx context.Context, b *bundle, resource, name string, ge
 	began := time.Now()
 	object, err := get(ctx, b.pod, name)
 	// NotFound is cached like an object. Other errors are not, so the next read tries again.
-	if err == nil || apierrors.IsNotFound(err) {
+	// Neither is an object that gives different values to the versions of an unfinished deploy.
+	isSameForAll := err == nil && object.GetAnnotations()[podconfig.EarlierAnnotation] == ""
+	if isSameForAll || apierrors.IsNotFound(err) {
 		r := &cachedRead{began, object, err}
 		cache.reads.Store(key, r)
 		time.AfterFunc(cacheLifetime, func() { cache.reads.CompareAndDelete(key, r) })

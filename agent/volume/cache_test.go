@@ -29,6 +29,8 @@ type clock struct {
 	volume.Source
 	reads atomic.Int32
 	away  atomic.Bool
+	// annotations are those of the ConfigMap.
+	annotations map[string]string
 }
 
 func (c *clock) ConfigMap(_ context.Context, pod *corev1.Pod, _ string) (*corev1.ConfigMap, error) {
@@ -36,7 +38,9 @@ func (c *clock) ConfigMap(_ context.Context, pod *corev1.Pod, _ string) (*corev1
 	if c.away.Load() {
 		return nil, errors.New("no server answers")
 	}
-	return &corev1.ConfigMap{Data: map[string]string{"time": fmt.Sprint(time.Now().UnixNano()), "namespace": pod.Namespace}}, nil
+	m := &corev1.ConfigMap{Data: map[string]string{"time": fmt.Sprint(time.Now().UnixNano()), "namespace": pod.Namespace}}
+	m.Annotations = c.annotations
+	return m, nil
 }
 
 // clockPod has one volume of a clock.
@@ -129,13 +133,12 @@ func TestAFailedReadIsNotShared(t *testing.T) {
 	})
 }
 
-func TestPodsOfTwoVersionsShareNoRead(t *testing.T) {
+func TestAReadIsNotSharedWhileTheVersionsGetDifferentValues(t *testing.T) {
 	testkit.RequireRoot(t)
 	synctest.Test(t, func(t *testing.T) {
-		newPod := newClockPods(t, &clock{})
+		newPod := newClockPods(t, &clock{annotations: map[string]string{podconfig.EarlierAnnotation: "[]"}})
 		older := newPod("default")
 		newer := newPod("default")
-		newer.pod.Annotations = map[string]string{podconfig.VersionAnnotation: "2"}
 		for _, p := range []clockPod{older, newer} {
 			_, err := p.Make(t.Context(), p.pod, field)
 			testkit.Must(t, err)

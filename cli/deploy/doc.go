@@ -20,7 +20,7 @@
 //   - A PersistentVolumeClaim is never deleted, not even indirectly by deleting its owner, except by Remove with volumes.
 //   - A deploy succeeds only if each workload still has the pod template that it has applied.
 //   - A rollback writes only restorableKinds, the Secrets of the variables that it keeps, and the Secrets that an unfinished deploy
-//     has copied, and only in the record's namespace.
+//     has copied or created, and only in the record's namespace.
 //   - The same files and images give the same objects, so an unchanged deploy restarts nothing.
 //
 // One goroutine runs a command and prints. It sends independent requests together, while others watch the objects and renew the

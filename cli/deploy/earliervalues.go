@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -19,16 +20,10 @@ import (
 // makeCopies stores the copies that the plan needs, and notes them in the history and in what the steps apply.
 func (p *planner) makeCopies(store func(object) (object, error)) error {
 	h := p.project.history
-	if p.isCompose || p.isRollback || len(h.Releases) == 0 {
+	if p.isCompose || p.isRollback {
 		return nil
 	}
-	old := h.running().objects() // it has no pods while it sleeps
-	for _, u := range p.live.members(p.project.record) {
-		old = append(old, u)
-		for _, pod := range p.live.podsOf(u) {
-			old = append(old, p.live.objects[key{podKind, pod.Namespace, pod.Name}])
-		}
-	}
+	old := p.oldWorkloads()
 	for _, s := range p.steps() {
 		if s.action != changes || !h.mayCopy(s.live) {
 			continue
@@ -38,6 +33,22 @@ func (p *planner) makeCopies(store func(object) (object, error)) error {
 		}
 	}
 	return nil
+}
+
+// oldWorkloads returns the workloads that the plan may replace, with their ReplicaSets or pods, and their last good versions.
+func (p *planner) oldWorkloads() []object {
+	workloads := p.live.members(p.project.record)
+	for _, s := range p.steps() {
+		if s.live != nil { // it may not be a member yet
+			workloads = append(workloads, s.live)
+		}
+	}
+	old := p.project.history.running().objects()
+	for _, u := range byKey(workloads) {
+		old = append(old, u)
+		old = append(old, p.live.children[u.GetUID()]...)
+	}
+	return slices.DeleteFunc(old, func(u object) bool { return !followsConfiguration(u) })
 }
 
 // copyValues lets the old workloads keep the values that they get now.
@@ -52,7 +63,8 @@ func (p *planner) copyValues(s *step, old []object, store func(object) (object, 
 			notes = append(notes, s.earlierValues(copied, sets.New(earlier.Versions...).Difference(newVersions)))
 		}
 	}
-	isFirst := is(s.live, secretKind) && p.project.goodCopyOf(s.live, p.live) == nil
+	isInRelease := slices.ContainsFunc(h.running().objects(), func(u object) bool { return keyOf(u) == keyOf(s.live) })
+	isFirst := !isInRelease && p.project.goodCopyOf(s.live, p.live) == nil
 	if isFirst || len(uncovered) > 0 && len(s.changedKeys(s.live)) > 0 {
 		copied, err := store(p.project.newCopy(s.live))
 		if err != nil {
@@ -60,7 +72,7 @@ func (p *planner) copyValues(s *step, old []object, store func(object) (object, 
 		}
 		notes = append(notes, s.earlierValues(copied, uncovered))
 		if isFirst {
-			h.setGoodSecret(s.live.GetName(), copyReference{copied.GetName(), copied.GetUID()})
+			h.setGoodCopy(s.live, copyReference{copied.GetName(), copied.GetUID()})
 		}
 	}
 	notes = slices.DeleteFunc(notes, func(e podconfig.Earlier) bool { return len(e.Versions) == 0 || len(e.Keys) == 0 })
@@ -91,20 +103,23 @@ func (s *step) changedKeys(earlier object) (keys []string) {
 	return keys
 }
 
-// versionsUsing returns the values of podconfig.VersionAnnotation in the workloads that use a ConfigMap or Secret.
+// versionsUsing returns the versions of the workloads that use a ConfigMap or Secret.
 func versionsUsing(source object, workloads []object) sets.Set[string] {
 	versions := sets.New[string]()
 	for _, u := range workloads {
-		if !followsConfiguration(u) || uses([]object{u})[keyOf(source)] == "" {
-			continue
-		}
-		if is(u, podKind) {
-			versions.Insert(u.GetAnnotations()[podconfig.VersionAnnotation])
-		} else {
-			versions.Insert(templateOf(u).Annotations[podconfig.VersionAnnotation])
+		if followsConfiguration(u) && uses([]object{u})[keyOf(source)] != "" {
+			versions.Insert(versionOf(u))
 		}
 	}
 	return versions.Delete("")
+}
+
+// versionOf returns the podconfig version of a workload's pods.
+func versionOf(u object) string {
+	if is(u, podKind) {
+		return podconfig.VersionOf(&typed[corev1.Pod](u.Object).ObjectMeta)
+	}
+	return podconfig.VersionOf(&templateOf(u).ObjectMeta)
 }
 
 // stopWithholding gives all pods the present values of the copies' originals.

@@ -53,9 +53,9 @@ type history struct {
 	// IsAbandoned is set from the beginning of a deploy until it has been taken back, or the project is good as a whole. The pods that
 	// serve may then be newer than the last good release.
 	IsAbandoned bool `json:"abandoned,omitempty"`
-	// GoodSecrets has the copy with the last good values of each Secret, by name. v0.4.0 does not know the copies, and voids them by
-	// dropping this field.
-	GoodSecrets map[string]copyReference `json:"goodSecrets,omitempty"`
+	// GoodCopies has the copies with the last good values of Secrets, and of ConfigMaps that no release has. v0.4.0 does not know
+	// the copies, and voids them by dropping this field.
+	GoodCopies map[string]copyReference `json:"goodCopies,omitempty"`
 	// Baseline is that of the first deploy that has neither succeeded nor been taken back.
 	Baseline *baseline `json:"baseline,omitempty"`
 
@@ -243,7 +243,7 @@ func (h *history) dropBaseline(b *baseline) {
 // finish records a plan that has succeeded. It returns the new release, or nil if the plan has made none.
 func (h *history) finish(p *planner, live state) *release {
 	h.RollingBackTo = 0
-	h.GoodSecrets = nil
+	h.GoodCopies = nil
 	h.dropBaseline(h.baselineFor(p.selection))
 	h.Unfinished = slices.DeleteFunc(h.Unfinished, p.selection.has)
 	if p.selection != nil && len(h.Releases) == 0 { // it knows too little about the project

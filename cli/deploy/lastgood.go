@@ -17,7 +17,7 @@ import (
 )
 
 // A deploy of manifests copies a ConfigMap or Secret before it changes it. The old pods get their values from the copies, and a rollback
-// restores a Secret from its first one, because no release may hold it. They last until the original is restored or a release is saved.
+// restores from the first one what no release has, such as a Secret. They last until the original is restored or a release is saved.
 
 func isGoodCopy(u object) bool {
 	return is(u, configMapKind, secretKind) && u.GetAnnotations()[podconfig.CopyOfAnnotation] != ""
@@ -41,21 +41,16 @@ func (p project) newCopy(original object) object {
 	u := newObject(kindOf(original), original.GetNamespace(), p.record.name+"."+strings.ToLower(rand.Text()))
 	u.SetLabels(map[string]string{partOfLabel: p.record.id()})
 	u.SetAnnotations(map[string]string{podconfig.CopyOfAnnotation: original.GetName()})
-	for _, name := range []string{"data", "binaryData"} {
-		if values := field[map[string]any](original, name); values != nil {
-			u.Object[name] = maps.Clone(values)
-		}
-	}
+	copyValuesTo(u, original)
 	return u
 }
 
-// goodCopyOf returns the copy with the last good values of a live Secret, or nil.
-func (p project) goodCopyOf(secret object, live state) object {
-	reference, exists := p.history.GoodSecrets[secret.GetName()]
-	if !exists || !is(secret, secretKind) || !p.history.mayCopy(secret) {
+// goodCopyOf returns the copy with the last good values of a live object, or nil.
+func (p project) goodCopyOf(original object, live state) object {
+	if !p.history.mayCopy(original) {
 		return nil
 	}
-	return live.copyOf(secret, reference)
+	return live.copyOf(original, p.history.GoodCopies[keyOf(original).String()])
 }
 
 // copyReference identifies a copy.
@@ -73,34 +68,45 @@ func (s state) copyOf(original object, reference copyReference) object {
 	return u
 }
 
-func (h *history) setGoodSecret(name string, reference copyReference) {
-	if h.GoodSecrets == nil {
-		h.GoodSecrets = map[string]copyReference{}
+func (h *history) setGoodCopy(original object, reference copyReference) {
+	if h.GoodCopies == nil {
+		h.GoodCopies = map[string]copyReference{}
 	}
-	h.GoodSecrets[name] = reference
+	h.GoodCopies[keyOf(original).String()] = reference
 }
 
-// goodSecrets returns the project's Secrets that have a copy, with the values of that copy. The keys that others maintain are left out.
-func (p project) goodSecrets(live state) (secrets []object) {
-	for _, secret := range live.members(p.record) {
-		goodCopy := p.goodCopyOf(secret, live)
-		if goodCopy == nil {
+// restoredFromCopies returns the project's objects that have a copy with their last good values, with those values. It leaves out the
+// objects that a release has, and the keys that others maintain.
+func (p project) restoredFromCopies(r *release, live state) (restored []object) {
+	inRelease := byKey(r.objects())
+	for _, original := range live.members(p.record) {
+		goodCopy := p.goodCopyOf(original, live)
+		if goodCopy == nil || inRelease[keyOf(original)] != nil {
 			continue
 		}
-		data := maps.Clone(field[map[string]any](goodCopy, "data"))
-		maps.DeleteFunc(data, func(name string, _ any) bool { return isKeyOfOthers(secret, name) })
-		u := newObject(secretKind, secret.GetNamespace(), secret.GetName())
-		u.SetLabels(secret.GetLabels())
-		annotations := secret.GetAnnotations()
+		u := newObject(kindOf(original), original.GetNamespace(), original.GetName())
+		u.SetLabels(original.GetLabels())
+		annotations := original.GetAnnotations()
 		delete(annotations, podconfig.EarlierAnnotation)
 		if len(annotations) > 0 {
 			u.SetAnnotations(annotations)
 		}
-		u.Object["type"] = secret.Object["type"]
-		u.Object["data"] = data
-		secrets = append(secrets, u)
+		if secretType, exists := original.Object["type"]; exists {
+			u.Object["type"] = secretType
+		}
+		copyValuesTo(u, goodCopy)
+		maps.DeleteFunc(field[map[string]any](u, "data"), func(name string, _ any) bool { return isKeyOfOthers(original, name) })
+		restored = append(restored, u)
 	}
-	return secrets
+	return restored
+}
+
+func copyValuesTo(target, source object) {
+	for _, name := range []string{"data", "binaryData"} {
+		if values := field[map[string]any](source, name); values != nil {
+			target.Object[name] = maps.Clone(values)
+		}
+	}
 }
 
 // isKeyOfOthers reports whether a key of a live object has a field manager, and holt deploy is not among those.

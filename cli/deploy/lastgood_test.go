@@ -6,6 +6,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 )
 
@@ -86,7 +87,7 @@ func TestACopyThatV040HasLeftBehindIsIgnored(t *testing.T) {
 	s.deploy(s.withLogin("login", "a: first"))
 	s.fail(s.withLogin("login", "a: second"))
 	s.history.Unfinished = nil // its rollback keeps the Secret and the copy
-	s.history.GoodSecrets = nil
+	s.history.GoodCopies = nil
 	s.revert(s.fail(s.withLogin("login", "a: bad")))
 	expect(t, s.login(), "map[a:second]")
 }
@@ -99,7 +100,7 @@ func TestARollbackLeavesTheKeysOfOthersAlone(t *testing.T) {
 		{Manager: manager, FieldsV1: metav1.NewFieldsV1(`{"f:data":{"f:a":{},"f:shared":{}}}`)},
 		{Manager: "renewer", FieldsV1: metav1.NewFieldsV1(`{"f:data":{".":{},"f:shared":{},"f:token":{}}}`)},
 	})
-	expect(t, fmt.Sprintf("%s", dataOf(s.goodSecrets(s.state())[0])), "map[a:good shared:good]")
+	expect(t, fmt.Sprintf("%s", dataOf(s.restoredFromCopies(s.history.running(), s.state())[0])), "map[a:good shared:good]")
 }
 
 func TestEachVersionKeepsItsValuesUntilTheRollback(t *testing.T) {
@@ -139,5 +140,38 @@ func TestACopyThatSomeoneHasReplacedIsNotRestored(t *testing.T) {
 	s.deploy(s.withLogin("login", "a: good"))
 	s.fail(s.withLogin("login", "a: bad"))
 	s.state().goodCopies(s.record)[0].SetUID("another")
-	expect(t, len(s.goodSecrets(s.state())), "0")
+	expect(t, len(s.restoredFromCopies(s.history.running(), s.state())), "0")
+}
+
+func TestARejectedDeploymentGoesBackWithItsConfiguration(t *testing.T) {
+	s := newShop(t)
+	s.deploy(s.withLogin("login", "a: good"))
+	failed := s.fail(s.withLogin("login", "a: bad"))
+	s.setStatus(s.deployment("web"), `{conditions: [{type: `+string(guard.Condition)+`, status: "False"}]}`)
+	expect(t, s.revert(failed), "change Deployment shop/web: configuration")
+}
+
+func TestAConfigMapThatNoReleaseHasGoesBackToo(t *testing.T) {
+	const web = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {template: {spec: {containers:
+  [{name: c, envFrom: [{configMapRef: {name: adopted}}, {configMapRef: {name: extra, optional: true}}]}]}}}}`
+	const settings = "{apiVersion: v1, kind: ConfigMap, metadata: {name: %s, namespace: shop}, data: {a: %s}}"
+	s := newShop(t)
+	s.apply(parse(t, fmt.Sprintf(settings, "adopted", "good")))
+	s.deploy(s.manifests(web))
+	failed := s.fail(s.manifests(web, fmt.Sprintf(settings, "adopted", "bad"), fmt.Sprintf(settings, "extra", "bad")))
+	expect(t, s.revert(failed), "change ConfigMap shop/adopted", "prune ConfigMap shop/extra")
+	expect(t, fmt.Sprintf("%s", dataOf(s.objects[key{configMapKind, "shop", "adopted"}])), "map[a:good]")
+}
+
+func TestThePodsThatAFirstDeployTakesOverKeepTheirValues(t *testing.T) {
+	s := newShop(t)
+	for _, u := range s.withLogin("login", "a: good").objects() {
+		s.apply(u)
+	}
+	pod := parse(t, fmt.Sprintf(`{apiVersion: v1, kind: Pod, spec: {containers: [{name: c, envFrom: [{secretRef: {name: login}}]}]},
+  metadata: {name: web-1, namespace: shop, labels: {pod-template-hash: abc}, ownerReferences: [{uid: %q, controller: true}]}}`, s.deployment("web").GetUID()))
+	s.objects[keyOf(pod)] = pod
+	s.fail(s.withLogin("login", "a: bad"))
+	earlier, _ := podconfig.For(s.objects[key{secretKind, "shop", "login"}].GetAnnotations(), "abc")
+	expect(t, earlier.Keys, "[a]")
 }

@@ -80,6 +80,8 @@ type plan struct {
 	notes []string
 	// skipsTrials lets every new version pass its guard. isRollback is set for a plan that restores a release.
 	skipsTrials, isRollback bool
+	// unwanted has the leftovers that are pruned even if pods would use them, provided that those can do without.
+	unwanted sets.Set[key]
 }
 
 func (p *plan) steps() []*step { return slices.Concat(p.stages...) }
@@ -131,6 +133,8 @@ type version struct {
 	remarks  []string
 	// scope, unless nil, has the only objects that a rollback may prune.
 	scope sets.Set[key]
+	// created has the objects that the deploy which is taken back has created.
+	created sets.Set[key]
 	// undoesAll is set if taking a deploy back leaves the whole project on its newest release.
 	undoesAll bool
 	// isUnguarded is set if the user accepts the version without trials, and whatever it does to the sites.
@@ -163,6 +167,7 @@ func (p *planner) draft() error {
 	p.isRollback = p.rollback != nil
 	p.skipsTrials = p.isRollback || p.isUnguarded
 	p.followsUnfinished = len(p.project.history.Unfinished) > 0
+	p.unwanted = p.created
 	p.followsAbandoned = p.project.history.IsAbandoned
 	autoscaled := p.autoscaled()
 	for _, objects := range p.version.stages {
@@ -288,6 +293,7 @@ func (p *planner) settle(previewed []holtapi.PlannedObject) {
 	p.restartAddressHolders()
 	evictBrokenPods(p.steps(), p.live)
 	p.tryPortsFirst()
+	p.routeOnceReady()
 	p.warnIfUnguarded()
 	p.warnOfMovedPorts()
 	p.notes = append(p.notes, p.remarks...)

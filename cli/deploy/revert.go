@@ -100,9 +100,10 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 		return nil, errors.New("the last good release was made from another kind of files")
 	}
 	v := &version{isCompose: p.isCompose, isNamed: true, rollback: h.running(), scope: p.revertScope(affected, live)}
-	restored := append(v.rollback.restorable(v.rollback.objects(), live), p.project.goodSecrets(live)...)
+	restored := append(v.rollback.restorable(v.rollback.objects(), live), p.project.restoredFromCopies(v.rollback, live)...)
 	v.stages = [][]object{slices.DeleteFunc(restored, func(u object) bool { return !v.scope.Has(keyOf(u)) })}
 	if !p.isCompose {
+		v.created = sets.KeySet(byKey(objectsOf(reached, creates)))
 		sources := slices.DeleteFunc(p.live.members(p.project.record), func(u object) bool { return !is(u, secretKind, configMapKind) })
 		stampConfiguration(append(sources, v.objects()...), p.project.record)
 	} else if !v.rollback.StableNames {
@@ -125,9 +126,12 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 }
 
 // revertScope returns the objects that go back. A workload stays if it has opted out, or if its guard has kept its old pods anyway,
-// so that holt status goes on explaining the rejection. After an abandoned deploy, any old pods may be that one's, so all go back.
+// so that holt status goes on explaining the rejection. That cannot be if its template has the hash of a configuration that goes back.
+// After an abandoned deploy, any old pods may be that one's, so all go back.
 func (p *planner) revertScope(reached []*step, live state) sets.Set[key] {
 	scope := sets.New[key]()
+	good := byKey(p.project.history.running().objects())
+	keepsItsConfiguration := func(u object) bool { return good[keyOf(u)] != nil && versionOf(good[keyOf(u)]) == versionOf(u) }
 	var optedOut, others []object
 	for _, s := range reached {
 		present := live.get(s.object)
@@ -136,7 +140,7 @@ func (p *planner) revertScope(reached []*step, live state) sets.Set[key] {
 			scope.Insert(keyOf(s.object))
 		case s.optsOut():
 			optedOut = append(optedOut, s.object)
-		case present != nil && isRejected(present) && !p.followsAbandoned:
+		case present != nil && isRejected(present) && !p.followsAbandoned && keepsItsConfiguration(s.object):
 			others = append(others, s.object)
 		default:
 			others = append(others, s.object)

@@ -52,7 +52,7 @@ func (p project) restoredVersion(live state, o RollbackOptions) (*version, error
 	}
 	if !target.Compose && len(v.stages) > 0 {
 		// A release does not include the Secrets, so those get the values of the last good deploy.
-		v.stages[0] = append(v.stages[0], p.goodSecrets(live)...)
+		v.stages[0] = append(v.stages[0], p.restoredFromCopies(target, live)...)
 		secrets := slices.DeleteFunc(live.members(p.record), func(u object) bool { return !is(u, secretKind) })
 		stampConfiguration(append(secrets, v.objects()...), p.record)
 	}
@@ -196,6 +196,9 @@ func deletesClaimsWhenScaled(u object) bool {
 func (p *planner) rollbackMayPrune(live object) bool {
 	if is(live, jobKind) {
 		return hasFailed(live) && live.GetNamespace() == p.project.record.namespace
+	}
+	if is(live, secretKind) && p.created.Has(keyOf(live)) {
+		return p.project.history.isInReach(live)
 	}
 	isContent := p.isCompose && is(live, configMapKind)
 	return p.project.history.mayRestore(live) && !isContent && !hasFinished(live)

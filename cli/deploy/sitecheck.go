@@ -40,7 +40,7 @@ var errUnchecked = errors.New("the new release is running, but is unchecked and 
 
 // siteScope says what a deploy measures.
 type siteScope struct {
-	// sites are the project's live Ingresses and routes that the deploy keeps.
+	// sites are the project's Ingresses and routes whose hosts it serves both before and after the deploy.
 	sites []object
 	// services may get Holt's own requests.
 	services []object
@@ -83,7 +83,13 @@ func (p *planner) siteScope() (scope siteScope) {
 	spared = append(spared, exempt...)
 	members := p.live.members(p.project.record)
 	for _, u := range members {
-		if is(u, ingressKind, routeKind) && !slices.Contains(p.toPrune(), u) {
+		isSuccessor := func(other object) bool { return sharesHost(u, other) }
+		if is(u, ingressKind, routeKind) && (!slices.Contains(p.toPrune(), u) || slices.ContainsFunc(p.objects(), isSuccessor)) {
+			scope.sites = append(scope.sites, u)
+		}
+	}
+	for _, u := range objectsOf(p.steps(), creates) {
+		if slices.ContainsFunc(members, func(other object) bool { return sharesHost(u, other) }) {
 			scope.sites = append(scope.sites, u)
 		}
 	}
@@ -239,6 +245,7 @@ func (d *Deployed) checkSites(ctx context.Context, p *planner, scope siteScope) 
 		return d.measureSites(ctx, scope, requests)
 	}
 	judge.stopping = func() []string { return d.stoppingInUse(ctx, scope, p.changedServices()) }
+	judge.isNew = func(target nodestats.Target) bool { return !p.declaredBefore(target) }
 	judge.expectsResult = func(target nodestats.Target) bool { return scope.requests(target, d.state()) }
 	err := judge.run(ctx)
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {

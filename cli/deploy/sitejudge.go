@@ -40,7 +40,9 @@ var refusedOutcomes = []nodestats.Outcome{nodestats.ConnectionRefused, "502"}
 // siteJudge compares the sites after a rollout with their baseline.
 type siteJudge struct {
 	Options
-	before  []holtapi.CheckedPath
+	before []holtapi.CheckedPath
+	// isNew reports whether no site declared a path before the rollout.
+	isNew   func(nodestats.Target) bool
 	measure func(ctx context.Context, requests int) ([]holtapi.CheckedPath, error)
 	// startTime is how long the new pods may take to listen.
 	startTime time.Duration
@@ -56,6 +58,8 @@ type siteJudge struct {
 // pathChange is one path before and after the rollout.
 type pathChange struct {
 	before, after holtapi.CheckedPath
+	// isNarrower is set for a new path that takes only some of the requests of the path before. It may well have no page of its own.
+	isNarrower bool
 	// samples counts those in after.
 	samples int
 	// latest counts Holt's own requests in the last sample that had any, and unserved those since a sample last had one served.
@@ -107,6 +111,9 @@ func (j siteJudge) judge(ctx context.Context) error {
 		case err != nil:
 			return fmt.Errorf("%s may work worse than before, and could not be checked again: %w; deploy again", doubtful[0].name(), err)
 		}
+		if isFirst {
+			doubtful = append(doubtful, j.successors(sample)...)
+		}
 		mayBeStarting := time.Since(began) < j.startTime
 		var remaining []pathChange
 		var starting, worse []string
@@ -124,7 +131,7 @@ func (j siteJudge) judge(ctx context.Context) error {
 				j.say("Warning: %s could not be checked after the rollout, because too few requests have reached it.", c.name())
 			case mayBeStarting && c.looksLikeAStart():
 				starting = append(starting, c.name())
-				remaining = append(remaining, pathChange{before: c.before})
+				remaining = append(remaining, pathChange{before: c.before, isNarrower: c.isNarrower})
 			case c.compare() > guard.Suspicious:
 				worse = append(worse, c.String())
 			case c.samples < maxSamples:
@@ -151,6 +158,25 @@ func (j siteJudge) judge(ctx context.Context) error {
 	}
 }
 
+// successors returns the new paths of a sample that have taken over the requests of a working one, each with that one's baseline.
+func (j siteJudge) successors(sample []holtapi.CheckedPath) (all []pathChange) {
+	for _, path := range sample {
+		var closest *holtapi.CheckedPath
+		for i, earlier := range j.before {
+			isCloser := closest == nil || len(earlier.Path) > len(closest.Path) || earlier.Target == path.Target
+			if earlier.Host == path.Host && strings.HasPrefix(path.Path, earlier.Path) && isCloser {
+				closest = &j.before[i]
+			}
+		}
+		if closest != nil && closest.Target != path.Target && j.isNew(path.Target) {
+			inherited := *closest
+			inherited.Target = path.Target
+			all = append(all, pathChange{before: inherited, isNarrower: closest.Path != path.Path})
+		}
+	}
+	return all
+}
+
 // sample measures the sites once, and tries again for a while after an error.
 func (j siteJudge) sample(ctx context.Context) ([]holtapi.CheckedPath, error) {
 	deadline := time.Now().Add(retryTime)
@@ -175,6 +201,10 @@ func addSample(changes []pathChange, sample []holtapi.CheckedPath) []pathChange 
 }
 
 func (c *pathChange) add(sample holtapi.CheckedPath) {
+	if c.isNarrower {
+		sample.Own.Declined = 0
+		sample.Visitors.Declined = 0
+	}
 	c.after = sample.Plus(c.after)
 	if sample.Own.Total == 0 {
 		return

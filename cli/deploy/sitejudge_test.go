@@ -117,6 +117,7 @@ func judgedBy(t *testing.T, before []holtapi.CheckedPath, sample func(since time
 		j.measure = func(context.Context, int) ([]holtapi.CheckedPath, error) { return sample(time.Since(began)) }
 		j.expectsResult = func(nodestats.Target) bool { return true }
 		j.stopping = func() []string { return nil }
+		j.isNew = func(target nodestats.Target) bool { return target.Name == "new" }
 		for _, adjust := range adjustments {
 			adjust(&j)
 		}
@@ -227,4 +228,27 @@ func TestAFailedCheckSaysWhatToDo(t *testing.T) {
 	}
 	expect(t, judge("502"), "Add a probe.", "holt project logs app")
 	expect(t, judge("500"), "! Add a probe.", "holt project logs app")
+}
+
+func TestANewPathMustWorkLikeTheOneWhoseRequestsItTakes(t *testing.T) {
+	for _, c := range []struct {
+		target     nodestats.Target
+		outcome    nodestats.Outcome
+		isRejected bool
+	}{
+		{nodestats.Target{Name: "new", Host: "shop.test", Path: "/"}, "500", true},
+		{nodestats.Target{Name: "new", Host: "shop.test", Path: "/"}, nodestats.NotFound, true},
+		{nodestats.Target{Name: "new", Host: "shop.test", Path: "/api"}, "500", true},
+		{nodestats.Target{Name: "new", Host: "shop.test", Path: "/api"}, nodestats.NotFound, false},
+		{nodestats.Target{Name: "new", Host: "other.test", Path: "/"}, "500", false},
+		{nodestats.Target{Name: "broken-before", Host: "shop.test", Path: "/api"}, "500", false},
+	} {
+		before := []holtapi.CheckedPath{sampled(always(""), nil, baselineRequests, 0)}
+		result := judgedBy(t, before, func(time.Duration) ([]holtapi.CheckedPath, error) {
+			path := sampled(always(c.outcome), nil, sampleRequests, 0)
+			path.Target = c.target
+			return []holtapi.CheckedPath{sampled(always(""), nil, sampleRequests, 0), path}, nil
+		})
+		expect(t, fmt.Sprint(c, " ", result), fmt.Sprint("rejected=", c.isRejected))
+	}
 }

@@ -88,6 +88,13 @@ func isSiteOf(site object, target nodestats.Target) bool {
 	return site.GetKind() == target.Kind && site.GetNamespace() == target.Namespace && site.GetName() == target.Name
 }
 
+// declaredBefore reports whether a site had a path when the plan was made.
+func (p *planner) declaredBefore(target nodestats.Target) bool {
+	return slices.ContainsFunc(p.live.members(p.project.record), func(site object) bool {
+		return isSiteOf(site, target) && slices.ContainsFunc(declaredPaths(site), func(path declaredPath) bool { return path.is(target) })
+	})
+}
+
 // requests reports whether a path gets Holt's own requests: it has not been removed, and its backend is neither exempt nor asleep.
 func (s siteScope) requests(target nodestats.Target, live state) bool {
 	at := slices.IndexFunc(s.sites, func(site object) bool { return isSiteOf(site, target) })

@@ -42,7 +42,13 @@ func (p *plan) protectLeftovers(live state, h *history) error {
 	// that was kept above counts as such an object.
 	deleted := cascade(neighbors, p.toPrune()...)
 	remaining := slices.DeleteFunc(neighbors, func(u object) bool { return deleted.Has(u.GetUID()) })
-	used := uses(append(p.withoutPlainWorkloads(remaining), objectsOf(p.steps())...))
+	users := append(p.withoutPlainWorkloads(remaining), objectsOf(p.steps())...)
+	used := uses(users)
+	for k := range p.unwanted {
+		if used[k] != "" && !isRequiredBy(users, k) {
+			delete(used, k)
+		}
+	}
 	usedEarlier := uses(h.composeObjects())
 	for _, l := range p.leftovers {
 		l.keepIf(used[keyOf(l.live)])
@@ -108,6 +114,16 @@ func uses(objects []object) map[key]string {
 		}
 	}
 	return all
+}
+
+// isRequiredBy reports whether one of the objects has pods that could not start without a Secret or ConfigMap.
+func isRequiredBy(objects []object, source key) bool {
+	isSource := func(s podrules.Source) bool {
+		return s.Name == source.name && s.Resource == strings.ToLower(source.kind.Kind)+"s"
+	}
+	return slices.ContainsFunc(objects, func(u object) bool {
+		return u.GetNamespace() == source.namespace && slices.ContainsFunc(podrules.RequiredSources(typedPodSpec(u)), isSource)
+	})
 }
 
 // references returns the Secrets and ConfigMaps that a pod needs.

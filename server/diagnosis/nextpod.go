@@ -64,7 +64,7 @@ func (v visit) nextPodOf(app *fsm.Object, version appVersion) {
 	v.isOfPreviousVersion = version.isPrevious
 	template := version.template
 	for _, need := range podrules.RequiredSources(&template.Spec) {
-		v.source(need, template.Annotations[podconfig.VersionAnnotation])
+		v.source(need, podconfig.VersionOf(&template.ObjectMeta))
 	}
 	if _, isPod := app.Value.(*corev1.Pod); isPod { // only its containers start again
 		return
