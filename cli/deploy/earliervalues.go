@@ -23,12 +23,13 @@ func (p *planner) makeCopies(store func(object) (object, error)) error {
 	if p.isCompose || p.isRollback {
 		return nil
 	}
-	old := p.oldWorkloads()
+	oldVersions := versionsBySource(p.oldWorkloads())
+	newVersions := versionsBySource(p.objects())
 	for _, s := range p.steps() {
 		if s.action != changes || !h.mayCopy(s.live) {
 			continue
 		}
-		if err := p.copyValues(s, old, store); err != nil {
+		if err := p.copyValues(s, oldVersions[keyOf(s.live)], newVersions[keyOf(s.live)], store); err != nil {
 			return fmt.Errorf("nothing was changed, because the values of %s could not be copied for the old version: %w", apply.Name(s.live), err)
 		}
 	}
@@ -48,14 +49,13 @@ func (p *planner) oldWorkloads() []object {
 		old = append(old, u)
 		old = append(old, p.live.children[u.GetUID()]...)
 	}
-	return slices.DeleteFunc(old, func(u object) bool { return !followsConfiguration(u) })
+	return old
 }
 
-// copyValues lets the old workloads keep the values that they get now.
-func (p *planner) copyValues(s *step, old []object, store func(object) (object, error)) error {
+// copyValues lets the old versions keep the values that they get now.
+func (p *planner) copyValues(s *step, oldVersions, newVersions sets.Set[string], store func(object) (object, error)) error {
 	h := p.project.history
-	newVersions := versionsUsing(s.live, p.objects())
-	uncovered := versionsUsing(s.live, old).Difference(newVersions)
+	uncovered := oldVersions.Difference(newVersions)
 	var notes []podconfig.Earlier
 	for _, earlier := range podconfig.Decode(s.live.GetAnnotations()) {
 		if copied := p.live.copyOf(s.live, copyReference{earlier.Copy, earlier.CopyUID}); copied != nil {
@@ -103,15 +103,19 @@ func (s *step) changedKeys(earlier object) (keys []string) {
 	return keys
 }
 
-// versionsUsing returns the versions of the workloads that use a ConfigMap or Secret.
-func versionsUsing(source object, workloads []object) sets.Set[string] {
-	versions := sets.New[string]()
-	for _, u := range workloads {
-		if followsConfiguration(u) && uses([]object{u})[keyOf(source)] != "" {
-			versions.Insert(versionOf(u))
+// versionsBySource returns, for each ConfigMap and Secret, the versions of the workloads that use it.
+func versionsBySource(objects []object) map[key]sets.Set[string] {
+	all := map[key]sets.Set[string]{}
+	for _, u := range objects {
+		if !followsConfiguration(u) {
+			continue
+		}
+		version := sets.New(versionOf(u)).Delete("")
+		for source := range uses([]object{u}) {
+			all[source] = all[source].Union(version)
 		}
 	}
-	return versions.Delete("")
+	return all
 }
 
 // versionOf returns the podconfig version of a workload's pods.

@@ -136,7 +136,7 @@ func (h *history) unpack(packed []byte) error {
 
 func (h *history) mayRestore(u object) bool { return is(u, restorableKinds...) && h.isInReach(u) }
 
-// isInReach reports whether an object is where those who can change the history could write it too.
+// isInReach reports whether a user who can change the history could write an object too.
 func (h *history) isInReach(u object) bool {
 	// Some of Holt's own ConfigMaps and Secrets are protected from the role edit.
 	isHolts := is(u, configMapKind, secretKind) && strings.HasPrefix(u.GetName(), "holt-")
