@@ -141,11 +141,12 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 	saveBaseline := d.startBaseline(measuring, p, scope)
 	rollOut := func(ctx context.Context) error { return e.rollOut(ctx, p, scope) }
 	checkVolumes := func(ctx context.Context) error { return d.checkPlannedVolumes(ctx, p.objects(), p.plannedVolumes) }
+	retire := func(ctx context.Context) error { return e.retire(ctx, p, scope) }
 	finish := func(ctx context.Context) error { return d.saveRelease(ctx, p, len(e.held) == 0) }
 	err := e.applyNamespaces(ctx)
 	if err == nil {
 		// Pruning comes last, so that a failed deploy leaves the objects of the old version in place.
-		err = d.whileLocked(ctx, &p.plan, begin, push, saveBaseline, rollOut, checkVolumes, e.prune, finish)
+		err = d.whileLocked(ctx, &p.plan, begin, push, saveBaseline, rollOut, checkVolumes, retire, e.prune, finish)
 	}
 	_, isRejection := errors.AsType[rejection](err)
 	if err != nil && ctx.Err() != nil && !isRejection && !errors.Is(err, errUnchecked) {

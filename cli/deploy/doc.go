@@ -1,7 +1,7 @@
 // Package deploy implements holt deploy, which turns a compose.yaml or a directory of manifests into running pods, and the
 // commands of holt project, which start from Find.
 //
-//	files, images -> version -> plan -> print, ask -> lock, push -> execute stage by stage -> check the sites -> prune, save the release
+//	files, images -> version -> plan -> print, ask -> lock, push -> execute stage by stage -> check the sites -> prune, check again, save the release
 //
 // A renderer turns the files into a version, and a rollback takes one from the history. The planner compares that with the live
 // state, and returns steps. Stop, start and remove make their steps from the state alone. printPlan prints steps, and the executor

@@ -36,6 +36,8 @@ type executor struct {
 	// reached has the steps of the stages that have begun. isReverted is set once they have been taken back.
 	reached    []*step
 	isReverted bool
+	// hasRechecked is set by recheckLeftovers.
+	hasRechecked bool
 }
 
 // progress is how far a step has come. Only one goroutine at a time works on a step.
@@ -244,13 +246,21 @@ func (e *executor) freeAddresses(ctx context.Context) error {
 }
 
 func (e *executor) prune(ctx context.Context) error {
-	// Check again, because something may have started to use a leftover since the plan was made.
-	live := e.state()
-	e.plan.keepCurrentRevisions(live)
-	if err := e.plan.protectLeftovers(live, e.history); err != nil {
+	if err := e.recheckLeftovers(e.state()); err != nil {
 		return err
 	}
 	return e.pruneNow(ctx, e.plan.toPrune())
+}
+
+// recheckLeftovers keeps the leftovers that something has started to use since the plan was made. It does so only once, because
+// the last pods of a pruned workload would later count as users.
+func (e *executor) recheckLeftovers(live state) error {
+	if e.hasRechecked {
+		return nil
+	}
+	e.hasRechecked = true
+	e.plan.keepCurrentRevisions(live)
+	return e.plan.protectLeftovers(live, e.history)
 }
 
 func (e *executor) pruneNow(ctx context.Context, chosen []object) error {

@@ -102,6 +102,7 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 	v := &version{isCompose: p.isCompose, isNamed: true, rollback: h.running(), scope: p.revertScope(affected, live)}
 	restored := append(v.rollback.restorable(v.rollback.objects(), live), p.project.restoredFromCopies(v.rollback, live)...)
 	v.stages = [][]object{slices.DeleteFunc(restored, func(u object) bool { return !v.scope.Has(keyOf(u)) })}
+	p.keepAddresses(v.objects(), live)
 	if !p.isCompose {
 		v.created = sets.KeySet(byKey(objectsOf(reached, creates)))
 		sources := slices.DeleteFunc(p.live.members(p.project.record), func(u object) bool { return !is(u, secretKind, configMapKind) })
@@ -163,8 +164,8 @@ func (p *planner) revertScope(reached []*step, live state) sets.Set[key] {
 			scope.Delete(keyOf(u))
 		}
 	}
-	for k, u := range p.live.objects { // the deploy may have pruned it to free a host or a port
-		if isPublic(u) && live.objects[k] == nil {
+	for k, u := range p.live.objects { // the deploy may have pruned it
+		if good[keyOf(u)] != nil && live.objects[k] == nil {
 			scope.Insert(k)
 		}
 	}

@@ -1,64 +1,92 @@
 package deploy
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
-// routeOnceReady holds back a site that takes requests away from a working one, until the new workloads to which it leads are ready.
+// routeOnceReady holds back the sites and Services that take requests away from working pods, until their new backends are ready.
 func (p *planner) routeOnceReady() {
+	desired := newState(p.objects())
 	for i := 0; i < len(p.plan.stages); i++ {
-		pending := objectsOf(slices.Concat(p.plan.stages[i:]...), creates)
-		var staying, waiting []*step
-		for _, s := range p.plan.stages[i] {
-			if p.takesOverRequests(s) && p.leadsToAny(s.object, pending) {
-				waiting = append(waiting, s)
-			} else {
-				staying = append(staying, s)
+		stage := p.plan.stages[i]
+		starting := startingWorkloads(slices.Concat(p.plan.stages[i:]...))
+		waiting := slices.DeleteFunc(slices.Clone(stage), func(s *step) bool {
+			return !leadsToAny(s.object, starting, desired) || !p.takesOverRequests(s)
+		})
+		if len(waiting) == 0 {
+			continue
+		}
+		last := i
+		for j := i; j < len(p.plan.stages); j++ {
+			backends := startingWorkloads(p.plan.stages[j])
+			if slices.ContainsFunc(waiting, func(s *step) bool { return leadsToAny(s.object, backends, desired) }) {
+				last = j
 			}
 		}
-		if len(waiting) > 0 {
-			p.plan.stages[i] = staying
-			p.insertAfterBackends(i, waiting)
+		// Another site of the host may be giving up the path that a waiting one gets.
+		for _, s := range stage {
+			isOfItsHost := func(site *step) bool { return s.live != nil && sharesHost(s.live, site.object) }
+			if !slices.Contains(waiting, s) && slices.ContainsFunc(waiting, isOfItsHost) && p.takesOverRequests(s) {
+				waiting = append(waiting, s)
+			}
 		}
+		p.plan.stages[i] = slices.DeleteFunc(stage, func(s *step) bool { return slices.Contains(waiting, s) })
+		p.plan.stages = slices.Insert(p.plan.stages, last+1, waiting)
 	}
 }
 
-// insertAfterBackends makes a stage of some sites, behind the given stage and the last one that creates any of their backends.
-func (p *planner) insertAfterBackends(stage int, sites []*step) {
-	for i := stage; i < len(p.plan.stages); i++ {
-		isLeadingThere := func(s *step) bool { return p.leadsToAny(s.object, objectsOf(p.plan.stages[i], creates)) }
-		if slices.ContainsFunc(sites, isLeadingThere) {
-			stage = i
+// startingWorkloads returns the workloads of some steps that are new or down.
+func startingWorkloads(steps []*step) (workloads []object) {
+	for _, s := range steps {
+		if isWorkload(s.object) && !isScaledToZero(s.object) && (s.live == nil || !isServing(s.live)) {
+			workloads = append(workloads, s.object)
 		}
 	}
-	p.plan.stages = slices.Insert(p.plan.stages, stage+1, sites)
+	return workloads
 }
 
-// takesOverRequests reports whether a step writes a site for a host that the project serves already. A site whose present Services
-// change as well does not count, because its old version might not work with them.
+// takesOverRequests reports whether a step gives a Service other pods, or writes a site for a host that the project serves already.
+// A site whose present Services change as well does not count, because its old version might not work with them.
 func (p *planner) takesOverRequests(s *step) bool {
-	if !is(s.object, ingressKind, routeKind) || s.action == leavesAlone {
+	switch {
+	case s.action == leavesAlone:
 		return false
+	case is(s.object, serviceKind):
+		return s.action == changes && p.leavesServingPods(s)
+	case !is(s.object, ingressKind, routeKind):
+		return false
+	case s.live == nil:
+		return slices.ContainsFunc(p.live.members(p.project.record), func(site object) bool { return sharesHost(site, s.object) })
 	}
-	if s.live != nil {
-		changed := byKey(objectsOf(p.steps(), changes, replaces))
-		hasChanged := func(path declaredPath) bool {
-			return changed[key{serviceKind, s.live.GetNamespace(), path.service}] != nil
-		}
-		return !slices.ContainsFunc(declaredPaths(s.live), hasChanged)
+	changed := byKey(objectsOf(p.steps(), changes, replaces))
+	hasChanged := func(path declaredPath) bool {
+		return changed[key{serviceKind, s.live.GetNamespace(), path.service}] != nil
 	}
-	return slices.ContainsFunc(p.live.members(p.project.record), func(site object) bool { return sharesHost(site, s.object) })
+	return !slices.ContainsFunc(declaredPaths(s.live), hasChanged)
+}
+
+// leavesServingPods reports whether a Service's new selector drops a workload that serves, and that the plan does not replace.
+func (p *planner) leavesServingPods(service *step) bool {
+	desired := byKey(p.objects())
+	return slices.ContainsFunc(slices.Collect(maps.Values(p.live.objects)), func(u object) bool {
+		stays := desired[keyOf(u)] == nil || selects(service.live, desired[keyOf(u)])
+		return isStoppable(u) && isServing(u) && stays && selects(service.live, u) && !selects(service.object, u)
+	})
 }
 
 func sharesHost(a, b object) bool {
 	return is(a, ingressKind, routeKind) && is(b, ingressKind, routeKind) && overlap(hostsAndPorts(a), hostsAndPorts(b))
 }
 
-// leadsToAny reports whether a site leads to a workload among the objects, through the version's Services.
-func (p *planner) leadsToAny(site object, objects []object) bool {
-	desired := newState(p.objects())
-	for _, path := range declaredPaths(site) {
-		if slices.ContainsFunc(objects, func(u object) bool { return isWorkload(u) && path.leadsTo(u, site, desired) }) {
-			return true
-		}
+// leadsToAny reports whether an object is a Service or a site that leads to one of the workloads, through the desired Services.
+func leadsToAny(u object, workloads []object, desired state) bool {
+	var paths []declaredPath
+	if is(u, ingressKind, routeKind) {
+		paths = declaredPaths(u)
 	}
-	return false
+	return slices.ContainsFunc(workloads, func(workload object) bool {
+		isItsBackend := func(path declaredPath) bool { return path.leadsTo(workload, u, desired) }
+		return selects(u, workload) || slices.ContainsFunc(paths, isItsBackend)
+	})
 }

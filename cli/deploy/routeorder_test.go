@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -20,5 +21,38 @@ func TestASiteTakesOverRequestsOnlyOnceItsNewBackendIsReady(t *testing.T) {
 		if waits := site > backend; waits != wantsToWait {
 			t.Errorf("the site for %s is in the stage %d, and its backend in %d", host, site, backend)
 		}
+	}
+}
+
+func TestWhatElseWaitsForANewBackend(t *testing.T) {
+	const (
+		app     = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: %[1]s}, spec: {template: {metadata: {labels: {app: %[1]s}}, spec: {containers: [{name: c}]}}}}"
+		service = "{apiVersion: v1, kind: Service, metadata: {name: %s}, spec: {selector: {app: %s}}}"
+		site    = `{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: %s}, spec: {rules: [{host: shop.test,
+  http: {paths: [{path: %s, backend: {service: {name: %s}}}]}}]}}`
+	)
+	f := fmt.Sprintf
+	web := []string{f(app, "web"), f(service, "web", "web")}
+	api := []string{f(app, "api"), f(service, "api", "api")}
+	for name, c := range map[string]struct {
+		failed, next []string
+		want         string
+	}{
+		"a Service that follows a renamed Deployment": {nil, []string{f(app, "www"), f(service, "web", "www"), f(site, "a", "/api", "web")}, "[service/web]"},
+		"the site that gives the path up":             {nil, slices.Concat(web, api, []string{f(site, "a", "/", "web"), f(site, "b", "/api", "api")}), "[ingress/b ingress/a]"},
+		"a site whose backend has failed before":      {slices.Concat(web, api), slices.Concat(web, api, []string{f(site, "a", "/api", "api")}), "[ingress/a]"},
+	} {
+		s := newShop(t)
+		s.deploy(s.manifests(append(slices.Clone(web), f(site, "a", "/api", "web"))...))
+		if c.failed != nil {
+			s.fail(s.manifests(c.failed...))
+		}
+		s.addPod("web", "phase: Running")
+		stages := slices.DeleteFunc(s.plan(s.manifests(c.next...)).plan.stages, func(stage []*step) bool { return len(stage) == 0 })
+		var last []string
+		for _, u := range objectsOf(stages[len(stages)-1]) {
+			last = append(last, apply.Name(u))
+		}
+		expect(t, fmt.Sprint(name, ": ", last), c.want)
 	}
 }

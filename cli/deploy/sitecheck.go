@@ -74,7 +74,7 @@ func (p *planner) siteScope() (scope siteScope) {
 	}
 	isGuarded := func(u object) bool { return !slices.Contains(exempt, u) }
 	onlyExemptChange := len(changed) > 0 && !slices.ContainsFunc(changed, isGuarded)
-	writesNothing := len(objectsOf(p.steps(), leavesAlone)) == len(p.steps())
+	writesNothing := len(objectsOf(p.steps(), leavesAlone)) == len(p.steps()) && len(p.retirable()) == 0
 	isHarmless := (onlyExemptChange || writesNothing) && p.project.history.baselineFor(p.selection) == nil
 	if !p.hasVerdicts || p.skipsTrials || isHarmless {
 		return scope
@@ -230,9 +230,14 @@ func (d *Deployed) workingPaths(paths []holtapi.CheckedPath) []holtapi.CheckedPa
 	return working
 }
 
+// baseline returns how the sites answered before the deploy, or nil if that is unknown.
+func (p *planner) baseline() *baseline {
+	return cmp.Or(p.ownBaseline, p.project.history.baselineFor(p.selection))
+}
+
 // checkSites fails with a rejection if the sites work worse than they did before the rollout.
 func (d *Deployed) checkSites(ctx context.Context, p *planner, scope siteScope) error {
-	before := cmp.Or(p.ownBaseline, d.history.baselineFor(p.selection))
+	before := p.baseline()
 	if before == nil || len(scope.sites) == 0 {
 		return nil
 	}
