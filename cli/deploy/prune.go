@@ -42,7 +42,27 @@ func (p *planner) findLeftovers() error {
 	if err := p.checkName(common); err != nil {
 		return err
 	}
+	if err := p.checkBackends(); err != nil {
+		return err
+	}
 	return p.checkClaims(p.toPrune(), members)
+}
+
+// checkBackends fails if a guarded deploy would prune a Service to which one of its sites leads.
+func (p *planner) checkBackends() error {
+	pruned := byKey(p.toPrune())
+	for _, site := range p.objects() {
+		if p.skipsTrials || !is(site, ingressKind, routeKind) {
+			continue
+		}
+		for _, path := range declaredPaths(site) {
+			if service := pruned[key{serviceKind, site.GetNamespace(), path.service}]; service != nil {
+				return fmt.Errorf("%s leads to %s, which is no longer in your files: change the site too, or add --no-guard to prune the Service anyway",
+					apply.Name(site), apply.Name(service))
+			}
+		}
+	}
+	return nil
 }
 
 const keptForProfile = "it is still in the file, although no profile selects it"

@@ -56,3 +56,14 @@ func TestWhatElseWaitsForANewBackend(t *testing.T) {
 		expect(t, fmt.Sprint(name, ": ", last), c.want)
 	}
 }
+
+func TestAServiceIsNotPrunedWhileASiteLeadsToIt(t *testing.T) {
+	const site = "{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: a}, spec: {defaultBackend: {service: {name: web}}}}"
+	s := newShop(t)
+	s.deploy(s.manifests(site, "{apiVersion: v1, kind: Service, metadata: {name: web}}"))
+	v := s.manifests(site)
+	_, err := s.tryPlan(v)
+	expect(t, err, "ingress/a leads to service/web")
+	v.isUnguarded = true
+	expect(t, printed(&s.plan(v).plan, false), "prune Service shop/web")
+}
