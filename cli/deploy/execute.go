@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -77,13 +78,53 @@ func (e *executor) runStages(ctx context.Context) error {
 			return err
 		}
 		others := slices.DeleteFunc(slices.Clone(stage), func(s *step) bool { return is(s.object, apply.Namespace) })
-		for _, group := range groupBy(others, rank) {
-			if err := together(group, func(_ int, s *step) error { return e.write(ctx, s) }); err != nil {
-				return err
-			}
+		if err := e.writeBackendsFirst(ctx, others); err != nil {
+			return err
 		}
 		isLast := len(slices.Concat(e.plan.stages[i+1:]...)) == 0
 		if err := e.awaitWorkloads(ctx, stage, isLast); err != nil {
+			return err
+		}
+	}
+	return together(e.plan.steps(), func(_ int, s *step) error {
+		if s.appliesLast == nil {
+			return nil
+		}
+		return e.cluster.Apply(ctx, s.appliesLast)
+	})
+}
+
+// writeBackendsFirst gives the workloads that are new or down some time to start before any trial begins, because a version on trial
+// may need them. It does not insist on that, because they may just as well need that version.
+func (e *executor) writeBackendsFirst(ctx context.Context, stage []*step) error {
+	backends := e.plan.startingBackends(stage)
+	waits := func(s *step) bool { return len(backends) > 0 && !e.plan.skipsTrials && s.isTried() }
+	first := slices.DeleteFunc(slices.Clone(stage), waits)
+	if err := e.writeAll(ctx, first); err != nil || len(first) == len(stage) {
+		return err
+	}
+	starting := func() (names []string) {
+		live := e.state()
+		for _, u := range backends {
+			present := live.get(u)
+			if present != nil && !isServing(present) && !hasFinished(present) && live.workload(present).restartCount() == 0 {
+				names = append(names, serviceName(u))
+			}
+		}
+		return names
+	}
+	if names := starting(); len(names) > 0 {
+		e.say("Waiting up to %s for %s to start, before the other services are tried.", e.Patience, strings.Join(names, ", "))
+	}
+	if !awaitNone(ctx, starting, time.Now().Add(e.Patience)) {
+		return ctx.Err()
+	}
+	return e.writeAll(ctx, slices.DeleteFunc(slices.Clone(stage), func(s *step) bool { return !waits(s) }))
+}
+
+func (e *executor) writeAll(ctx context.Context, steps []*step) error {
+	for _, group := range groupBy(steps, rank) {
+		if err := together(group, func(_ int, s *step) error { return e.write(ctx, s) }); err != nil {
 			return err
 		}
 	}

@@ -53,6 +53,8 @@ type step struct {
 	run *taskRun
 	// evicts are broken pods that would hold the workload up. They are deleted once its controller has seen the writes.
 	evicts []object
+	// appliesLast, unless nil, is applied once all stages have rolled out.
+	appliesLast object
 
 	// replacesPods is set if the step stops the object's present pods, and expectsPods if it must not end up scaled to 0.
 	replacesPods, expectsPods bool
@@ -294,6 +296,7 @@ func (p *planner) settle(previewed []holtapi.PlannedObject) {
 	evictBrokenPods(p.steps(), p.live)
 	p.tryPortsFirst()
 	p.routeOnceReady()
+	p.bridgeSelectors()
 	p.warnIfUnguarded()
 	p.warnOfMovedPorts()
 	p.notes = append(p.notes, p.remarks...)

@@ -39,7 +39,7 @@ func (e *executor) retire(ctx context.Context, p *planner, scope siteScope) erro
 	if len(remainingPods()) > 0 {
 		e.say("Waiting for the pruned pods to stop, to check the sites without them.")
 	}
-	if !awaitStop(ctx, remainingPods, time.Now().Add(min(e.Patience, maxStopTime))) {
+	if !awaitNone(ctx, remainingPods, time.Now().Add(min(e.Patience, maxStopTime))) {
 		return errUnchecked
 	}
 	err := e.checkSites(ctx, p, scope)

@@ -46,6 +46,15 @@ func startingWorkloads(steps []*step) (workloads []object) {
 	return workloads
 }
 
+// startingBackends returns the long-running workloads that a stage creates or repairs, and to which a Service leads.
+func (p *plan) startingBackends(stage []*step) []object {
+	all := objectsOf(p.steps())
+	changed := slices.DeleteFunc(slices.Clone(stage), func(s *step) bool { return !s.changesService() || s.applies == nil })
+	return slices.DeleteFunc(startingWorkloads(changed), func(workload object) bool {
+		return !isStoppable(workload) || !slices.ContainsFunc(all, func(u object) bool { return selects(u, workload) })
+	})
+}
+
 // takesOverRequests reports whether a step gives a Service other pods, or writes a site for a host that the project serves already.
 // A site whose present Services change as well does not count, because its old version might not work with them.
 func (p *planner) takesOverRequests(s *step) bool {

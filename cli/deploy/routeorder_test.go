@@ -67,3 +67,14 @@ func TestAServiceIsNotPrunedWhileASiteLeadsToIt(t *testing.T) {
 	v.isUnguarded = true
 	expect(t, printed(&s.plan(v).plan, false), "prune Service shop/web")
 }
+
+func TestWhichWorkloadsStartBeforeATrial(t *testing.T) {
+	s := serving(t, webAndWorker)
+	added := "  api: {image: a}\n  task: {image: a, deploy: {mode: replicated-job}}\n  spare: {image: a, scale: 0}\nvolumes: {data"
+	p := s.planOf(edited(webAndWorker, "app:1", "app:2", "volumes: {data", added))
+	var names []string
+	for _, u := range p.startingBackends(p.steps()) {
+		names = append(names, apply.Name(u))
+	}
+	expect(t, names, "[deployment/api]")
+}

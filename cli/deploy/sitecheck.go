@@ -173,7 +173,7 @@ func (d *Deployed) startBaseline(ctx context.Context, p *planner, scope siteScop
 		hasBadAnswers := func(path holtapi.CheckedPath) bool { return path.Own.Served() < path.Own.Total }
 		if len(wereStopping) > 0 && slices.ContainsFunc(paths, hasBadAnswers) {
 			d.say("Waiting for the old pods of %s to stop, to measure the sites without them.", strings.Join(wereStopping, ", "))
-			if !awaitStop(ctx, stopping, time.Now().Add(min(d.Patience, maxStopTime))) {
+			if !awaitNone(ctx, stopping, time.Now().Add(min(d.Patience, maxStopTime))) {
 				return ctx.Err()
 			}
 			paths, failure = measureAhead(measure)()

@@ -75,15 +75,15 @@ func (j siteJudge) run(ctx context.Context) error {
 		return err
 	}
 	j.say("Waiting for the old pods of %s to stop, to check the sites without them.", strings.Join(stopping, ", "))
-	if !awaitStop(ctx, j.stopping, deadline) {
+	if !awaitNone(ctx, j.stopping, deadline) {
 		return ctx.Err()
 	}
 	return j.judge(ctx)
 }
 
-// awaitStop waits until nothing is stopping, or the deadline has passed. It returns false if ctx is canceled.
-func awaitStop(ctx context.Context, stopping func() []string, deadline time.Time) bool {
-	for len(stopping()) > 0 && time.Now().Before(deadline) {
+// awaitNone waits until nothing is pending, or the deadline has passed. It returns false if ctx is canceled.
+func awaitNone(ctx context.Context, pending func() []string, deadline time.Time) bool {
+	for len(pending()) > 0 && time.Now().Before(deadline) {
 		if !sleep.For(ctx, sampleInterval) {
 			return false
 		}
