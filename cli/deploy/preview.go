@@ -57,6 +57,9 @@ func (d *Deployed) makePlan(ctx context.Context, v *version) (*planner, error) {
 	if err := checkOutage(v.objects(), report.Pods); err != nil {
 		return nil, err
 	}
+	if err := p.checkCertificates(ctx, d.get); err != nil {
+		return nil, err
+	}
 	return p, d.confirmDiscard(ctx, &p.plan, p.live)
 }
 
