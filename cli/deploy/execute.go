@@ -98,7 +98,14 @@ func (e *executor) runStages(ctx context.Context) error {
 // may need them. It does not insist on that, because they may just as well need that version.
 func (e *executor) writeBackendsFirst(ctx context.Context, stage []*step) error {
 	backends := e.plan.startingBackends(stage)
-	waits := func(s *step) bool { return len(backends) > 0 && !e.plan.skipsTrials && s.isTried() }
+	if len(backends) == 0 || e.plan.skipsTrials {
+		return e.writeAll(ctx, stage)
+	}
+	tried := slices.DeleteFunc(slices.Clone(stage), func(s *step) bool { return !s.isTried() })
+	waits := func(s *step) bool {
+		isBehindIt := func(workload *step) bool { return s.action == changes && selects(s.object, workload.object) }
+		return s.isTried() || slices.ContainsFunc(tried, isBehindIt) // such a Service may work only with the new pods
+	}
 	first := slices.DeleteFunc(slices.Clone(stage), waits)
 	if err := e.writeAll(ctx, first); err != nil || len(first) == len(stage) {
 		return err

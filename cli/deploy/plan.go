@@ -135,7 +135,7 @@ type version struct {
 	remarks  []string
 	// scope, unless nil, has the only objects that a rollback may prune.
 	scope sets.Set[key]
-	// created has the objects that the deploy which is taken back has created.
+	// created has the ConfigMaps and Secrets that the rejected deploy has created, and that the restored pods would read if they stayed.
 	created sets.Set[key]
 	// undoesAll is set if taking a deploy back leaves the whole project on its newest release.
 	undoesAll bool

@@ -48,11 +48,11 @@ func (p *planner) findLeftovers() error {
 	return p.checkClaims(p.toPrune(), members)
 }
 
-// checkBackends fails if a guarded deploy would prune a Service to which one of its sites leads.
+// checkBackends fails if a guarded deploy would prune a Service to which one of its Ingresses leads.
 func (p *planner) checkBackends() error {
 	pruned := byKey(p.toPrune())
 	for _, site := range p.objects() {
-		if p.skipsTrials || !is(site, ingressKind, routeKind) {
+		if p.skipsTrials || !is(site, ingressKind) { // a route may name a Service in another namespace
 			continue
 		}
 		for _, path := range declaredPaths(site) {

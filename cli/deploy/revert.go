@@ -104,7 +104,7 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 	v.stages = [][]object{slices.DeleteFunc(restored, func(u object) bool { return !v.scope.Has(keyOf(u)) })}
 	p.keepAddresses(v.objects(), live)
 	if !p.isCompose {
-		v.created = sets.KeySet(byKey(objectsOf(reached, creates)))
+		v.created = sets.KeySet(byKey(objectsOf(reached, creates))).Intersection(sets.KeySet(uses(v.objects())))
 		sources := slices.DeleteFunc(p.live.members(p.project.record), func(u object) bool { return !is(u, secretKind, configMapKind) })
 		stampConfiguration(append(sources, v.objects()...), p.project.record)
 	} else if !v.rollback.StableNames {

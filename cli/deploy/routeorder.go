@@ -7,6 +7,9 @@ import (
 
 // routeOnceReady holds back the sites and Services that take requests away from working pods, until their new backends are ready.
 func (p *planner) routeOnceReady() {
+	if len(p.live.members(p.project.record)) == 0 {
+		return
+	}
 	desired := newState(p.objects())
 	for i := 0; i < len(p.plan.stages); i++ {
 		stage := p.plan.stages[i]
@@ -62,7 +65,7 @@ func (p *planner) takesOverRequests(s *step) bool {
 	case s.action == leavesAlone:
 		return false
 	case is(s.object, serviceKind):
-		return s.action == changes && p.leavesServingPods(s)
+		return s.action == changes && !isHeadless(s.object) && !p.changesItsClients(s) && p.leavesServingPods(s)
 	case !is(s.object, ingressKind, routeKind):
 		return false
 	case s.live == nil:
@@ -73,6 +76,14 @@ func (p *planner) takesOverRequests(s *step) bool {
 		return changed[key{serviceKind, s.live.GetNamespace(), path.service}] != nil
 	}
 	return !slices.ContainsFunc(declaredPaths(s.live), hasChanged)
+}
+
+// changesItsClients reports whether the plan writes a workload that is not behind a Service. That may need the Service's new pods, as a
+// migration needs the new database.
+func (p *planner) changesItsClients(service *step) bool {
+	return slices.ContainsFunc(p.steps(), func(s *step) bool {
+		return isWorkload(s.object) && s.action != leavesAlone && !selects(service.object, s.object)
+	})
 }
 
 // leavesServingPods reports whether a Service's new selector drops a workload that serves, and that the plan does not replace.

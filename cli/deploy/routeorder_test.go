@@ -28,6 +28,7 @@ func TestWhatElseWaitsForANewBackend(t *testing.T) {
 	const (
 		app     = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: %[1]s}, spec: {template: {metadata: {labels: {app: %[1]s}}, spec: {containers: [{name: c}]}}}}"
 		service = "{apiVersion: v1, kind: Service, metadata: {name: %s}, spec: {selector: {app: %s}}}"
+		job     = "{apiVersion: batch/v1, kind: Job, metadata: {name: migrate}, spec: {template: {spec: {containers: [{name: c}]}}}}"
 		site    = `{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: %s}, spec: {rules: [{host: shop.test,
   http: {paths: [{path: %s, backend: {service: {name: %s}}}]}}]}}`
 	)
@@ -39,6 +40,7 @@ func TestWhatElseWaitsForANewBackend(t *testing.T) {
 		want         string
 	}{
 		"a Service that follows a renamed Deployment": {nil, []string{f(app, "www"), f(service, "web", "www"), f(site, "a", "/api", "web")}, "[service/web]"},
+		"not a Service that a Job may need":           {nil, []string{f(app, "www"), f(service, "web", "www"), job}, "[deployment/www service/web job/migrate]"},
 		"the site that gives the path up":             {nil, slices.Concat(web, api, []string{f(site, "a", "/", "web"), f(site, "b", "/api", "api")}), "[ingress/b ingress/a]"},
 		"a site whose backend has failed before":      {slices.Concat(web, api), slices.Concat(web, api, []string{f(site, "a", "/api", "api")}), "[ingress/a]"},
 	} {

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 )
 
@@ -38,7 +39,10 @@ func (p *planner) bridgeSelector(service, workload *step) {
 	bridge := service.applies.DeepCopy()
 	maps.DeleteFunc(field[map[string]any](bridge, "spec.selector"), func(name string, _ any) bool { return !shared.Has(name) })
 	isCaught := func(u object) bool {
-		return isStoppable(u) && keyOf(u) != keyOf(workload.object) && selects(bridge, u) && !selects(service.object, u)
+		if is(u, podKind) {
+			return metav1.GetControllerOf(u) == nil && labels.SelectorFromSet(shared).Matches(labels.Set(u.GetLabels()))
+		}
+		return (isStoppable(u) || is(u, jobKind)) && keyOf(u) != keyOf(workload.object) && selects(bridge, u) && !selects(service.object, u)
 	}
 	if !slices.ContainsFunc(p.objects(), isCaught) && len(p.live.where(isCaught)) == 0 {
 		service.applies = bridge

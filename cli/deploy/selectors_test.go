@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -27,4 +28,6 @@ func TestAServiceLeadsToBothVersionsWhileItsLabelsChange(t *testing.T) {
 	}
 	expect(t, selectors(), "app=web and then app=web,version=v2")
 	expect(t, selectors(fmt.Sprintf(app, "canary", "beta")), "only app=web,version=v2")
+	job := strings.NewReplacer("apps/v1", "batch/v1", "Deployment", "Job").Replace(app)
+	expect(t, selectors(fmt.Sprintf(job, "migrate", "none")), "only app=web,version=v2")
 }

@@ -168,7 +168,10 @@ func (j siteJudge) successors(sample []holtapi.CheckedPath) (all []pathChange) {
 				closest = &j.before[i]
 			}
 		}
-		if closest != nil && closest.Target != path.Target && j.isNew(path.Target) {
+		if closest == nil || closest.Target == path.Target {
+			continue
+		}
+		if closest.Path == path.Path || j.isNew(path.Target) { // any other was broken before
 			inherited := *closest
 			inherited.Target = path.Target
 			all = append(all, pathChange{before: inherited, isNarrower: closest.Path != path.Path})

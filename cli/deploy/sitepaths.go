@@ -88,10 +88,10 @@ func isSiteOf(site object, target nodestats.Target) bool {
 	return site.GetKind() == target.Kind && site.GetNamespace() == target.Namespace && site.GetName() == target.Name
 }
 
-// declaredBefore reports whether a site had a path when the plan was made.
+// declaredBefore reports whether any site had a host and path when the plan was made.
 func (p *planner) declaredBefore(target nodestats.Target) bool {
 	return slices.ContainsFunc(p.live.members(p.project.record), func(site object) bool {
-		return isSiteOf(site, target) && slices.ContainsFunc(declaredPaths(site), func(path declaredPath) bool { return path.is(target) })
+		return is(site, ingressKind, routeKind) && slices.ContainsFunc(declaredPaths(site), func(path declaredPath) bool { return path.is(target) })
 	})
 }
 
