@@ -81,9 +81,11 @@ func (r *rollout) hold(state guard.State) {
 	kept := slices.MaxFunc(proven, func(a, b *appsv1.ReplicaSet) int {
 		return cmp.Or(cmp.Compare(r.state.available(a), r.state.available(b)), cmp.Compare(revisions.Of(a), revisions.Of(b)))
 	})
+	// The pods that serve come first, because another old version may be one whose pods cannot start.
+	serving := min(r.state.available(kept), remaining)
 	for _, rs := range proven {
 		if rs != kept {
-			sizes[rs] = min(*rs.Spec.Replicas, remaining)
+			sizes[rs] = min(*rs.Spec.Replicas, remaining-serving)
 			remaining -= sizes[rs]
 		}
 	}

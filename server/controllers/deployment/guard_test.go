@@ -109,3 +109,17 @@ func TestASkippedTrialRollsOut(t *testing.T) {
 	w.judge("v2", guard.Skipped)
 	w.done("v2", 3)
 }
+
+func TestATrialKeepsThePodsThatServeRatherThanThoseOfAStuckRollout(t *testing.T) {
+	for _, replicas := range []int32{1, 3} {
+		w := newWorld(t, web(replicas, guarded, surge(intstr.FromInt32(1), intstr.FromInt32(0))))
+		w.done("v1", replicas)
+		w.k.Sick["v2"] = true
+		w.image("v2")
+		w.settle()
+		w.judge("v2", guard.Passed)
+		w.wantSizes(map[string]int32{"v1": replicas, "v2": 1})
+		w.image("v3")
+		w.wantSizes(map[string]int32{"v1": replicas, "v3": 1})
+	}
+}
