@@ -107,6 +107,21 @@ func TestACheckRequestsOnlyOpenDeclaredPaths(t *testing.T) {
 	}
 }
 
+func TestChecksComeFromManyReservedAddresses(t *testing.T) {
+	s := newSite(t, Config{})
+	pod, seen := recordingPod(func(r *http.Request) string { return r.Header.Get("X-Real-IP") })
+	s.pods("web", pod)
+	s.route(pathTo("/", "web"))
+	for range 20 {
+		s.check(nodestats.Check{})
+	}
+	clients := slices.Compact(strings.Split(seen(), "; "))
+	isForeign := func(client string) bool { return !strings.HasPrefix(client, "192.0.2.") }
+	if len(clients) < 5 || slices.ContainsFunc(clients, isForeign) {
+		t.Errorf("the clients were %v", clients)
+	}
+}
+
 func TestACheckSkipsStreamsAndClientCertificates(t *testing.T) {
 	s := newSite(t, Config{})
 	hosts := []routing.Host{{Rules: []*routing.Rule{pathTo("/", "web")}}}

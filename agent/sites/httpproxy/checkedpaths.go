@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math/rand/v2"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -19,9 +20,12 @@ import (
 // maxTriedPaths bounds the paths of one Service that a check tries to route.
 const maxTriedPaths = 256
 
-// checkClient is the client's address in a check. It is reserved for documentation, so no program trusts it as it would a
-// loopback or private address.
-var checkClient = netip.AddrFrom4([4]byte{192, 0, 2, 1})
+// newCheckClient returns the client's address for one request of a check. The range is reserved for documentation, so no program
+// trusts it as it would a loopback or private address. With a single address, the checks would use up an app's rate limit for
+// that client, and then measure the limit instead of the release.
+func newCheckClient() netip.Addr {
+	return netip.AddrFrom4([4]byte{192, 0, 2, 1 + rand.N[byte](254)})
+}
 
 // declaredPath is a route of one listener, with one of its backends.
 type declaredPath struct {
@@ -158,7 +162,8 @@ func (s *endpoints) toCheck(b *backend, pods []netip.Addr) (addrs []netip.AddrPo
 
 func (p *Proxy) newCheckRequest(ctx context.Context, path declaredPath) *request {
 	l := path.listener
-	conn := &clientConn{local: path.local, peer: checkClient, peerText: checkClient.String(), protocol: l.protocol, secure: l.protocol == routing.HTTPS}
+	client := newCheckClient()
+	conn := &clientConn{local: path.local, peer: client, peerText: client.String(), protocol: l.protocol, secure: l.protocol == routing.HTTPS}
 	in := &http.Request{
 		Method: http.MethodGet, Host: path.host, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 		RequestURI: escapePath(cmp.Or(path.route.rule.spec.Match.Path, "/")),
