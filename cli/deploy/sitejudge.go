@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -24,10 +25,12 @@ const (
 	retryTime = 5 * time.Second
 	// maxEmptySamples is how often a path may be without a result before the check gives up on it.
 	maxEmptySamples = 3
-	// A path that served at least workingShare of Holt's own requests is dead once minDeadRequests in a row are not served. That
-	// holds even if it was too slow for a baseline that guard.Compare can use.
-	workingShare    = 0.75
+	// A path is dead once at least minDeadRequests in a row are not served, and the chance of that would have been below maxDeadChance
+	// before the rollout. That holds even if the baseline is too small or too mixed for guard.Compare.
 	minDeadRequests = 12
+	maxDeadChance   = 1e-4
+	// workingShare is how many of Holt's own requests a path must have served for a single unserved one to raise doubts.
+	workingShare = 0.75
 )
 
 // startingOutcomes are what a site or a proxy in front of the app answers while the app does not listen yet, or is warming up.
@@ -233,12 +236,13 @@ func (c pathChange) compare() guard.Comparison { return max(c.compareOwn(), c.co
 func (c pathChange) compareOwn() guard.Comparison {
 	result := guard.Compare(c.after.Own, c.before.Own)
 	shareBefore := float64(c.before.Own.Served()) / float64(max(c.before.Own.Total, 1))
+	chance := math.Pow(1-shareBefore, float64(c.unserved))
+	hasStoppedServing := shareBefore > 0 && c.unserved > 0
+	hasNewFailures := shareBefore >= workingShare && c.latest.Served() < c.latest.Total
 	switch {
-	case shareBefore < workingShare:
-		return result
-	case c.unserved >= minDeadRequests:
+	case c.unserved >= minDeadRequests && chance < maxDeadChance:
 		return max(result, guard.FailsMore)
-	case c.latest.Served() < c.latest.Total:
+	case hasStoppedServing, hasNewFailures:
 		return max(result, guard.Suspicious)
 	}
 	return result

@@ -182,6 +182,18 @@ func TestASmallBaselineCondemnsADeadSite(t *testing.T) {
 	}
 }
 
+func TestARateLimitHidesNoDeadSite(t *testing.T) {
+	for servedBefore := 4; servedBefore < baselineRequests; servedBefore++ {
+		limited := sampled(servedFirst(servedBefore, "503"), nil, baselineRequests, 0)
+		if got, _ := judged(t, limited, always("500"), nil); !strings.Contains(got, "rejected=true") {
+			t.Errorf("%d served before, and none after: %s", servedBefore, got)
+		}
+		if got, _ := judged(t, limited, onlyFor(2*time.Second, "503"), nil); strings.Contains(got, "rejected=true") {
+			t.Errorf("%d served before, and all once the limit allows it: %s", servedBefore, got)
+		}
+	}
+}
+
 func TestOldPodsThatStillAnswerPassNoRelease(t *testing.T) {
 	const drain = 7 * time.Second
 	healthy := []holtapi.CheckedPath{sampled(always(""), nil, baselineRequests, 0)}
