@@ -94,11 +94,11 @@ func (e *executor) observeAddress(ctx context.Context, present state, u object) 
 	return o, nil
 }
 
-// stopsSite reports whether a finding keeps a site from being served. A warning does not, and neither does a missing
-// certificate while ACME is off, because the site then gets a self-signed one.
+// stopsSite reports whether a finding keeps a site from being served. A warning does not, and neither does a failed pod whose
+// peers serve, or a missing certificate while ACME is off, because the site then gets a self-signed one.
 func stopsSite(f holtapi.Finding) bool {
 	acmeMayBeOff := f.Problem == problem.ACMEOff || f.Problem == problem.ListenerCertificateMissing
-	return f.Severity == holtapi.SeverityError && !acmeMayBeOff
+	return f.Severity == holtapi.SeverityError && !f.OthersServe && !acmeMayBeOff
 }
 
 // awaitsCertificate reports whether a finding is about a certificate that a CA may still issue.

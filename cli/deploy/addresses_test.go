@@ -9,6 +9,14 @@ import (
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
+func TestALostPodHoldsNoSiteUpWhileOthersServe(t *testing.T) {
+	for _, othersServe := range []bool{true, false} {
+		if got := stopsSite(holtapi.Finding{Severity: holtapi.SeverityError, OthersServe: othersServe}); got == othersServe {
+			t.Errorf("OthersServe is %t, and the finding stops the site: %t", othersServe, got)
+		}
+	}
+}
+
 func TestPastTrafficHoldsNoDeployUp(t *testing.T) {
 	s := serving(t, webAndWorker)
 	s.setStatus(s.state().ofKind(ingressKind)[0], "{loadBalancer: {ingress: [{ip: 192.0.2.1}]}}")

@@ -77,6 +77,8 @@ type Finding struct {
 	Advisory bool `json:"advisory,omitempty"`
 	// OfTraffic is set if the finding rests on requests or connections that have failed. Its cause may have been fixed since.
 	OfTraffic bool `json:"ofTraffic,omitempty"`
+	// OthersServe is set if the finding is about one pod of a Service whose other pods are ready.
+	OthersServe bool `json:"othersServe,omitempty"`
 	// Output is what a program has printed about the cause, such as a termination message or the output of a probe. It may hold
 	// secrets, so a survey, from which alerts are made, keeps it out of Cause. An answer to a user has it there instead.
 	Output string `json:"-"`

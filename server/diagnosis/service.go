@@ -198,7 +198,8 @@ func (v visit) endpoints(s *corev1.Service, port *corev1.ServicePort, forSite bo
 		selected, _ := v.selected(s)
 		v.amend(func() { v.pods(slices.DeleteFunc(selected, podutil.Ready), anyFinding) }, func(f *holtapi.Finding) bool {
 			if f.Severity == holtapi.SeverityError {
-				f.Harm = holtapi.LevelDegraded // the ready pods still serve
+				f.Harm = holtapi.LevelDegraded
+				f.OthersServe = true
 			}
 			return true
 		})

@@ -221,6 +221,7 @@ export interface Finding {
   log?: LogExcerpt;
   advisory?: boolean;
   ofTraffic?: boolean;
+  othersServe?: boolean;
 }
 
 /** holtapi.HealthCount */
