@@ -55,14 +55,16 @@ func rolledOut(u object) bool {
 }
 
 // isAsleep reports whether a live workload has stopped its pods until the next client comes.
-func isAsleep(u object) bool {
+func isAsleep(u object) bool { return sleepPhase(u) == appsleep.Asleep }
+
+func sleepPhase(u object) appsleep.Phase {
 	switch {
 	case is(u, deploymentKind):
-		return appsleep.IsAsleep(typed[appsv1.Deployment](u.Object))
+		return appsleep.StatusOf(typed[appsv1.Deployment](u.Object)).Phase
 	case is(u, statefulSetKind):
-		return appsleep.IsAsleep(typed[appsv1.StatefulSet](u.Object))
+		return appsleep.StatusOf(typed[appsv1.StatefulSet](u.Object)).Phase
 	}
-	return false
+	return ""
 }
 
 // statusCount returns one of the pod counts in a workload's status.

@@ -17,8 +17,10 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/holtapi"
+	"github.com/holt-project/holt/internal/sleep"
 )
 
 // This file measures a project's sites before and after a rollout.
@@ -178,6 +180,13 @@ func (d *Deployed) startBaseline(ctx context.Context, p *planner, scope siteScop
 			}
 			paths, failure = measureAhead(measure)()
 		}
+		if woken := wokenSince(workloads, d.state()); len(woken) > 0 && slices.ContainsFunc(paths, isStarting) {
+			d.say("Waiting up to %s for %s to wake, to measure the sites before the rollout.", d.Patience, strings.Join(woken, ", "))
+			deadline := time.Now().Add(d.Patience)
+			for slices.ContainsFunc(paths, isStarting) && time.Now().Before(deadline) && sleep.For(ctx, sampleInterval) {
+				paths, failure = measureAhead(measure)()
+			}
+		}
 		if failure != nil && ctx.Err() == nil {
 			d.say("Note: the sites will not be checked after the rollout: %v", failure)
 		}
@@ -192,6 +201,23 @@ func (d *Deployed) startBaseline(ctx context.Context, p *planner, scope siteScop
 		d.history.Baseline = cmp.Or(d.history.Baseline, p.ownBaseline)
 		return d.saveHistory(ctx)
 	}
+}
+
+// wokenSince names the workloads that could not serve because they slept, and that something has woken since. Behind a proxy, Holt's
+// own requests do that.
+func wokenSince(workloads []object, now state) (woken []string) {
+	for _, u := range workloads {
+		wasSleeping := sleepPhase(u).HoldsClients() || sleepPhase(u) == appsleep.Waking
+		if live := now.get(u); wasSleeping && live != nil && !isAsleep(live) {
+			woken = append(woken, serviceName(u))
+		}
+	}
+	return woken
+}
+
+// isStarting reports whether a path has served none of Holt's own requests, and fails as if its app did not listen yet.
+func isStarting(path holtapi.CheckedPath) bool {
+	return path.Own.Served() == 0 && slices.Contains(startingOutcomes, path.Outcomes.Commonest(nodestats.Outcome.IsFailure))
 }
 
 // measureAhead starts a measurement in the background, and returns a function that waits for its result.

@@ -169,6 +169,24 @@ func TestTheBaselineIsNotThatOfARejectedReleaseThatIsStopping(t *testing.T) {
 	expect(t, p.ownBaseline != nil, "true")
 }
 
+func TestTheBaselineWaitsForAServiceThatItHasWoken(t *testing.T) {
+	for phase, wantsBaseline := range map[string]bool{"Waking": true, "Awake": true, "Asleep": false} {
+		s := serving(t, webAndWorker)
+		s.setStatus(s.deployment("worker"), "{conditions: [{type: holt.dev/Asleep, reason: Asleep}]}")
+		p := s.fail(s.compose(edited(webAndWorker, "MODE: old", "MODE: new")))
+		woken := s.deployment("worker").DeepCopy()
+		s.objects[keyOf(woken)] = woken
+		s.setStatus(woken, "{conditions: [{type: holt.dev/Asleep, reason: "+phase+"}]}")
+		site := nodestats.Timeout
+		d := s.connect(writerFunc(func() { site = "" }), &site)
+		d.Patience = time.Minute
+		testkit.Must(t, runSteps(t.Context(), d.startBaseline(t.Context(), p, p.siteScope())))
+		if hasBaseline := p.ownBaseline != nil; hasBaseline != wantsBaseline {
+			t.Errorf("the worker is %s, and there is a baseline: %t", phase, hasBaseline)
+		}
+	}
+}
+
 func TestWhichPathsNeedAResult(t *testing.T) {
 	s := serving(t, webAndWorker)
 	scope := s.planOf(edited(webAndWorker, "app:1", "app:2")).siteScope()
