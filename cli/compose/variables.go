@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -42,12 +43,27 @@ type Difference struct {
 	// InOtherCommand means that the saved version has values in a command that has changed since. Nothing says which present values
 	// belong there, so they stay as they were saved.
 	InOtherCommand bool
+	// NewHosts maps each word that may be a host name, and that a variable's value has gained, to one such variable.
+	NewHosts map[string]string
+}
+
+// hostLabel matches a word that may be one label of a host name.
+var hostLabel = regexp.MustCompile(`[\w-]+`)
+
+func (d *Difference) noteNewHosts(variable, saved, present string) {
+	savedWords := sets.New(hostLabel.FindAllString(saved, -1)...)
+	for _, word := range hostLabel.FindAllString(present, -1) {
+		if !savedWords.Has(word) {
+			d.NewHosts[word] = variable
+		}
+	}
 }
 
 // KeepVariables gives the template of saved the values of present, and returns the Secrets that it then needs. The project needs
 // only its Namespace and Key.
 func (p *Project) KeepVariables(saved, present Variables, read StoredData) (d Difference, secrets []*unstructured.Unstructured, err error) {
 	d.Changed = keepSecretFiles(saved, present)
+	d.NewHosts = map[string]string{}
 	container := saved.Template.Spec.Containers[0].DeepCopy()
 	presentContainer := present.Template.Spec.Containers[0].DeepCopy()
 	values := takeVariables(container, read)
@@ -61,6 +77,9 @@ func (p *Project) KeepVariables(saved, present Variables, read StoredData) (d Di
 		case !isArgument:
 			merged[name] = presentValues[name]
 			d.Changed = append(d.Changed, name)
+			if existed { // the saved version does not read the others
+				d.noteNewHosts(name, value, presentValues[name])
+			}
 		case slices.Equal(commandWith(container, name), commandWith(presentContainer, name)):
 			merged[name] = presentValues[name]
 			d.Changed = append(d.Changed, "the values in its commands")

@@ -132,8 +132,24 @@ func (p project) keepVariables(v *version, running map[key]object, live state, r
 		if restores || len(difference.Changed) == 0 {
 			continue
 		}
+		if err := v.checkHostsRemain(u, difference.NewHosts, running); err != nil {
+			return err
+		}
 		setTemplate(u, saved.Template)
 		v.stages[0] = append(v.stages[0], secrets...)
+	}
+	return nil
+}
+
+// checkHostsRemain fails if the present value of a workload's variable names a service that the restored release does not have.
+func (v *version) checkHostsRemain(workload object, newHosts map[string]string, running map[key]object) error {
+	restored := byKey(v.objects())
+	for _, host := range slices.Sorted(maps.Keys(newHosts)) {
+		service := key{serviceKind, workload.GetNamespace(), host}
+		if running[service] != nil && restored[service] == nil {
+			return fmt.Errorf("the variable %s of %s names the service %s, which the rollback would remove: "+
+				"add --to %d --restore-variables, or deploy the earlier files", newHosts[host], workload.GetName(), host, v.rollback.Number)
+		}
 	}
 	return nil
 }

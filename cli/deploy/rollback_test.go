@@ -35,6 +35,20 @@ func TestARollbackKeepsThePresentVariables(t *testing.T) {
 	expect(t, values(), "web:1 old kept (unset)")
 }
 
+func TestARollbackKeepsNoVariableThatNamesAServiceWhichItRemoves(t *testing.T) {
+	const files = `
+services:
+  front: {image: front, restart: always, environment: {UP: "http://api:8080/", OTHER: backends}}
+  api: {image: api, restart: always}`
+	s := newShop(t)
+	s.deploy(s.compose(files))
+	s.deploy(s.compose(edited(files, "//api", "//backend", "api: {", "backend: {", "OTHER: backends", "OTHER: my-backend, NEW: backend")))
+	_, err := s.restoredVersion(s.state(), RollbackOptions{})
+	expect(t, err, "variable UP of front names the service backend", "--to 1 --restore-variables")
+	s.rollback(RollbackOptions{To: 1, RestoresVariables: true})
+	expect(t, s.variable("front", "UP"), "http://api:8080/")
+}
+
 func TestARollbackKeepsSecretsAndRestoresMountedFiles(t *testing.T) {
 	const text = `
 services:
