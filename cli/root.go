@@ -92,7 +92,8 @@ func newRoot() *cobra.Command {
 	addGroup(root, "Set up a machine", newInstall(), newCheck(), newUpgrade(), newReset(), newServer(), newAgent(), newCompletion())
 	addGroup(root, "Ship your code", newDeploy(), newProject(), newPush())
 	addGroup(root, "Inspect and troubleshoot", newConsole(), newStatus(), newWhy(), newHistory(), newTail(), newPlan(), newDebug())
-	addGroup(root, "Manage the cluster", newAlerts(), newMember(), newSnapshot(), newKeys(), newRotate(), newVolume(), newImage(), newGateway())
+	addGroup(root, "Manage the cluster", newAlerts(), newMember(), newSnapshot(), newKeys(), newRotate(), newNamespace(), newVolume(),
+		newImage(), newGateway())
 	addGroup(root, "Grant access", newToken(), newKubeconfig(), newRevoke())
 	addGroup(root, "Run a local cluster", newUp(), newDown(), newHosts(), newHost())
 	addGroup(root, "Run kubectl", newKubectlCommands()...)

@@ -62,15 +62,17 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 		standInSupport := controllers.NewAgreement()
 		composeSupport := controllers.NewAgreement()
 		verdictSupport := controllers.NewAgreement()
+		pointSupport := controllers.NewAgreement()
 		agreements := map[consensus.Feature]*controllers.Agreement{
 			consensus.SafeDefaults: defaultsSupport, consensus.StandIns: standInSupport, consensus.ComposeRules: composeSupport,
-			consensus.Verdicts: verdictSupport,
+			consensus.Verdicts: verdictSupport, consensus.RecoveryPoints: pointSupport,
 		}
 		wg.Go(func() { detector.Run(ctx) })
 		wg.Go(func() { followSupport(ctx, m.raft, agreements) })
 		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, c.agentPool)...)
 		run(newWriter(chain.Builtin()), upgradedefaults.New(defaultsSupport), agreedfeatures.New(features.StandIns, standInSupport),
-			agreedfeatures.New(features.ComposeRules, composeSupport), agreedfeatures.New(features.Verdicts, verdictSupport))
+			agreedfeatures.New(features.ComposeRules, composeSupport), agreedfeatures.New(features.Verdicts, verdictSupport),
+			agreedfeatures.New(features.RecoveryPoints, pointSupport))
 		// A policy could reject a copy, because that has none of the labels of its original.
 		run(newWriter(chain.Builtin()), configkeeper.New())
 		run(newWriter(chain), workloadControllers(m.kinds)...)

@@ -83,4 +83,6 @@ type BackupUpdate struct {
 	Error    string                `json:"error,omitempty"`
 	// Claims has the backups that PathVolumeBackup has taken, or that PathVolumeForget has deleted.
 	Claims []BackedUpClaim `json:"claims,omitempty"`
+	// Point is the result of PathTakeRecoveryPoint.
+	Point *RecoveryPoint `json:"point,omitempty"`
 }

@@ -24,9 +24,12 @@ const ComposeRules Feature = "compose-rules"
 // Secrets of a kept version, and checks sites for holt deploy.
 const Verdicts Feature = "verdicts"
 
+// RecoveryPoints means that a server keeps the recovery points and the trash of namespaces, and knows how to restore from them.
+const RecoveryPoints Feature = "recovery-points"
+
 // features are the features of this build. No rule here waits for those that v0.4.0 has, but they must stay in the list,
 // because a leader of v0.4.0 turns a rule off when a server does not report it. For example, it wakes all sleeping apps.
-var features = slices.Concat(released.Features, []Feature{SafeDefaults, StandIns, ComposeRules, Verdicts})
+var features = slices.Concat(released.Features, []Feature{SafeDefaults, StandIns, ComposeRules, Verdicts, RecoveryPoints})
 
 // Knows reports whether the server has the feature.
 func (h *Health) Knows(feature Feature) bool {

@@ -16,6 +16,9 @@ const ComposeRules = "compose-rules"
 // Verdicts means that a server applies all rules of package guard. The name is stored too.
 const Verdicts = "verdicts"
 
+// RecoveryPoints means that a server knows the recovery points and the trash of namespaces. The name is stored too.
+const RecoveryPoints = "recovery-points"
+
 // Key identifies the ConfigMap, whose keys are the features.
 var Key = fsm.Key{Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: "holt-features"}
 
