@@ -35,6 +35,8 @@ type Backup struct {
 	Namespace    string        `json:"namespace"`
 	NamespaceUID types.UID     `json:"namespaceUID"`
 	Volumes      []Volume      `json:"volumes"`
+	// OnDemand says that the backup was taken for a recovery point that a user has asked for.
+	OnDemand bool `json:"onDemand,omitempty"`
 }
 
 // Volume is one volume's part of a Backup.

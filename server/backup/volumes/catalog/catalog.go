@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/server/backup/location"
 )
@@ -61,7 +62,8 @@ func (c *Catalog) Load(ctx context.Context) error {
 		return err
 	}
 	previous := c.Contents()
-	next := loading{backups: map[string]Backup{}, repositories: map[string]Repository{}, files: map[string]location.File{}}
+	next := loading{backups: map[string]Backup{}, repositories: map[string]Repository{}, files: map[string]location.File{},
+		points: map[string]Point{}, lineages: map[types.UID]Lineage{}}
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(maxReads)
 	for _, file := range files {
@@ -70,7 +72,7 @@ func (c *Catalog) Load(ctx context.Context) error {
 	if err := reads.Wait(); err != nil {
 		return err
 	}
-	contents := NewContents(next.backups, next.repositories)
+	contents := NewContents(next.backups, next.repositories).WithPoints(next.points, next.lineages)
 	contents.Unreadable = next.unreadable
 	slices.SortFunc(contents.Unreadable, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
 	c.loaded = next.files
@@ -83,26 +85,42 @@ type loading struct {
 	mu           sync.Mutex
 	backups      map[string]Backup
 	repositories map[string]Repository
+	points       map[string]Point
+	lineages     map[types.UID]Lineage
 	files        map[string]location.File
 	unreadable   []error
 }
 
-// loadFile adds a file to next. It ignores a file with an unknown name, and one that was deleted just now.
-func (c *Catalog) loadFile(ctx context.Context, file location.File, previous *Contents, next *loading) (err error) {
+// loadFile adds a file to next. It ignores a file with an unknown name.
+func (c *Catalog) loadFile(ctx context.Context, file location.File, previous *Contents, next *loading) error {
 	stem, isJSON := strings.CutSuffix(file.Key, suffix)
-	id, isBackup := strings.CutPrefix(stem, backupPrefix)
-	name, isRepository := strings.CutPrefix(stem, repositoryPrefix)
-	if !isJSON || !isBackup && !isRepository {
+	if !isJSON {
 		return nil
 	}
-	backup := previous.Backups[id]
-	repository := previous.Repositories[name]
-	switch {
-	case c.loaded[file.Key] == file:
-	case isBackup:
-		backup, err = c.ReadBackup(ctx, id)
-	default:
-		repository, err = c.readRepository(ctx, name)
+	if id, ok := strings.CutPrefix(stem, backupPrefix); ok {
+		return load(c, file, next, id, previous.Backups, next.backups, func() (Backup, error) { return c.ReadBackup(ctx, id) })
+	}
+	if name, ok := strings.CutPrefix(stem, repositoryPrefix); ok {
+		return load(c, file, next, name, previous.Repositories, next.repositories, func() (Repository, error) { return c.readRepository(ctx, name) })
+	}
+	if id, ok := strings.CutPrefix(stem, pointPrefix); ok {
+		return load(c, file, next, id, previous.Points, next.points, func() (Point, error) {
+			return read(ctx, c.dir, file.Key, func(p Point) bool { return p.ID == id })
+		})
+	}
+	if uid, ok := strings.CutPrefix(stem, lineagePrefix); ok {
+		return load(c, file, next, types.UID(uid), previous.Lineages, next.lineages, func() (Lineage, error) {
+			return read(ctx, c.dir, file.Key, func(l Lineage) bool { return string(l.UID) == uid })
+		})
+	}
+	return nil
+}
+
+// load puts a file's record into a map of next, and reads it only if it has changed. It ignores a file that was deleted just now.
+func load[K comparable, T record](c *Catalog, file location.File, next *loading, key K, previous, into map[K]T, read func() (T, error)) (err error) {
+	value := previous[key]
+	if c.loaded[file.Key] != file {
+		value, err = read()
 	}
 
 	next.mu.Lock()
@@ -113,11 +131,8 @@ func (c *Catalog) loadFile(ctx context.Context, file location.File, previous *Co
 		next.unreadable = append(next.unreadable, err)
 	case err != nil:
 		return err
-	case isBackup:
-		next.backups[id] = backup
-		next.files[file.Key] = file
 	default:
-		next.repositories[name] = repository
+		into[key] = value
 		next.files[file.Key] = file
 	}
 	return nil
@@ -221,7 +236,7 @@ func (c *Catalog) change(edit func(map[string]Backup, map[string]Repository) err
 	if err := edit(backups, repositories); err != nil {
 		return err
 	}
-	contents := NewContents(backups, repositories)
+	contents := NewContents(backups, repositories).WithPoints(previous.Points, previous.Lineages)
 	contents.Unreadable = previous.Unreadable
 	c.contents.Store(contents)
 	return nil

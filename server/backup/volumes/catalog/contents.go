@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"k8s.io/apimachinery/pkg/types"
 )
 
 // Contents is the catalog at one moment. Callers must not change it.
@@ -12,10 +14,14 @@ type Contents struct {
 	// Backups and Repositories are indexed by their IDs and names.
 	Backups      map[string]Backup
 	Repositories map[string]Repository
+	// Points are indexed by their IDs, and Lineages by the UIDs of their namespaces.
+	Points   map[string]Point
+	Lineages map[types.UID]Lineage
 	// Unreadable has an error for each file of the catalog that is damaged.
 	Unreadable []error
 
 	byVolume, byRepository map[string][]Entry
+	byNamespace            map[types.UID][]Point
 }
 
 // Entry is one backup of one volume.
@@ -54,7 +60,7 @@ func (c *Contents) RepositoryNames() []string {
 	return slices.Compact(names)
 }
 
-// In returns the backups that a repository holds, the newest first.
+// In returns the backups that a repository holds, the newest first. For a repository of objects, each is an ObjectsEntry.
 func (c *Contents) In(repository string) []Entry { return c.byRepository[repository] }
 
 // Of returns the backups of a volume, the newest first.
