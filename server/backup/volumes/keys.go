@@ -91,7 +91,7 @@ func (t *term) ensurePrimaryKey(ctx context.Context, name string) (restic.Creden
 	known := t.store.Catalog.Contents().Repositories[name].Keys
 	credentials := restic.Credentials{Password: repository.Password(primary, name), Key: known[primary.ID]}
 	if credentials.Key != "" {
-		return credentials, nil
+		return t.replaceSlowKey(ctx, name, primary.ID, credentials)
 	}
 	id, existing, err := t.store.findCredentials(ctx, name, ring)
 	if err != nil {
@@ -116,7 +116,7 @@ func (t *term) ensurePrimaryKey(ctx context.Context, name string) (restic.Creden
 }
 
 // findUnrecordedKey finds the key file that a crash has kept from being recorded, because a second copy of it would never be
-// removed. It runs restic only if there is such a file: restic tries every key file, and gives up after 20 of them.
+// removed. It searches only if there is such a file, because trying a key file that restic has written takes half a second.
 func (t *term) findUnrecordedKey(ctx context.Context, name, password string) (string, error) {
 	repo := t.store.Repository(name)
 	files, err := repo.Keys(ctx)
@@ -147,7 +147,10 @@ func (t *term) forgetLostKeys(ctx context.Context, name string) error {
 }
 
 func (t *term) recordKey(ctx context.Context, name, id, file string) error {
-	return t.store.Catalog.UpdateRepository(ctx, name, func(r *catalog.Repository) { r.Keys[id] = file })
+	return t.store.Catalog.UpdateRepository(ctx, name, func(r *catalog.Repository) {
+		delete(r.Keys, unusedKeyID(file)) // or updateKeys would remove a file that is needed again
+		r.Keys[id] = file
+	})
 }
 
 // updateKeys gives each repository the password of the primary key, and removes the passwords of dropped keys. The passwords

@@ -40,7 +40,7 @@ func (s Store) Credentials(ctx context.Context, name string, ring encryption.Rin
 	return credentials, err
 }
 
-// findCredentials also returns the ID of the ring's key. It runs restic only if the catalog knows none of the ring's keys.
+// findCredentials also returns the ID of the ring's key. It tries the key files only if the catalog knows none of the ring's keys.
 func (s Store) findCredentials(ctx context.Context, name string, ring encryption.Ring) (id string, _ restic.Credentials, _ error) {
 	known := s.Catalog.Contents().Repositories[name].Keys
 	for _, key := range ring.Keys() {

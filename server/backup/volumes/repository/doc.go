@@ -9,6 +9,7 @@
 //   - A file is stored only if its name is the SHA-256 of its content, so an upload can never change an existing file.
 //   - A session for a node stores no key and no config, and deletes nothing but its own locks.
 //   - A node's snapshot is stored only by Commit, so a backup that fails or is interrupted leaves none.
+//   - A key file has the lowest cost for scrypt, so a password must be as strong as a key. Password returns such a one.
 //   - A repository counts as damaged only if the location has answered every request.
 //
 // The caller must not run two operations on a repository at once, except for Dump. Any goroutine may use a Session.

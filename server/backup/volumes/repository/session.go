@@ -70,9 +70,8 @@ type Session struct {
 	mu sync.Mutex // guards the rest
 	// failure is the first error of the location.
 	failure error
-	// locks has the names of the locks that this session has created, and key is the key file that it has written.
+	// locks has the names of the locks that this session has created.
 	locks map[string]bool
-	key   string
 	// snapshot is waiting for Commit.
 	snapshot struct {
 		name    string

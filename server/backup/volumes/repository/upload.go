@@ -47,8 +47,7 @@ func (s *Session) upload(r *http.Request, f file) error {
 	}
 
 	content, err := io.ReadAll(r.Body)
-	sum := sha256.Sum256(content)
-	if err != nil || f.kind != configType && hex.EncodeToString(sum[:]) != f.name {
+	if err != nil || f.kind != configType && nameOf(content) != f.name {
 		return errBrokenUpload
 	}
 	if f.kind == snapshotType {
@@ -56,11 +55,6 @@ func (s *Session) upload(r *http.Request, f file) error {
 	}
 	if f.kind == locksType {
 		return s.createLock(r.Context(), f.name, content)
-	}
-	if f.kind == keysType {
-		s.mu.Lock()
-		s.key = f.name
-		s.mu.Unlock()
 	}
 	return s.repository.Files.Write(r.Context(), f.path(), content)
 }
