@@ -138,11 +138,12 @@ var withoutJSON = []string{
 	"gateway install", "image pull", "image import", "image rm",
 	"volume install-snapshots", "volume move", "volume import", "volume promote", "volume adopt", "volume discard",
 	"volume trash on", "volume trash off", "volume trash empty", "volume restore", "volume forget",
+	"namespace trash empty",
 	"host kill", "host stop", "host start", "host pause", "host resume", "host cut", "host heal",
 }
 
 // groupsThatReport lists the commands that have subcommands, but also report something themselves.
-var groupsThatReport = []string{"volume trash"}
+var groupsThatReport = []string{"volume trash", "namespace trash"}
 
 func TestEveryCommandThatReportsHasJSON(t *testing.T) {
 	for _, cmd := range allCommands() {

@@ -11,5 +11,6 @@ func newNamespace() *cobra.Command {
 		Args: arguments(),
 		RunE: showHelp,
 	}
+	cmd.AddCommand(newNamespaceTrash())
 	return cmd
 }

@@ -172,6 +172,12 @@ Data stays if a volume with its name exists again, for example after a restore.`
 	completeFlag(cmd, "node", nodeNames)
 	yesFlag(cmd, &yes, "do not ask for confirmation")
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, _ []string) error {
-		return c.EmptyTrash(ctx, c.name, node, confirmation(cmd, c, yes))
+		if err := c.EmptyTrash(ctx, c.name, node, confirmation(cmd, c, yes)); err != nil {
+			return err
+		}
+		if c.name == "" && node == "" {
+			noteTrashedNamespaces(ctx, c)
+		}
+		return nil
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/holt-project/holt/internal/contract/workloads/images"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/backup/location"
@@ -55,6 +56,8 @@ func newRegistry(cfg *Config, m *member, authz auth.Rules, own handlers) service
 	self := m.ownAPI(cfg)
 	r := &registry.Registry{Replica: m.images, Authz: authz, Writer: self}
 	own[images.Path] = forward.Handler{Serve: r.Serve}
+	restorer := registry.Restorer{Registry: r, Backup: func(ctx context.Context) registry.BackupReader { return m.imageUploader.Reader(ctx) }}
+	own[holtapi.PathRestoreImages] = forward.Handler{Serve: restorer.Serve}
 	own[replica.Path] = forward.Handler{Serve: m.images.ServePeer}
 	return func(ctx context.Context) {
 		defer self.Close()

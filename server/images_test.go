@@ -68,7 +68,7 @@ func TestRegistry(t *testing.T) {
 	admin.pushImage(t, webImage, "1", "code")
 	admin.pushImage(t, "/v2/other/web/", "1", "foreign code")
 	for name, check := range map[string]func(*testing.T, server.Config, apiCaller){"bad input": checkBadImages, "objects": checkImageObjects,
-		"users": checkImageUsers, "nodes": checkImageNodes, "races": checkRacingPushes, "new namespace": checkNamespaceBeginsEmpty} {
+		"users": checkImageUsers, "nodes": checkImageNodes, "races": checkRacingPushes, "new namespace": checkNamespaceBeginsEmpty, "trash": checkImagesInTheTrash} {
 		t.Run(name, func(t *testing.T) { check(t, c, admin) })
 	}
 }

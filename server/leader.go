@@ -9,6 +9,7 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth/tokens"
+	"github.com/holt-project/holt/server/backup/namespacetrash"
 	"github.com/holt-project/holt/server/backup/volumes"
 	"github.com/holt-project/holt/server/cluster/bootstrap"
 	"github.com/holt-project/holt/server/consensus"
@@ -38,7 +39,7 @@ const autoscalers = "horizontalpodautoscalers.autoscaling"
 // canceled and all services have stopped.
 func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *clients, site sites.Sites, issuer *tokens.Authority,
 	chain admission.Chain, fields *managedfields.Tracker, meters *metrics.Set, volumeBackups *volumes.Service,
-	waker *sleepwake.Waker, diagnoses diagnosis.Config) func(context.Context) {
+	trash *namespacetrash.Trash, waker *sleepwake.Waker, diagnoses diagnosis.Config) func(context.Context) {
 	newWriter := func(steps admission.Chain) *writer.Writer { return m.newWriter(steps, fields) }
 	return func(ctx context.Context) {
 		m.backups.DropStaged(ctx)
@@ -57,6 +58,8 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 			<-ctx.Done()
 			return
 		}
+		keepTrash := trash.Lead() // before the namespace controller can delete anything
+		wg.Go(func() { keepTrash(ctx) })
 		detector := nodehealth.NewDetector(c.agentPool)
 		defaultsSupport := controllers.NewAgreement()
 		standInSupport := controllers.NewAgreement()

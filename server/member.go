@@ -123,6 +123,9 @@ func openMember(cfg *Config, creds credentials.Credentials, issuers *oidc.Authen
 // decoderOf returns a function that decodes the object of an op.
 func decoderOf(reg *kinds.Registry) func(fsm.Op) (fsm.Value, error) {
 	return func(op fsm.Op) (fsm.Value, error) {
+		if op.Resource == kinds.TrashStore {
+			return kinds.DecodeTrashRecord(op.Raw)
+		}
 		kind := reg.ByStore(op.Resource)
 		if kind == nil {
 			return nil, fmt.Errorf("%w: %s", fsm.ErrUnknownResource, op.Resource)

@@ -74,6 +74,13 @@ var serverRoutes = []routeRow{
 	{"/holt/v1/volume-backups/state", clusterAdmin, "POST /holt/v1/volume-backups/state?namespace=default"},
 	{"/holt/v1/volume-backups/forget", clusterAdmin, "POST /holt/v1/volume-backups/forget?namespace=default"},
 
+	{"/holt/v1/namespaces/trash", clusterAdmin, ""},
+	{"/holt/v1/namespaces/trash-objects", clusterAdmin, "GET /holt/v1/namespaces/trash-objects?uid=gone"},
+	{"/holt/v1/namespaces/trash-erase", clusterAdmin, "POST /holt/v1/namespaces/trash-erase?uid=gone"},
+	{"/holt/v1/namespaces/images", clusterAdmin, "POST /holt/v1/namespaces/images?namespace=default&into=default&uid=gone"},
+	{"/holt/v1/namespaces/images", clusterAdmin, "POST /holt/v1/namespaces/images?namespace=other&into=default&point=gone"},
+	{"/holt/v1/namespaces/images", editors, "POST /holt/v1/namespaces/images?namespace=default&into=default&point=gone"},
+
 	{"/holt/v1/overview", clusterAdmin, ""},
 	{"/holt/v1/namespace-overview", viewers, "GET /holt/v1/namespace-overview?namespace=default"},
 	{"/holt/v1/diagnosis", viewers, "GET /holt/v1/diagnosis?kind=pod&namespace=default&name=gone"},

@@ -173,6 +173,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials.Credentials, m *m
 	if err != nil {
 		return err
 	}
+	trash := newNamespaceTrash(cfg, m, users.authz, own)
 	denied, recordDenials := newDenials(cfg, m)
 	users.bearers.InvalidPodToken = denied.InvalidToken
 	handler, err := newAPI(cfg, m, c, users, chain, fields, own, observed, denied)
@@ -200,7 +201,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials.Credentials, m *m
 		Port:         int32(cfg.Port),
 		Log:          cfg.Log,
 	}, creds.Initial)
-	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics, volumeBackups, waker, reports.Diagnoses)
+	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics, volumeBackups, trash, waker, reports.Diagnoses)
 	ownAPI, err := client.NewFollowing([]string{cfg.url()}, m.identity.ClientTLS, "holt/"+cfg.Version)
 	if err != nil {
 		return err

@@ -39,6 +39,9 @@ func newVolumeBackups(cfg *Config, m *member, agents volumes.Agents, authz auth.
 	}
 	service := volumes.New(config)
 	maps.Copy(own, service.Routes())
+	if cfg.BackupTo != "" {
+		m.imageUploader.Retained = service.RetainedBlobs
+	}
 	m.keyring.Release = func(ctx context.Context, id string) error {
 		err := service.ReleaseKey(ctx, id)
 		if errors.Is(err, volumes.ErrKeyPending) {

@@ -126,7 +126,11 @@ func (c Cluster) EmptyTrash(ctx context.Context, name, node string, confirm Conf
 	if err := confirm(plan); err != nil {
 		return err
 	}
+	return c.erase(ctx, disks, doomed)
+}
 
+// erase asks the nodes to erase data in their trash. It continues after a failure, and returns all errors.
+func (c Cluster) erase(ctx context.Context, disks survey, doomed []volumedata.Found) error {
 	var errs []error
 	for _, f := range doomed {
 		if ctx.Err() != nil {

@@ -23,7 +23,8 @@ const (
 	// were its own. It takes a namespace and the earlier uid, and is only for cluster administrators.
 	PathContinueNamespace = NamespacesPrefix + "continue"
 	// PathRestoreImages answers POST once the pushed images of a point, or of the trashed namespace with a uid, can be pulled from the
-	// namespace into. It also takes the namespace that they were saved from.
+	// namespace into. It also takes the namespace that they were saved from. It writes the ImageManifests and ImageTags itself, so a
+	// client skips those kinds. A tag that exists is moved back to its saved image, and other tags stay. It can be repeated.
 	PathRestoreImages = NamespacesPrefix + "images"
 
 	// PathNamespaceTrash answers GET with a list of TrashedNamespaces, the newest first. The trash is only for cluster administrators.
@@ -88,4 +89,6 @@ type TrashedNamespace struct {
 	Objects int       `json:"objects"`
 	// Volumes names the PersistentVolumes that its claims had.
 	Volumes []string `json:"volumes,omitempty"`
+	// Late says that some objects may be missing, because the namespace was saved after the deletion of its content could begin.
+	Late bool `json:"late,omitempty"`
 }

@@ -168,7 +168,7 @@ func (r *Registry) Schema() *fsm.Schema {
 	for i, k := range r.kinds {
 		resources[i] = fsm.Resource{Name: k.StoredAs(), Decode: k.Decode, Share: Share, Indexes: k.Indexes, FromBackup: k.FromBackup}
 	}
-	resources = append(resources, fsm.Resource{Name: CustomObjects, Decode: decodeCustom})
+	resources = append(resources, fsm.Resource{Name: CustomObjects, Decode: decodeCustom}, fsm.Resource{Name: TrashStore, Decode: DecodeTrashRecord})
 	shared := map[string]fsm.IndexFunc{ByOwner: owners, ByOwnerKind: ownerKinds}
 	return fsm.NewSchema(shared, resources...).Reserving(essential).Summing(limits.Amounts)
 }

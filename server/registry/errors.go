@@ -41,7 +41,9 @@ func asOCIError(err error) *ociError {
 	switch {
 	case errors.Is(err, blobs.ErrNoRoom):
 		return newError(http.StatusInsufficientStorage, "DENIED",
-			"%v. Free up disk space, change that flag, or delete images (kubectl get imagetags,imagemanifests -A). An image's files are kept for %.0f minutes after a push, even if the image is deleted",
+			"%v. Free up disk space, change that flag, or delete images (kubectl get imagetags,imagemanifests -A). "+
+				"An image's files are kept for %.0f minutes after a push, even if the image is deleted. "+
+				"Those of a deleted namespace stay while it is in the trash (holt namespace trash)",
 			err, blobs.Lease.Minutes())
 	case errors.Is(err, blobs.ErrDigest):
 		return newError(http.StatusBadRequest, "DIGEST_INVALID", "%v: export the image again", err)

@@ -27,7 +27,18 @@ func (g *Registry) putManifest(c *call) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.Context(), publishTimeout)
+	if err := g.commit(c.Context(), c, spec); err != nil {
+		return err
+	}
+	if spec.Subject != "" {
+		c.w.Header().Set("Oci-Subject", spec.Subject)
+	}
+	return c.created("manifests", spec.Digest)
+}
+
+// commit spreads the blobs of a manifest and of its members, and then writes the objects and the tag of the call.
+func (g *Registry) commit(ctx context.Context, c *call, spec images.ManifestSpec) error {
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
 	all, err := g.closure(ctx, c, spec)
 	if err != nil {
@@ -45,13 +56,7 @@ func (g *Registry) putManifest(c *call) error {
 			break
 		}
 	}
-	if err != nil {
-		return err
-	}
-	if spec.Subject != "" {
-		c.w.Header().Set("Oci-Subject", spec.Subject)
-	}
-	return c.created("manifests", spec.Digest)
+	return err
 }
 
 // receiveManifest validates the body, and stores it as a blob of this server. Do not use spec on error.

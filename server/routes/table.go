@@ -48,6 +48,11 @@ var All = Table{
 	{Method: "POST", Path: "/holt/v1/volume-backups/forget", Callers: Users, Place: Leader, Kind: Stream},
 	{Path: "/holt/v1/restic/", Callers: Nodes, Kind: Feed},
 
+	// The trash of namespaces. The handlers admit only cluster administrators.
+	{Method: "GET", Path: "/holt/v1/namespaces/trash", Callers: Users, Place: Leader, Kind: Stream},
+	{Method: "GET", Path: "/holt/v1/namespaces/trash-objects", Callers: Users, Place: Leader, Kind: Stream},
+	{Method: "POST", Path: "/holt/v1/namespaces/trash-erase", Callers: Users, Place: Leader, Kind: Stream},
+
 	// Alerts.
 	{Method: "GET", Path: "/holt/v1/alerts", Callers: Administrators, Place: Leader},
 	{Method: "POST", Path: "/holt/v1/alerts/add", Callers: Administrators, Place: Leader, Body: SmallBody},
@@ -85,6 +90,7 @@ var All = Table{
 
 	// Images. The registry authorizes each repository itself.
 	{Path: "/v2/", Callers: UsersAndNodes, Kind: Feed},
+	{Method: "POST", Path: "/holt/v1/namespaces/images", Callers: Users, Place: Leader, Kind: Stream},
 	{Path: "/holt/v1/blobs/", Callers: Administrators, Kind: Feed},
 	{Method: "GET", Path: "/holt/v1/image-settings", Callers: Users, Kind: Stream},
 

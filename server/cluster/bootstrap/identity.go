@@ -9,6 +9,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/network/nodenet"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/server/cluster/membership"
+	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/protected"
 )
 
@@ -31,6 +32,9 @@ var ClusterIdentity = []fsm.Selection{
 	{Resource: "configmaps", Namespace: membership.Namespace, Name: protected.FloatingIP.Name},
 	// A restore does not change which alerts have been sent.
 	{Resource: "secrets", Namespace: membership.Namespace, Name: protected.AlertLedgerPrefix, Prefix: true},
+	// Nor does it bring back a namespace that was erased from the trash, or lose one whose volumes the nodes still keep.
+	{Resource: kinds.TrashStore, Namespace: kinds.TrashEntries, Prefix: true},
+	{Resource: kinds.TrashStore, Namespace: kinds.TrashParts, Prefix: true},
 	{Resource: "services", Namespace: metav1.NamespaceDefault, Name: apiService},
 	{Resource: "endpointslices.discovery.k8s.io", Namespace: metav1.NamespaceDefault, Name: apiService},
 }

@@ -13,9 +13,9 @@ import (
 const (
 	resource = "namespaces"
 	pods     = "pods"
-	// deletionDelay is how long a deleted namespace keeps its content, as in Kubernetes. kubectl delete -f of a file that begins
+	// DeletionDelay is how long a deleted namespace keeps its content, as in Kubernetes. kubectl delete -f of a file that begins
 	// with the namespace needs that time to find the file's other objects.
-	deletionDelay = 5 * time.Second
+	DeletionDelay = 5 * time.Second
 	// batchSize bounds how many objects one plan deletes.
 	batchSize = 500
 	// maxPurgeDelay bounds the growing delay between two purge requests to other API servers.
@@ -59,7 +59,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time, resources []string, remote Pur
 		return p
 	}
 	ns := stored.Value.(*corev1.Namespace)
-	if begin := ns.DeletionTimestamp.Add(deletionDelay); now.Before(begin) {
+	if begin := ns.DeletionTimestamp.Add(DeletionDelay); now.Before(begin) {
 		p.At(begin)
 		return p
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/protected"
 	"github.com/holt-project/holt/server/transport/admin"
 )
@@ -38,7 +39,7 @@ func survey(v fsm.View, namespace, search string, may rights.May) Objects {
 	var found []fsm.Key
 	for o := range v.All() {
 		elsewhere := namespace != "" && o.Namespace != "" && o.Namespace != namespace
-		if elsewhere {
+		if elsewhere || o.Resource == kinds.TrashStore {
 			continue
 		}
 		// The first question is the same for a whole resource, so it saves one authorization for each namespace.

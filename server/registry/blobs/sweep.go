@@ -42,6 +42,18 @@ func (s *Store) Sweep(needed map[Key]bool, asOf time.Time, need Need) (err error
 	return err
 }
 
+// Erase removes the selected blobs at once, whatever their leases are. It goes on after a failure, and returns all errors.
+func (s *Store) Erase(selects func(Key) bool) (err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for k := range s.entries {
+		if selects(k) {
+			err = errors.Join(err, s.remove(k))
+		}
+	}
+	return err
+}
+
 func (s *Store) unused(needed map[Key]bool, asOf time.Time) (list []unusedBlob) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -21,7 +21,8 @@
 //   - A wrapping is removed only while another wrapping opens the data key with a key that the cluster still has.
 //   - An unencrypted blob that is still retained is removed only after its encrypted copy has been read back.
 //   - A restore gives a namespace only the blobs that its own manifests name.
-//   - An Uploader lists a blob before it uploads the blob, and deletes only blobs that no kept list and no manifest names.
+//   - An Uploader lists a blob before it uploads the blob, and deletes only blobs that no kept list, no manifest, no
+//     namespace in the trash and no recovery point names.
 //
 // Any goroutine may use an Uploader, but calls of Run must not overlap. A Client belongs to one goroutine.
 package imagebackup

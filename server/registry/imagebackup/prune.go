@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/server/backup/location"
 	"github.com/holt-project/holt/server/registry/replica"
 )
@@ -22,8 +23,13 @@ const (
 	abandonedAfter = time.Hour
 )
 
-// extendList adds the blobs of all manifests to a list, and returns the digests that the list then has.
-func (d *directory) extendList(ctx context.Context, list string, v fsm.View) (sets.Set[string], error) {
+// currentList names the list of the present interval.
+func (u *Uploader) currentList() string {
+	return time.Now().Truncate(u.Interval).UTC().Format(listLayout)
+}
+
+// extendList adds the blobs of all manifests, and the extra ones, to a list, and returns the digests that the list then has.
+func (d *directory) extendList(ctx context.Context, list string, v fsm.View, extra ...images.Blob) (sets.Set[string], error) {
 	used := sets.New[string]()
 	if _, exists := d.files[list]; exists {
 		if err := d.readList(ctx, list, used); err != nil {
@@ -32,6 +38,9 @@ func (d *directory) extendList(ctx context.Context, list string, v fsm.View) (se
 	}
 	for k := range replica.Needed(v) {
 		used.Insert(k.Digest)
+	}
+	for _, b := range extra {
+		used.Insert(b.Digest)
 	}
 	content := strings.Join(sets.List(used), "\n") + "\n"
 	return used, d.Write(ctx, list, []byte(content))
@@ -67,6 +76,9 @@ func (u *Uploader) prune(ctx context.Context, d *directory, currentList string, 
 		if err != nil {
 			return err
 		}
+	}
+	if err := u.addRetained(ctx, d, used); err != nil {
+		return err
 	}
 	return u.removeUnused(ctx, d, used)
 }

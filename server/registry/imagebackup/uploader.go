@@ -41,6 +41,9 @@ type Config struct {
 // has lost from there.
 type Uploader struct {
 	Config
+	// Retained, unless nil, returns the blobs that recovery points need. No blob is deleted while it fails. Set it before Run.
+	Retained func(context.Context) ([]images.Blob, error)
+
 	restorer *restorer
 	// changingBlobs is held during an upload and while pruning, which could otherwise delete a file that the upload has
 	// just found. changingKeys is held while a data key is created or released, so that ReleaseKey overlooks none.
@@ -171,7 +174,7 @@ func (u *Uploader) sync(ctx context.Context, prune bool) (*directory, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := time.Now().Truncate(u.Interval).UTC().Format(listLayout)
+	list := u.currentList()
 	used, err := d.extendList(ctx, list, v)
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-// Package replica keeps the blobs of all ImageManifests on every server.
+// Package replica keeps the blobs of all ImageManifests, and of the namespaces in the trash, on every server.
 //
 // A server gets a blob from a client, or fetches it from another server. Spread asks all servers to fetch, and Run
 // fetches what this server has missed. Servers use these routes among themselves:

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// A round begins when the manifests change, or else after idleInterval, or after retryDelay while images are missing.
+	// A round begins when the manifests or the trash change, or else after idleInterval, or after retryDelay while images are missing.
 	idleInterval = time.Minute
 	retryDelay   = 5 * time.Second
 	// minInterval lets a burst of pushes share a round.
@@ -44,8 +44,9 @@ func (r *Replica) Run(ctx context.Context) {
 			timeout = retryDelay
 		}
 		r.sweep(ctx, blobs.Need{})
+		r.repairTrash(ctx, v)
 		waiting, cancel := context.WithTimeout(ctx, timeout)
-		_ = r.Store.WaitChange(waiting, v.Revision(), images.ManifestStore) // the timeout begins a round too
+		_ = r.Store.WaitChange(waiting, v.Revision(), images.ManifestStore, kinds.TrashStore) // the timeout begins a round too
 		cancel()
 		if !sleep.For(ctx, minInterval) {
 			break
@@ -106,7 +107,12 @@ func (r *Replica) sweep(ctx context.Context, need blobs.Need) {
 	if r.Blobs.Used() == 0 || r.Linearize(ctx) != nil {
 		return
 	}
-	if err := r.Blobs.Sweep(Needed(r.Store.View()), asOf, need); err != nil {
+	v := r.Store.View()
+	needed := Needed(v)
+	if err := r.eraseTrash(v, needed); err != nil {
+		r.Log.Error("could not remove the images of an erased namespace", "error", err)
+	}
+	if err := r.Blobs.Sweep(needed, asOf, need); err != nil {
 		r.Log.Error("could not remove unused image blobs", "error", err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/workloads/images"
+	"github.com/holt-project/holt/server/objects/trashed"
 	"github.com/holt-project/holt/server/registry/blobs"
 )
 
@@ -75,12 +76,17 @@ func Manifests(v fsm.View) iter.Seq2[string, *images.Manifest] {
 	}
 }
 
-// Needed returns the blobs of all manifests.
+// Needed returns the blobs of all manifests, and those of the namespaces in the trash.
 func Needed(v fsm.View) map[blobs.Key]bool {
 	needed := map[blobs.Key]bool{}
 	for space, m := range Manifests(v) {
 		for _, b := range m.Spec.Blobs {
 			needed[blobs.Key{Space: space, Digest: b.Digest}] = true
+		}
+	}
+	for entry := range trashed.Entries(v) {
+		for _, b := range entry.Blobs {
+			needed[blobs.Key{Space: entry.Name, Digest: b.Digest}] = true
 		}
 	}
 	return needed
