@@ -205,7 +205,7 @@ func (s *Service) runCommand(ctx context.Context, d dump, to io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("the backup command of pod %s cannot run: %v; see holt why pod/%[1]s -n %[3]s", d.pod.Name, err, d.pod.Namespace)
 	}
-	execution, err := container.Exec(ctx, protocol.Exec{Args: d.args})
+	execution, err := container.Exec(ctx, protocol.Exec{Args: withPipefail(d.args)})
 	if err != nil {
 		return fmt.Errorf("the backup command of pod %s cannot start: %v; if the image has no sh, write the command as a JSON array", d.pod.Name, err)
 	}
@@ -220,6 +220,9 @@ func (s *Service) runCommand(ctx context.Context, d dump, to io.Writer) error {
 		return errors.New("restic has stopped before the end of the backup command's output")
 	case err != nil:
 		return fmt.Errorf("the backup command of pod %s was interrupted: %w", d.pod.Name, err)
+	case result.ExitCode != 0 && stderr.text == noPipefail:
+		return failf(volumebackup.CauseUnprotected, "the backup command of pod %s has a pipe, but a failure in it would go unnoticed, because the "+
+			"image has neither bash nor a shell with the option pipefail; remove the pipe, since Holt compresses and encrypts the output itself", d.pod.Name)
 	case result.ExitCode != 0:
 		// A command that fails at once has cost nothing, and its database may only be starting.
 		cause := volumebackup.CauseCostly

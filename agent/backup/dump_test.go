@@ -97,7 +97,7 @@ func TestTheOutputOfACommandReplacesTheFiles(t *testing.T) {
 	_, err := f.shadows.copyOf("data").Update(t.Context(), f.path("data"))
 	testkit.Must(t, err)
 	f.pods.all = []*corev1.Pod{newPod("db", map[string]string{
-		volumebackup.CommandAnnotation:        "echo warning >&2; yes row | head -n 100000",
+		volumebackup.CommandAnnotation:        "echo warning >&2; seq 100000 | sed s/.*/row/",
 		volumebackup.CommandVolumesAnnotation: "vol-data, vol-log",
 	}, "data", "log")}
 	f.pods.checkErr = io.EOF // a dump needs no pause
@@ -126,6 +126,8 @@ func TestABadCommandFailsTheJob(t *testing.T) {
 	}{
 		{"echo starting up >&2; exit 2", "", "failed with exit code 2"},
 		{"yes | head -c 1000000; exit 1", volumebackup.CauseCostly, "failed with exit code 1"},
+		{"no_such_dump | gzip", volumebackup.CauseCostly, "failed with exit code 127"},
+		{`["sh", "-c", "(exit $1) | gzip", "name", "3"]`, volumebackup.CauseCostly, "failed with exit code 3"},
 		{"true", volumebackup.CauseCostly, "printed nothing"},
 		{"echo half; kill -9 $$", "", "was interrupted"},
 		{"[pg_dump]", volumebackup.CauseUnprotected, "not a valid JSON array"},
