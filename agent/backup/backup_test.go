@@ -292,7 +292,7 @@ func TestOnlyAnIntactBackupReplacesData(t *testing.T) {
 	}
 	f.repository.mu.Unlock()
 	_, failure := f.send(t.Context(), volumebackup.RestorePath, job)
-	wantFailure(t, failure, volumebackup.CauseRestic, "restic restore failed")
+	wantFailure(t, failure, volumebackup.CauseRestic, "not found in repository")
 	f.wantContent("data/file", []byte("new"))
 
 	f.repository.mu.Lock()

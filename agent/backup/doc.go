@@ -12,7 +12,9 @@
 //
 //   - restic never reads a volume that a pod can change, so it neither sees half a transaction nor follows a pod's symlink.
 //   - All volumes of a job are finished during one pause, and nothing is copied before it is known that the pods can be paused.
-//   - A command that fails or prints nothing fails the job, and the leader stores no snapshot of a failed job.
+//   - A command that fails or prints nothing fails the job, and the leader stores no snapshot of a failed job. So does a
+//     failure in any part of a pipe.
+//   - A restore keeps the holes of sparse files, so that the data fits into a volume of the old size.
 //   - A command's error output goes only into Failure.Output, and never into a message or a log.
 //   - Shadow copies give way before the disk gets close to its eviction threshold, even in the middle of a backup.
 //

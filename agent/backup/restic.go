@@ -83,6 +83,9 @@ type snapshot struct {
 
 // Extract keeps the parts of files that an earlier attempt has written, if their content is right.
 func (s snapshot) Extract(ctx context.Context, dir string) error {
+	if err := s.writeSparseFiles(ctx, dir); err != nil {
+		return err
+	}
 	args := []string{"restore", s.job.Snapshot, "--no-lock", "--target=" + dir, "--sparse", "--delete", "--overwrite=always", "--verify"}
 	// restic removes the extended attributes that a backup does not have. XFS lists each ACL under a second name, whose removal
 	// would drop the ACL, and SELinux does not let a label be removed.
