@@ -46,18 +46,30 @@ type Summary struct {
 type message struct {
 	Type string `json:"message_type"`
 	Summary
-	BytesDone     int64  `json:"bytes_done"`
-	BytesRestored int64  `json:"bytes_restored"`
-	BytesSkipped  int64  `json:"bytes_skipped"`
-	Message       string `json:"message"`
-	Error         struct {
+	counters
+	Message string `json:"message"`
+	Error   struct {
 		Message string `json:"message"`
 	} `json:"error"`
+}
+
+// counters are the progress in a status message.
+type counters struct {
+	BytesDone     int64 `json:"bytes_done"`
+	BytesRestored int64 `json:"bytes_restored"`
+	BytesSkipped  int64 `json:"bytes_skipped"`
+	FilesDone     int64 `json:"files_done"`
+	FilesRestored int64 `json:"files_restored"`
+	FilesSkipped  int64 `json:"files_skipped"`
+	FilesDeleted  int64 `json:"files_deleted"`
 }
 
 // output collects what restic prints. The two handlers may run concurrently, because they share no field.
 type output struct {
 	progress func(done int64)
+	// advanced is called when a status differs from the last one. It may be nil.
+	advanced func()
+	last     counters
 	summary  Summary
 	// firstError is usually the cause of a failure, and lastError is the reason that restic gives for exiting.
 	firstError, lastError string
@@ -67,6 +79,10 @@ func (o *output) handleStdout(line []byte) {
 	var m message
 	if err := json.Unmarshal(line, &m); err != nil {
 		return // some commands print plain text even with --json
+	}
+	if m.Type == "status" && m.counters != o.last && o.advanced != nil {
+		o.last = m.counters
+		o.advanced()
 	}
 	switch {
 	case m.Type == "summary":

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/holt-project/holt/internal/restic/program"
 )
@@ -28,6 +30,8 @@ type Runner struct {
 	ProgramDir string
 	// TempDir gets a subdirectory for each run.
 	TempDir string
+	// StallTimeout is how long restic may make no progress before it is killed. Zero means five minutes.
+	StallTimeout time.Duration
 }
 
 // Credentials open a repository.
@@ -76,24 +80,31 @@ func (r Runner) Run(ctx context.Context, c Command) (Summary, error) {
 	}
 	defer os.RemoveAll(temp.Name())
 	defer temp.Close()
-	stop, err := serve(ctx, temp, c.Repository)
+	watchdog := &watchdog{stdin: c.Stdin}
+	stop, err := serve(ctx, temp, watchdog.watchRequests(c.Repository))
 	if err != nil {
 		return Summary{}, err
 	}
 	defer stop()
 
-	out := &output{progress: c.Progress}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel(nil)
+	watching.Go(func() { cancel(watchdog.wait(ctx, r.StallTimeout)) })
+
+	out := &output{progress: c.Progress, advanced: func() { watchdog.steps.Add(1) }}
 	cmd := exec.CommandContext(ctx, path, append([]string{"--json"}, c.Args...)...)
 	cmd.Env = c.environment(temp.Name())
 	cmd.Dir = c.Dir
 	cmd.ExtraFiles = []*os.File{temp}
 	cmd.Stdin = c.Stdin
-	cmd.Stdout = c.Stdout
+	cmd.Stdout = watchedWriter{to: c.Stdout, watchdog: watchdog}
 	if c.Stdout == nil {
 		cmd.Stdout = &lineWriter{handle: out.handleStdout}
 	}
 	cmd.Stderr = &lineWriter{handle: out.handleStderr}
-	err = runProcess(cmd)
+	err = runProcess(cmd, func(pid int) { watchdog.pid.Store(int64(pid)) })
 	if err != nil && ctx.Err() != nil {
 		return Summary{}, context.Cause(ctx)
 	}
