@@ -55,6 +55,7 @@ func newAdmission(cfg *Config, reg *kinds.Registry, store *fsm.Store, log admiss
 		Completing: []admission.Step{
 			admission.CompletePod(),
 			admission.ClaimPlacement(authz),
+			admission.ClaimBackups(),
 			admission.VolumePhaseTime(time.Now),
 			admission.DeviceTaintTime(time.Now),
 			admission.Certificates(authz, time.Now),
