@@ -42,21 +42,21 @@ agents, so none of your production workloads run twice. Its data stays in memory
 command exits, even if it crashes.
 
 FILE can also be the location of --backup-to, and the drill then takes the snapshot that holt install --restore
-would. With --volumes and --images, it also reads back all the data that such a restore needs, without storing
-it. The drill never writes to the location.`,
+would. It also reads back every backup of a volume, every recovery point and the pushed images, without storing
+them. To leave some of that out, pass --volumes=false or --images=false. The drill never writes to the location.`,
 		Example: `  # Test one snapshot.
   sudo holt snapshot drill state.holt --keyring keyring.json
 
   # Test everything that is needed after the loss of every machine.
-  sudo holt snapshot drill s3://backups/holt --keyring keyring.json --volumes --images`,
+  sudo holt snapshot drill s3://backups/holt --keyring keyring.json`,
 		Args: arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error { return d.run(cmd, args[0]) },
 	}
 	f := cmd.Flags()
 	f.StringVar(&d.keyring, "keyring", "", "key ring file, as printed by holt keys export")
 	f.IntVar(&d.servers, "servers", 3, "number of servers in the temporary cluster; each loads the whole cluster state into memory")
-	f.BoolVar(&d.volumes, "volumes", false, "also read back the backup of each PVC, and fail if one is missing or damaged")
-	f.BoolVar(&d.images, "images", false, "also verify the files of all pushed images")
+	f.BoolVar(&d.volumes, "volumes", false, "read back all backups of PVCs and all recovery points, and fail if one is missing or damaged (default true for a location)")
+	f.BoolVar(&d.images, "images", false, "verify the files of all pushed images (default true for a location)")
 	d.choice.add(cmd)
 	d.output.add(cmd)
 	s3Flags(cmd, &d.store)
@@ -83,6 +83,8 @@ func (d *drillFlags) run(cmd *cobra.Command, source string) error {
 		if d.keyring == "" {
 			return fmt.Errorf("%s is not a file, and the backups in a location need --keyring with the output of holt keys export", source)
 		}
+		d.volumes = d.volumes || !cmd.Flags().Changed("volumes")
+		d.images = d.images || !cmd.Flags().Changed("images")
 		found, err = recovery.FindBackup(ctx, d.store, source, choice)
 		if err != nil {
 			return err

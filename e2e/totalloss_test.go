@@ -98,7 +98,7 @@ func guestbookCertificate(t *testing.T, browser *http.Client) *x509.Certificate 
 // backUpAndDrill takes new backups in a restored cluster, and wants a drill with the old keys to read exactly these.
 func backUpAndDrill(t *testing.T, c *harness.Cluster, bucket *backupBucket, keys string) {
 	taken := holt(t, "volume", "backup", "-A", "--kubeconfig", c.Local.Kubeconfig())
-	drill := holt(t, "snapshot", "drill", bucket.Location(), "--keyring", keys, "--volumes", "--images", "-o", "json",
+	drill := holt(t, "snapshot", "drill", bucket.Location(), "--keyring", keys, "-o", "json",
 		"--s3-endpoint", bucket.Endpoint(), "--s3-credentials-file", bucket.credentialsFile())
 	ids := regexp.MustCompile(` [0-9a-f]{12} `).FindAllString(taken, -1)
 	isUnread := func(id string) bool { return !strings.Contains(drill, strings.TrimSpace(id)) }

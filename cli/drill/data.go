@@ -11,6 +11,7 @@ import (
 // AddData adds the checks of volumes and images to the report.
 func (r *Report) AddData(data recovery.CheckedData) {
 	r.Volumes = data.Volumes
+	r.History = data.History
 	r.Images = data.Images
 	var problems []string
 	for _, volume := range data.Volumes {
@@ -56,6 +57,17 @@ func (r *Report) printVolumes(w io.Writer) {
 			result = "intact (the output of a backup command)"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", v.Namespace, v.Claim, backup, result)
+	}
+}
+
+func (r *Report) printHistory(w io.Writer) {
+	if r.History == nil {
+		return
+	}
+	fmt.Fprintf(w, "%d of %d backups of volumes are intact, and %d of %d recovery points are complete and intact.\n",
+		r.History.IntactBackups, r.History.Backups, r.History.IntactPoints, r.History.Points)
+	for _, warning := range r.History.Warnings {
+		fmt.Fprintln(w, "Warning:", warning)
 	}
 }
 

@@ -40,8 +40,9 @@ type Report struct {
 	// File is the backup's path or address, and Skipped explains why the newer ones in its location were not used.
 	File    string   `json:"file,omitempty"`
 	Skipped []string `json:"skipped,omitempty"`
-	// Volumes and Images are present if they were checked. Their failures are in Problems too.
+	// Volumes, History and Images are present if they were checked. Their failures are in Problems too.
 	Volumes []recovery.CheckedVolume `json:"volumes,omitzero"`
+	History *recovery.CheckedHistory `json:"history,omitempty"`
 	Images  *recovery.CheckedImages  `json:"images,omitempty"`
 
 	dataProblems int
@@ -136,6 +137,7 @@ func (r *Report) Print(out io.Writer) error {
 	if r.LeftOut > 0 {
 		fmt.Fprintf(w, "%d objects belong to volumes that were being erased, so a restore leaves them out.\n", r.LeftOut)
 	}
+	r.printHistory(w)
 	if r.Images != nil {
 		fmt.Fprintf(w, "%d of %d files of pushed images are intact (%s).\n", r.Images.Intact, r.Images.Files, formatBytes(r.Images.Bytes))
 	}

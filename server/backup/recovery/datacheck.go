@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,11 +20,12 @@ import (
 	"github.com/holt-project/holt/server/backup/location"
 	"github.com/holt-project/holt/server/backup/s3"
 	"github.com/holt-project/holt/server/backup/volumes"
+	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// DataCheck reads back the volumes and images that RestoreLocation would need along with a backup of the state. It needs no
-// cluster, and changes nothing in the location.
+// DataCheck reads back the volumes and images that RestoreLocation would need along with a backup of the state, and all
+// other backups and recovery points in the location. It needs no cluster, and changes nothing in the location.
 type DataCheck struct {
 	BackupChoice
 	S3 s3.Config
@@ -39,9 +41,10 @@ type DataCheck struct {
 type ImageVerifier func(ctx context.Context, dir location.Location, keys encryption.Ring, blobs []images.Blob,
 	progress backup.Progress) (intact int, size int64, err error)
 
-// CheckedData is the result of a DataCheck. Volumes and Images are nil unless they were checked.
+// CheckedData is the result of a DataCheck. Volumes, History and Images are nil unless they were checked.
 type CheckedData struct {
 	Volumes []CheckedVolume
+	History *CheckedHistory
 	Images  *CheckedImages
 	// Problems do not belong to one volume or to the images.
 	Problems []string
@@ -90,14 +93,31 @@ func (d DataCheck) Run(ctx context.Context, path string) (checked CheckedData, e
 	if err := f.Load(ctx, state, d.Keys, api.DefaultVersion.GitVersion, nil, 0); err != nil {
 		return CheckedData{}, err
 	}
-	if d.Volumes {
-		checked.Volumes, checked.Problems, err = d.checkVolumes(ctx, cluster, state.View(), f.Created)
-		if err != nil {
+	runner, cleanUp, err := temporaryRestic()
+	if err != nil {
+		return CheckedData{}, err
+	}
+	defer cleanUp()
+	store := volumes.NewStore(cluster, runner)
+	if err := store.Catalog.Load(ctx); err != nil {
+		return CheckedData{}, fmt.Errorf("list the backups of volumes: %w", err)
+	}
+	// The images come first, because a leader may expire points while the volumes are being read.
+	if d.Images {
+		checked.Images = d.checkImages(ctx, cluster, state.View(), store.Catalog.Contents())
+	}
+	if !d.Volumes {
+		return checked, ctx.Err()
+	}
+	if contents := store.Catalog.Contents(); len(contents.Backups)+len(contents.Points) > 0 {
+		if err := runner.Check(ctx); err != nil {
 			return CheckedData{}, err
 		}
 	}
-	if d.Images {
-		checked.Images = d.checkImages(ctx, cluster, state.View())
+	checked.Volumes = d.checkVolumes(ctx, store, state.View(), f.Created)
+	checked.History, checked.Problems = d.checkHistory(ctx, store)
+	for _, err := range store.Catalog.Contents().Unreadable {
+		checked.Problems = append(checked.Problems, err.Error())
 	}
 	return checked, ctx.Err()
 }
@@ -119,25 +139,8 @@ func (d DataCheck) clusterDir(id string) (cluster location.Location, err error) 
 	return location.Open(d.S3, strings.Join(dirParts, "/"))
 }
 
-func (d DataCheck) checkVolumes(ctx context.Context, cluster location.Location, view fsm.View, saved time.Time) (_ []CheckedVolume, problems []string, _ error) {
-	runner, cleanUp, err := temporaryRestic()
-	if err != nil {
-		return nil, nil, err
-	}
-	defer cleanUp()
-	store := volumes.NewStore(cluster, runner)
-	if err := store.Catalog.Load(ctx); err != nil {
-		return nil, nil, fmt.Errorf("list the backups of volumes: %w", err)
-	}
-	for _, err := range store.Catalog.Contents().Unreadable {
-		problems = append(problems, err.Error())
-	}
+func (d DataCheck) checkVolumes(ctx context.Context, store volumes.Store, view fsm.View, saved time.Time) []CheckedVolume {
 	plan := totalloss.Match(view, totalloss.Sources{Catalog: store.Catalog.Contents(), Saved: saved, At: d.At})
-	if plan.RestoresVolumes() {
-		if err := runner.Check(ctx); err != nil {
-			return nil, nil, err
-		}
-	}
 	checked := []CheckedVolume{}
 	for _, claim := range plan.Claims {
 		switch claim.Outcome {
@@ -148,7 +151,7 @@ func (d DataCheck) checkVolumes(ctx context.Context, cluster location.Location, 
 			checked = append(checked, judgeWithoutBackup(claim))
 		}
 	}
-	return checked, problems, ctx.Err()
+	return checked
 }
 
 func (d DataCheck) readBack(ctx context.Context, store volumes.Store, claim totalloss.Claim) CheckedVolume {
@@ -183,17 +186,18 @@ func judgeWithoutBackup(claim totalloss.Claim) CheckedVolume {
 	return checked
 }
 
-func (d DataCheck) checkImages(ctx context.Context, cluster location.Location, view fsm.View) *CheckedImages {
+func (d DataCheck) checkImages(ctx context.Context, cluster location.Location, view fsm.View, contents *catalog.Contents) *CheckedImages {
 	var blobs []images.Blob
-	seen := map[string]bool{}
 	for o := range view.List(images.ManifestStore, "") {
-		for _, blob := range o.Value.(*images.Manifest).Spec.Blobs {
-			if !seen[blob.Digest] {
-				seen[blob.Digest] = true
-				blobs = append(blobs, blob)
-			}
+		blobs = append(blobs, o.Value.(*images.Manifest).Spec.Blobs...)
+	}
+	for _, point := range contents.Points {
+		if point.Finished {
+			blobs = append(blobs, point.Blobs...)
 		}
 	}
+	slices.SortFunc(blobs, func(a, b images.Blob) int { return strings.Compare(a.Digest, b.Digest) })
+	blobs = slices.CompactFunc(blobs, func(a, b images.Blob) bool { return a.Digest == b.Digest })
 	checked := &CheckedImages{Files: len(blobs)}
 	if len(blobs) == 0 { // VerifyImages would take that for all files in the location
 		return checked

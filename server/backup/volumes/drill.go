@@ -88,3 +88,34 @@ func (d *discardedBytes) Write(p []byte) (int, error) {
 	d.progress(d.count)
 	return len(p), nil
 }
+
+// CheckRepository proves that every backup which the catalog lists in a repository can be read. It changes nothing in the
+// location, but may load the catalog again.
+func (s Store) CheckRepository(ctx context.Context, name string, ring encryption.Ring) error {
+	if err := s.checkListed(ctx, name, ring); !isDamage(err) {
+		return err
+	}
+	// A leader may have pruned the repository meanwhile, which looks like damage to a reader without a lock.
+	if err := s.Catalog.Load(ctx); err != nil {
+		return err
+	}
+	return s.checkListed(ctx, name, ring)
+}
+
+func (s Store) checkListed(ctx context.Context, name string, ring encryption.Ring) error {
+	var snapshots []string
+	for _, entry := range s.Catalog.Contents().In(name) {
+		snapshots = append(snapshots, entry.Volume.Snapshot)
+	}
+	if len(snapshots) == 0 {
+		return nil
+	}
+	if err := s.Repository(name).CheckSnapshots(ctx, snapshots); err != nil {
+		return err
+	}
+	credentials, err := s.Credentials(ctx, name, ring)
+	if err != nil {
+		return err
+	}
+	return s.Repository(name).Verify(ctx, credentials)
+}
