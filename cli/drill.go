@@ -74,7 +74,7 @@ func (d *drillFlags) run(cmd *cobra.Command, source string) error {
 	if err != nil {
 		return err
 	}
-	choice.Keys, err = readRing(d.keyring)
+	choice.Keys, err = readRing(ctx, d.keyring, d.store, source)
 	if err != nil {
 		return err
 	}

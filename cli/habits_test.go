@@ -130,7 +130,7 @@ var withoutJSON = []string{
 	// These keep running.
 	"server", "agent", "console",
 	// The output of these is a file or a script.
-	"debug", "kubeconfig", "keys export", "volume export", "volume dump", "help",
+	"debug", "kubeconfig", "keys export", "keys unseal", "volume export", "volume dump", "help",
 	"completion bash", "completion zsh", "completion fish", "completion powershell",
 	// These print their progress or instructions, and the exit code is the result.
 	"install", "reset", "upgrade", "rotate", "deploy", "up", "down", "agent shutdown", "server recover", "server restore",

@@ -28,18 +28,19 @@ func newKeys() *cobra.Command {
 		Long: `Manage the keys that encrypt the servers' data.
 
 Every server encrypts its log and its snapshots, which include all Secrets, with the first key in the
-cluster's key ring. To replace that key, run rotate and export, wait until list shows that no server needs the
+cluster's key ring. To replace that key, run rotate, wait until list shows that no server needs the
 old key, and then drop the old key.
 
 Backups and disk copies will always need the key that they were encrypted with, so export the key ring and
-keep it for as long as you keep them.`,
+keep it for as long as you keep them. The first export to a file also has a recovery key, which opens all later
+backups, so a rotation needs no new export.`,
 		Example: `  holt keys rotate
   holt keys list
   holt keys export keyring.json`,
 		Args: arguments(),
 		RunE: showHelp,
 	}
-	cmd.AddCommand(newKeysList(), newKeysRotate(), newKeysDrop(), newKeysExport())
+	cmd.AddCommand(newKeysList(), newKeysRotate(), newKeysDrop(), newKeysExport(), newKeysUnseal())
 	return cmd
 }
 
@@ -102,11 +103,16 @@ func printKeys(out io.Writer, r holtapi.KeyReport, now time.Time) error {
 		exported := "no"
 		if key.Exported {
 			exported = "yes"
+		} else if key.Sealed {
+			exported = "sealed"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", key.ID, age, listOrNone(primaryOn), listOrNone(neededBy), exported)
 	}
 	if err := w.Flush(); err != nil {
 		return err
+	}
+	if r.RecoveryKey.ID != "" {
+		fmt.Fprintf(out, "%s opens the sealed keys and all new backups\n", describeRecoveryKey(r.RecoveryKey))
 	}
 	for _, s := range r.Servers {
 		// Neither an unresponsive server nor a failure to print this line makes the command fail.
@@ -165,10 +171,25 @@ func newKeysRotate() *cobra.Command {
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "key %s is now the primary key; run holt keys list to see the servers switch to it\n", r.Primary)
 		}
 		// The key is in use, so give the advice even if stdout has failed.
-		fmt.Fprintf(cmd.ErrOrStderr(), "New backups are encrypted with this key, and your earlier exports do not have it. "+
-			"Export the keys again: %s\n", holtapi.KeyExportCommand(r.Primary))
+		cmd.PrintErrln(adviceAfterRotation(r))
 		return err
 	})
+}
+
+func adviceAfterRotation(r holtapi.KeyRotation) string {
+	switch {
+	case r.Sealed:
+		return "You need no new export, because the file with " + describeRecoveryKey(r.RecoveryKey) + " opens the new backups too.\n" +
+			"If that file was lost or stolen, run " + newRecoveryKeyCommand + ", and then rotate again."
+	case r.RecoveryKey.ID != "":
+		return "Warning: the key could not be stored in the backup location, so your recovery key does not cover it yet. " +
+			"The leader keeps trying. To be safe at once, run: " + holtapi.KeyExportCommand(r.Primary)
+	}
+	return "New backups are encrypted with this key, and your earlier exports do not have it. Export the keys again: " + holtapi.KeyExportCommand(r.Primary)
+}
+
+func describeRecoveryKey(key holtapi.RecoveryKey) string {
+	return fmt.Sprintf("recovery key %s from %s", key.ID, key.Created.Local().Format(time.DateOnly))
 }
 
 // droppedKey is the JSON of holt keys drop.
@@ -183,9 +204,10 @@ func newKeysDrop() *cobra.Command {
 		Short: "Remove an old key from the key ring once no server needs it",
 		Long: `Remove an old key from the key ring once no server needs it.
 
-A backup that was encrypted with the key can then be restored only with an older export of the key ring. The
-command therefore rejects a key that has never been exported if a backup may need it. That includes the
-backups on the servers' disks and in S3, and the files from holt snapshot save. Run holt keys export first.
+A backup that was encrypted with the key can then be restored only with an older export of the key ring, or
+with the recovery key of that time. The command therefore rejects a key that neither of them covers if a backup
+may need it. That includes the backups on the servers' disks and in S3, and the files from holt snapshot save.
+Run holt keys export first.
 
 With --backup-to, the command also waits until the backups of all volumes open with a remaining key.`,
 		Example:           "  # Use an ID that holt keys list shows.\n  holt keys drop 3f9a1c2e5b7d8064",
@@ -218,7 +240,7 @@ func dropKey(cmd *cobra.Command, c *client.Client, id string, output outputFlag)
 	}
 	// The key is gone, so warn even if stdout has failed. A failed write to stderr is ignored.
 	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: a backup that was encrypted with key %s can be restored only with an older export "+
-		"of the key ring. Keep that export for as long as you keep such backups.\n", id)
+		"of the key ring, or with the recovery key of that time. Keep that file for as long as you keep such backups.\n", id)
 	return err
 }
 
@@ -244,7 +266,7 @@ func dropWhenReleased(cmd *cobra.Command, c *client.Client, id string) error {
 // markSaved records that a backup encrypted with the key id was saved, and warns if that key has never been exported.
 func markSaved(cmd *cobra.Command, c *client.Client, id string) {
 	keys := markKeys(cmd, c, holtapi.KeyMarks{Saved: []string{id}})
-	if slices.ContainsFunc(keys, func(key holtapi.KeyEntry) bool { return key.ID == id && !key.Exported }) {
+	if slices.ContainsFunc(keys, func(key holtapi.KeyEntry) bool { return key.ID == id && !key.IsSafe() }) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: key %s has never been exported, and you need it to restore the backup. Run: %s\n", id, holtapi.KeyExportCommand(id))
 	}
 }

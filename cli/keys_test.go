@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/encryption/recoverykey"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -116,5 +117,45 @@ func TestKeysCountAsExportedOnlyOnceTheyAreWritten(t *testing.T) {
 	testkit.Must(t, json.Unmarshal(written, &exported))
 	if !exported.Equal(ring) {
 		t.Errorf("the file has the keys %v", exported.IDs())
+	}
+}
+
+func TestTheServersLearnOfARecoveryKeyOnlyAfterItIsWritten(t *testing.T) {
+	ring, err := encryption.NewRing(time.Now())
+	testkit.Must(t, err)
+	t.Chdir(t.TempDir())
+	var current atomic.Value
+	current.Store("")
+	useHandler(t, func(w http.ResponseWriter, r *http.Request) {
+		var answer any = ring
+		switch r.Method + " " + r.URL.Path {
+		case "POST " + holtapi.PathKeyMarks:
+			answer = holtapi.KeyListing{}
+		case "GET " + holtapi.PathRecoveryKey:
+			answer = holtapi.RecoveryKeyStatus{Supported: true, Key: holtapi.RecoveryKey{ID: current.Load().(string)}}
+		case "POST " + holtapi.PathRecoveryKey:
+			var change struct{ Recipient holtapi.RecoveryKey }
+			_ = json.NewDecoder(r.Body).Decode(&change)
+			current.Store(change.Recipient.ID)
+		}
+		_ = json.NewEncoder(w).Encode(answer)
+	})
+	export := func(file string, flags ...string) []recoverykey.Key {
+		testkit.Must(t, execute(t.Context(), append([]string{"keys", "export", file}, flags...), io.Discard, io.Discard))
+		written, err := readExport("--keyring", file)
+		testkit.Must(t, err)
+		return written.RecoveryKeys
+	}
+	testkit.Must(t, execute(t.Context(), []string{"keys", "export"}, io.Discard, io.Discard))
+	if err := execute(t.Context(), []string{"keys", "export", "missing/keys.json"}, io.Discard, io.Discard); err == nil || current.Load() != "" {
+		t.Fatalf("without a file, the error is %v and the recovery key %q", err, current.Load())
+	}
+	first := export("first.json")
+	if len(first) != 1 || len(export("second.json")) != 0 || current.Load() != first[0].ID {
+		t.Fatalf("the first export has %v, and the cluster %q", first, current.Load())
+	}
+	both := export("third.json", "--new-recovery-key", "--keyring", "first.json")
+	if len(both) != 2 || current.Load() != both[0].ID || both[1].ID != first[0].ID {
+		t.Errorf("the replacement has %v, and the cluster %q", both, current.Load())
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/amend/totalloss"
 	"github.com/holt-project/holt/server/backup/recovery"
 )
@@ -91,21 +92,25 @@ func (r *locationRestoreFlags) run(cmd *cobra.Command, c server.Config) error {
 	}
 	target := c.RestoreTarget()
 	target.IgnoredListeners = r.ignoredListeners
-	request := recovery.LocationRestore{BackupChoice: choice, ReadKeys: r.readKeys, IgnoreUnreadable: r.ignoreUnreadable}
+	// The file may be gone if the directory is restored already, so only readKeys reports that.
+	export, exportErr := readExport("--restore", r.keysFile)
+	target.Export = export
+	if err := checkKeepsRecoveryKey(target, r.keysFile); err != nil {
+		return err
+	}
+	readKeys := func() (encryption.Ring, error) {
+		if exportErr != nil {
+			return encryption.Ring{}, exportErr
+		}
+		return backup.OpenKeys(cmd.Context(), target.S3, target.BackupTo, export)
+	}
+	request := recovery.LocationRestore{BackupChoice: choice, ReadKeys: readKeys, IgnoreUnreadable: r.ignoreUnreadable}
 	restored, err := recovery.RestoreLocation(cmd.Context(), target, request)
 	if err != nil {
 		return err
 	}
 	bar.End()
 	return printRestoredLocation(cmd.OutOrStdout(), restored)
-}
-
-func (r *locationRestoreFlags) readKeys() (encryption.Ring, error) {
-	var ring encryption.Ring
-	if err := readJSONFile(r.keysFile, &ring); err != nil {
-		return ring, fmt.Errorf("--restore %s: %w; the file must contain the output of holt keys export", r.keysFile, err)
-	}
-	return ring, nil
 }
 
 func printRestoredLocation(out io.Writer, restored recovery.RestoredLocation) error {

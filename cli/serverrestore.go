@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/internal/shellword"
 	"github.com/holt-project/holt/server"
+	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/recovery"
 	"github.com/holt-project/holt/server/backup/s3"
 )
@@ -39,7 +41,11 @@ recover instead, because it loses less data.`,
 		Example: "  sudo holt server restore state.holt --keyring keyring.json",
 		Args:    arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := readRing(keyringFile)
+			export, err := readExport("--keyring", keyringFile)
+			if err != nil {
+				return err
+			}
+			keys, err := backup.OpenKeys(cmd.Context(), store, args[0], export)
 			if err != nil {
 				return err
 			}
@@ -53,6 +59,10 @@ recover instead, because it loses less data.`,
 			c.Log = warningLogger(cmd)
 			target := c.RestoreTarget()
 			target.IgnoredListeners = ignoredListeners
+			target.Export = export
+			if err := checkKeepsRecoveryKey(target, keyringFile); err != nil {
+				return err
+			}
 			var restored recovery.Restored
 			err = readBackup(cmd, store, args[0], "restoring", func(file io.Reader) (err error) {
 				restored, err = recovery.Restore(cmd.Context(), target, file, keys)
@@ -77,6 +87,17 @@ recover instead, because it loses less data.`,
 		"`IP:PORT` of an old server at which a program that is not one of the cluster's servers is listening")
 	s3Flags(cmd, &store)
 	return cmd
+}
+
+// checkKeepsRecoveryKey fails if the server's key ring is the export at path itself. The server would remove the recovery key
+// from that file, which may be the only copy.
+func checkKeepsRecoveryKey(target recovery.Target, path string) error {
+	export, exportErr := os.Stat(path)
+	ring, ringErr := os.Stat(target.Keyring)
+	if len(target.Export.RecoveryKeys) == 0 || exportErr != nil || ringErr != nil || !os.SameFile(export, ring) {
+		return nil
+	}
+	return fmt.Errorf("%s has the recovery key, so it cannot also be the server's key ring; keep the server's keys in another file", path)
 }
 
 func printRestored(out io.Writer, c server.Config, restored recovery.Restored) error {

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,12 +14,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/holt-project/holt/cli/progress"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/encryption/recoverykey"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/s3"
@@ -117,11 +115,11 @@ With --plain the file is not encrypted, and anyone who has it can read all Secre
 				// Save the images even if printing fails, and return both errors.
 				if output.isJSON() {
 					err = printJSON(cmd, header)
-					return errors.Join(err, saveImages(cmd, cmd.ErrOrStderr(), c, store, images, header.Key == ""))
+					return errors.Join(err, saveImages(cmd, cmd.ErrOrStderr(), c, store, images, header))
 				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s contains %d objects at revision %d, %s\n",
 					args[0], header.Objects, header.Revision, describeEncryption(header))
-				return errors.Join(err, saveImages(cmd, cmd.OutOrStdout(), c, store, images, header.Key == ""))
+				return errors.Join(err, saveImages(cmd, cmd.OutOrStdout(), c, store, images, header))
 			})
 		},
 	}
@@ -138,6 +136,9 @@ With --plain the file is not encrypted, and anyone who has it can read all Secre
 func describeEncryption(header backup.Header) string {
 	if header.Key == "" {
 		return "not encrypted"
+	}
+	if header.RecoveryKey != "" {
+		return "encrypted with key " + header.Key + ", which recovery key " + header.RecoveryKey + " opens"
 	}
 	return "encrypted with key " + header.Key
 }
@@ -156,7 +157,7 @@ the key ring.`,
 		Example: "  holt snapshot inspect state.holt --keyring keyring.json",
 		Args:    arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ring, err := readRing(keyring)
+			ring, err := readRing(cmd.Context(), keyring, store, args[0])
 			if err != nil {
 				return err
 			}
@@ -180,31 +181,6 @@ the key ring.`,
 	output.add(cmd)
 	s3Flags(cmd, &store)
 	return cmd
-}
-
-// readRing reads the file of a --keyring flag. For the empty path it returns an empty key ring.
-func readRing(path string) (encryption.Ring, error) {
-	var ring encryption.Ring
-	if path == "" {
-		return ring, nil
-	}
-	if err := readJSONFile(path, &ring); err != nil {
-		return ring, fmt.Errorf("--keyring %s: %w; the file must contain the output of holt keys export", path, err)
-	}
-	return ring, nil
-}
-
-// readJSONFile also accepts UTF-16 with a byte order mark, which is what a redirection in Windows PowerShell writes.
-func readJSONFile(path string, value any) error {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(data, value)
 }
 
 func printReport(w io.Writer, r backup.Report) error {
@@ -276,7 +252,7 @@ holt server restore --help.`,
   holt snapshot restore holt-20261226T075039Z.snapshot --from-server server-1 --yes`,
 		Args: arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ring, err := readRing(flags.keyring)
+			export, err := readExport("--keyring", flags.keyring)
 			if err != nil {
 				return err
 			}
@@ -285,9 +261,9 @@ holt server restore --help.`,
 					return err
 				}
 				if flags.yes {
-					return flags.restore(cmd, c, args[0], ring)
+					return flags.restore(cmd, c, args[0], export)
 				}
-				return flags.preview(cmd, c, args[0], ring)
+				return flags.preview(cmd, c, args[0], export)
 			})
 		},
 	}
@@ -303,13 +279,20 @@ holt server restore --help.`,
 	return cmd
 }
 
-// withBackup calls use with a client and with the path of the backup on this machine.
-func (f *restoreFlags) withBackup(cmd *cobra.Command, c *client.Client, source string, use func(*backup.Client, string) error) error {
+// withBackup calls use with a client, the path of the backup on this machine, and the keys that the export has for it.
+func (f *restoreFlags) withBackup(cmd *cobra.Command, c *client.Client, source string, export recoverykey.Export,
+	use func(*backup.Client, string, encryption.Ring) error) error {
 	bar := progress.New(cmd.ErrOrStderr())
 	defer bar.End()
 	backups := backupClient(c, bar, "restore")
 	backups.Options.NoBackup = f.noBackup
-	usePath := func(path string) error { return use(backups, path) }
+	usePath := func(path string) error {
+		ring, err := backup.OpenKeys(cmd.Context(), f.store, path, export)
+		if err != nil {
+			return err
+		}
+		return use(backups, path, ring)
+	}
 	if f.fromServer != "" {
 		return explainUnreadableBackup(source, backups.FetchStored(cmd.Context(), f.fromServer, source, usePath))
 	}
@@ -317,10 +300,10 @@ func (f *restoreFlags) withBackup(cmd *cobra.Command, c *client.Client, source s
 }
 
 // preview prints what the restore would do. It always fails, so that no script takes it for a restore.
-func (f *restoreFlags) preview(cmd *cobra.Command, c *client.Client, source string, ring encryption.Ring) error {
+func (f *restoreFlags) preview(cmd *cobra.Command, c *client.Client, source string, export recoverykey.Export) error {
 	const unconfirmed = "nothing was changed, because a restore replaces everything in the cluster; pass --yes to confirm"
 	var plan holtapi.RestorePlan
-	err := f.withBackup(cmd, c, source, func(backups *backup.Client, path string) (err error) {
+	err := f.withBackup(cmd, c, source, export, func(backups *backup.Client, path string, ring encryption.Ring) (err error) {
 		plan, err = backups.Preview(cmd.Context(), path, ring)
 		return err
 	})
@@ -335,9 +318,9 @@ func (f *restoreFlags) preview(cmd *cobra.Command, c *client.Client, source stri
 	return errors.Join(err, errors.New(unconfirmed))
 }
 
-func (f *restoreFlags) restore(cmd *cobra.Command, c *client.Client, source string, ring encryption.Ring) error {
+func (f *restoreFlags) restore(cmd *cobra.Command, c *client.Client, source string, export recoverykey.Export) error {
 	var answer holtapi.RestoreAnswer
-	err := f.withBackup(cmd, c, source, func(backups *backup.Client, path string) (err error) {
+	err := f.withBackup(cmd, c, source, export, func(backups *backup.Client, path string, ring encryption.Ring) (err error) {
 		if _, err := os.Stat(path); err != nil {
 			return err
 		}

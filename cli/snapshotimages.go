@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/cli/progress"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/s3"
 	"github.com/holt-project/holt/server/registry/imagebackup"
 )
@@ -39,7 +41,7 @@ or their keys were dropped, pass --keyring with a file from holt keys export.`,
 		Example: "  holt snapshot restore-images s3://backups/images\n  holt snapshot restore-images /mnt/old-disk/server/images",
 		Args:    arguments("DIRECTORY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ring, err := readRing(keyring)
+			ring, err := readRing(cmd.Context(), keyring, store, args[0])
 			if err != nil {
 				return err
 			}
@@ -66,7 +68,7 @@ or their keys were dropped, pass --keyring with a file from holt keys export.`,
 }
 
 // saveImages copies the pushed images to dir. If dir is empty, it only warns that the backup does not include them.
-func saveImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Config, dir string, plain bool) error {
+func saveImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Config, dir string, header backup.Header) error {
 	if dir == "" {
 		manifests, _ := imagebackup.Manifests(cmd.Context(), c) // a failed hint must not fail a backup
 		if len(manifests) > 0 {
@@ -75,8 +77,12 @@ func saveImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Co
 		return nil
 	}
 	result, err := copyImages(cmd, c, store, dir, func(copier *imagebackup.Client) (imagebackup.Result, error) {
-		copier.Plain = plain
-		return copier.Save(cmd.Context())
+		copier.Plain = header.Key == ""
+		result, err := copier.Save(cmd.Context())
+		if result.Manifests == 0 || header.RecoveryKey == "" {
+			return result, err
+		}
+		return result, errors.Join(err, copier.StoreSealedKeys(cmd.Context(), header))
 	})
 	if err != nil {
 		return fmt.Errorf("%w\nThe backup was saved, but some of its images were not. "+

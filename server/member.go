@@ -103,6 +103,9 @@ func openMember(cfg *Config, creds credentials.Credentials, issuers *oidc.Authen
 		return nil, errors.Join(err, pool.Close(), raft.Close(context.Background()), port.Close())
 	}
 	rotation.Backups = backup.NewInventory(cfg.Name, cfg.SnapshotDir, backups.Handler.Schedule).Stores
+	if backups.Uploads() {
+		rotation.StoreSealed = backups.Handler.Schedule.Uploader.StoreSealedKey
+	}
 	m := &member{identity: identity, clusterID: cluster, port: port,
 		kinds: reg, store: store, raft: raft, keys: keys, keyring: rotation, gossip: pool, backups: backups}
 	m.images, err = openImages(cfg, m)

@@ -114,6 +114,8 @@ var serverRoutes = []routeRow{
 	{"GET /holt/v1/keys/ring", noRole, ""},
 	{"GET /holt/v1/keys/backups", noRole, ""},
 	{"POST /holt/v1/keys/marks", noRole, ""},
+	{"GET /holt/v1/keys/recovery", noRole, ""},
+	{"POST /holt/v1/keys/recovery", noRole, ""},
 	{"DELETE /holt/v1/keys/{id}", noRole, ""},
 	{"/holt/v1/alerts", noRole, ""},
 	{"GET /holt/v1/alerts/outage", noRole, ""},

@@ -22,6 +22,7 @@ func newVolumeBackups(cfg *Config, m *member, agents volumes.Agents, authz auth.
 		Policy:    cfg.VolumeBackups,
 		Restic:    cfg.restic(),
 		Keys:      m.keys.Ring,
+		SealKeys:  m.keyring.SealKeys,
 		State:     m.store,
 		Linearize: m.log().Linearize,
 		SaveState: m.saveStateAndImages,

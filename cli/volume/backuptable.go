@@ -82,6 +82,7 @@ func PrintBackups(out io.Writer, claims []holtapi.BackedUpClaim, now time.Time) 
 
 // BackupNotes returns a line for each thing that needs explaining about the claims.
 func BackupNotes(claims []holtapi.BackedUpClaim) (lines []string) {
+	keysProblem := "" // it concerns the whole cluster, so it appears once
 	for _, claim := range claims {
 		subject := claim.Namespace + "/" + claim.Name + ": "
 		if at := slices.IndexFunc(claim.Backups, isFromOtherNamespace); at >= 0 {
@@ -91,7 +92,9 @@ func BackupNotes(claims []holtapi.BackedUpClaim) (lines []string) {
 		if p == nil {
 			continue
 		}
-		if p.Reason != "" {
+		if p.State == volumebackup.Waiting && !p.LastGood.IsZero() {
+			keysProblem = p.Reason
+		} else if p.Reason != "" {
 			lines = append(lines, subject+p.Reason)
 		}
 		if claim.Output != "" {
@@ -100,6 +103,9 @@ func BackupNotes(claims []holtapi.BackedUpClaim) (lines []string) {
 		if p.Warning != "" {
 			lines = append(lines, subject+p.Warning)
 		}
+	}
+	if keysProblem != "" {
+		lines = append(lines, "No PVC is Protected, because "+keysProblem)
 	}
 	return lines
 }

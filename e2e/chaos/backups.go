@@ -22,6 +22,7 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/localcluster"
 )
@@ -56,6 +57,20 @@ type backups struct {
 	dir     string
 	// taken has the times of all backups that the run has seen, by their IDs.
 	taken map[string]time.Time
+}
+
+// exportKeys marks the keys as exported, because no PVC counts as Protected before that.
+func (b *backups) exportKeys(ctx context.Context) error {
+	return harness.Await(ctx, "the keys are exported", func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+		var ring encryption.Ring
+		if err := b.cluster.FailoverAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathKeyRing}, &ring); err != nil {
+			return err
+		}
+		marks := holtapi.KeyMarks{Exported: ring.IDs()}
+		return b.cluster.FailoverAPI.Do(ctx, client.Request{Method: http.MethodPost, Path: holtapi.PathKeyMarks, Query: marks.Query()}, nil)
+	})
 }
 
 // list returns the database's claim with its backups.

@@ -98,6 +98,11 @@ func (r *run) prepare(ctx context.Context, seed uint64, folder string) (err erro
 	if _, err := r.cluster.AwaitSameState(ctx); err != nil {
 		return err
 	}
+	if r.backups != nil {
+		if err := r.backups.exportKeys(ctx); err != nil {
+			return err
+		}
+	}
 	host := r.observer.hosts[servers]
 	if seed%2 == 0 {
 		host = r.observer.hosts[seed/2%servers]

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -38,6 +39,8 @@ func TestTheStateOfAVolumesBackups(t *testing.T) {
 	tab := s.open("/machines")
 	tab.See(volumes, "Last good backup.*Waiting.*the first backup has not been taken yet")
 	s.holt("volume", "backup", "data")
+	tab.See(volumes, "Waiting.* ago.*holt keys export")
+	s.holt("keys", "export", filepath.Join(t.TempDir(), "keyring.json"))
 	tab.See(volumes+" tr", "^data .* ago")
 	tab.Miss(volumes, "Waiting")
 

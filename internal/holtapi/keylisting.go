@@ -14,7 +14,12 @@ type KeyEntry struct {
 	// printed the key.
 	Saved    bool `json:"saved,omitempty"`
 	Exported bool `json:"exported,omitempty"`
+	// Sealed says that the key is stored with the backups, sealed to a recovery key.
+	Sealed bool `json:"sealed,omitempty"`
 }
+
+// IsSafe reports whether the key would survive the loss of all servers.
+func (e KeyEntry) IsSafe() bool { return e.Exported || e.Sealed }
 
 // KeyListing is the cluster's keys, the primary one first. It holds no secret.
 type KeyListing []KeyEntry
@@ -28,8 +33,8 @@ func (l KeyListing) IDs() []string {
 	return ids
 }
 
-// KeyMarks names the keys for which KeyEntry.Saved and KeyEntry.Exported are to be set.
-type KeyMarks struct{ Saved, Exported []string }
+// KeyMarks names the keys for which the marks of a KeyEntry are to be set. Only the leader sets Sealed.
+type KeyMarks struct{ Saved, Exported, Sealed []string }
 
 // Query is the query of a request to PathKeyMarks.
 func (m KeyMarks) Query() string {
@@ -46,6 +51,9 @@ func (l KeyListing) Marks() KeyMarks {
 		if e.Exported {
 			m.Exported = append(m.Exported, e.ID)
 		}
+		if e.Sealed {
+			m.Sealed = append(m.Sealed, e.ID)
+		}
 	}
 	return m
 }
@@ -56,10 +64,11 @@ func (l KeyListing) Marked(m KeyMarks) KeyListing {
 	for i, e := range l {
 		l[i].Saved = e.Saved || slices.Contains(m.Saved, e.ID)
 		l[i].Exported = e.Exported || slices.Contains(m.Exported, e.ID)
+		l[i].Sealed = e.Sealed || slices.Contains(m.Sealed, e.ID)
 	}
 	return l
 }
 
-// KeyExportCommand is the advice for a key that has never been exported. The file has the key's name, because
+// KeyExportCommand is the advice for a key that is not safe. The file has the key's name, because
 // keyring.json may exist already.
 func KeyExportCommand(id string) string { return "holt keys export keys-" + id + ".json" }

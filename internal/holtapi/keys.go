@@ -1,6 +1,10 @@
 package holtapi
 
-import "net/http"
+import (
+	"encoding/json"
+	"net/http"
+	"time"
+)
 
 // The routes of the key ring on every server. The API lets only administrators and servers use them.
 const (
@@ -12,6 +16,8 @@ const (
 	PathKeyMarks = PathKeys + "/marks"
 	// PathKeyBackups answers GET with a list of the server's own BackupStores.
 	PathKeyBackups = PathKeys + "/backups"
+	// PathRecoveryKey answers GET with a RecoveryKeyStatus, and takes a RecoveryKeyChange by POST.
+	PathRecoveryKey = PathKeys + "/recovery"
 )
 
 // StatusDropPending is the response to a drop that will succeed once the backups of volumes have been given another key.
@@ -29,12 +35,39 @@ const (
 type KeyRotation struct {
 	// Primary is the ID of the new key.
 	Primary string `json:"primary"`
+	// RecoveryKey is the cluster's recovery key, if it has one. Sealed says that it covers the new key already.
+	RecoveryKey RecoveryKey `json:"recoveryKey,omitzero"`
+	Sealed      bool        `json:"sealed,omitempty"`
+}
+
+// RecoveryKey names a recovery key.
+type RecoveryKey struct {
+	ID      string    `json:"id"`
+	Created time.Time `json:"created"`
+}
+
+// RecoveryKeyStatus says whether the cluster can have a recovery key, and which one it has.
+type RecoveryKeyStatus struct {
+	// Supported is false until all servers know recovery keys.
+	Supported bool        `json:"supported"`
+	Key       RecoveryKey `json:"key,omitzero"`
+}
+
+// RecoveryKeyChange sets the cluster's recovery key.
+type RecoveryKeyChange struct {
+	// Recipient is the JSON of a recoverykey.Recipient.
+	Recipient json.RawMessage `json:"recipient"`
+	// Replaces is the ID of the present recovery key, or empty if there is none.
+	Replaces string `json:"replaces,omitempty"`
+	// Exported has the IDs of the ring keys that are in the same file as the private half.
+	Exported []string `json:"exported"`
 }
 
 // KeyReport is the cluster's keys and who uses them.
 type KeyReport struct {
-	Keys    KeyListing   `json:"keys"`
-	Servers []ServerKeys `json:"servers"`
+	Keys        KeyListing   `json:"keys"`
+	Servers     []ServerKeys `json:"servers"`
+	RecoveryKey RecoveryKey  `json:"recoveryKey,omitzero"`
 }
 
 // ServerKeys describes the use of the keys on one server.

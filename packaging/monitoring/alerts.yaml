@@ -175,6 +175,13 @@ groups:
     annotations:
       summary: A volume cannot be backed up.
       description: Run holt status to see the cause and the affected PVCs.
+  - alert: HoltBackupKeysUnsafe
+    expr: max by (cluster) (holt_volume_backup_keys_unsafe) > 0
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: The key of the backups exists only on the servers.
+      description: Run holt keys export FILE, and keep that file outside the cluster.
   - alert: HoltVolumeBackupDamaged
     expr: max by (cluster) (holt_volume_backup_warnings) > 0
     for: 15m

@@ -413,6 +413,21 @@ tests:
       exp_annotations:
         summary: A volume cannot be backed up.
         description: Run holt status to see the cause and the affected PVCs.
+- name: HoltBackupKeysUnsafe
+  interval: 1m
+  input_series:
+  - {series: 'holt_volume_backup_keys_unsafe{cluster="stuck",instance="a"}', values: 1x40}
+  - {series: 'holt_volume_backup_keys_unsafe{cluster="stuck",instance="b"}', values: 1x40}
+  - {series: 'holt_volume_backup_keys_unsafe{cluster="recovered"}', values: 1x9 0x30}
+  - {series: 'holt_volume_backup_keys_unsafe{cluster="recent"}', values: 0x9 1x30}
+  alert_rule_test:
+  - alertname: HoltBackupKeysUnsafe
+    eval_time: 31m
+    exp_alerts:
+    - exp_labels: {severity: warning, cluster: stuck}
+      exp_annotations:
+        summary: The key of the backups exists only on the servers.
+        description: Run holt keys export FILE, and keep that file outside the cluster.
 - name: HoltVolumeBackupDamaged
   interval: 1m
   input_series:

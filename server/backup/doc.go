@@ -19,8 +19,10 @@
 // A restore replaces all objects except the running cluster's identity (see NewRestorer). The replacement is one log
 // entry, so after a failure all servers have the old state or all have the new one.
 //
-// A key ring is never sent with a backup. The client decrypts a file of another cluster (Reopen) and sends it in plain
-// text over TLS.
+// A restore never sends a key ring. The client decrypts a file of another cluster (Reopen) and sends it in plain text over TLS.
+//
+// If the cluster has a recovery key, each header also holds the key ring, sealed to that key, and so does the location.
+// OpenKeys finds these keys for every command that takes an export.
 //
 // A Saver writes backups, a Restorer reads them back, and a Schedule keeps some on the server's disk. A Handler offers
 // all three over HTTP to a Client. An Uploader copies a Schedule's files to a location. SaveTo and Fetch reach a bucket

@@ -62,11 +62,21 @@ type Header struct {
 	Digest   string `json:"digest"`
 	// Key is the ID of the key that encrypted the body. It is empty for an unencrypted file.
 	Key string `json:"key,omitempty"`
+	// RecoveryKey is the ID of the recovery key that opens the file, if there is one. SealedKeys holds the bytes of the key ring,
+	// sealed to that key. It is left out of listings.
+	RecoveryKey string `json:"recoveryKey,omitempty"`
+	SealedKeys  string `json:"-"`
+}
+
+// storedHeader is the JSON of the header in a file. v0.4.0 ignores the fields that it does not know.
+type storedHeader struct {
+	Header
+	Sealed []byte `json:"sealedKeys,omitempty"`
 }
 
 // encode returns everything before the body.
 func (h Header) encode() ([]byte, error) {
-	data, err := json.Marshal(h)
+	data, err := json.Marshal(storedHeader{Header: h, Sealed: []byte(h.SealedKeys)})
 	if err != nil {
 		return nil, err
 	}
@@ -81,6 +91,10 @@ func (h Header) encode() ([]byte, error) {
 // ring is empty. After an error, w may have a partial file, which readers reject.
 func Write(w io.Writer, h Header, ring encryption.Ring, body io.WriterTo) error {
 	h.Key = ring.Primary()
+	if h.Key == "" {
+		h.RecoveryKey = ""
+		h.SealedKeys = ""
+	}
 	head, err := h.encode()
 	if err != nil {
 		return err
@@ -148,9 +162,12 @@ func Open(from io.Reader) (*File, error) {
 		return nil, damagedIfTruncated(err)
 	}
 	f := &File{head: append(head, data...), r: r, sum: sha256.New()}
-	if err := json.Unmarshal(data, &f.Header); err != nil {
+	var stored storedHeader
+	if err := json.Unmarshal(data, &stored); err != nil {
 		return nil, fmt.Errorf("%w: its header: %v", ErrDamaged, err)
 	}
+	f.Header = stored.Header
+	f.SealedKeys = string(stored.Sealed)
 	f.sum.Write(f.head) // writing to a hash never fails
 	f.body = &frameReader{r: io.TeeReader(r, f.sum), done: f.checksum}
 	return f, nil

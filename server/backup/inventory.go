@@ -111,7 +111,7 @@ func readKey(r io.Reader) (string, error) {
 // keysInLocation returns the key of each readable object in the cluster's directory, and the first error. That directory
 // also holds the backups of removed servers.
 func (i *Inventory) keysInLocation(ctx context.Context) ([]string, error) {
-	objects, err := listWithout(ctx, i.uploader.cluster, location.ImagesDir, location.VolumesDir)
+	objects, err := listWithout(ctx, i.uploader.cluster, location.ImagesDir, location.VolumesDir, sealedKeysDir)
 	if err != nil {
 		return nil, err
 	}

@@ -2,11 +2,13 @@ package backup
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"time"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/server/cluster/keyring"
 )
 
 // State is what is saved.
@@ -34,9 +36,19 @@ func (s *Saver) Begin(ctx context.Context, plain bool) (*Saved, error) {
 	if err := s.state.Linearize(ctx); err != nil {
 		return nil, err
 	}
-	saved := &Saved{Header: s.here, view: s.state.View().Unstaged()}
+	saved := &Saved{Header: s.here}
+	// The ring is read first. Otherwise a key could be sealed to a recovery key that was replaced before the key was created.
 	if !plain {
 		saved.ring = s.ring()
+	}
+	saved.view = s.state.View().Unstaged()
+	if recipient := keyring.RecoveryKey(saved.view); recipient != nil && !plain {
+		sealed, err := recipient.Seal(saved.ring)
+		if err != nil {
+			return nil, fmt.Errorf("seal the keys: %w; replace the recovery key with: holt keys export FILE --new-recovery-key", err)
+		}
+		saved.RecoveryKey = recipient.ID
+		saved.SealedKeys = string(sealed)
 	}
 	saved.Created = time.Now().UTC().Truncate(time.Second)
 	saved.Revision = saved.view.Revision()

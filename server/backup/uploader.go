@@ -44,6 +44,11 @@ func NewUploader(root location.Location, here Header, keep int) *Uploader {
 	}
 }
 
+// StoreSealedKey stores a key that is sealed to a recovery key in the cluster's directory.
+func (u *Uploader) StoreSealedKey(ctx context.Context, recoveryKey, key string, sealed []byte) error {
+	return StoreSealedKey(ctx, u.cluster, recoveryKey, key, sealed)
+}
+
 // enqueue makes the next sync answer the request.
 func (u *Uploader) enqueue(request *saveRequest) {
 	u.mu.Lock()

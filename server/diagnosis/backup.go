@@ -40,7 +40,7 @@ func (v visit) claimBackups(c *corev1.PersistentVolumeClaim) {
 	case volumebackup.Excluded:
 		v.note("it is not backed up, because %s", p.Reason)
 	case volumebackup.Waiting:
-		v.note("it has no backup yet: %s", p.Reason)
+		v.note("it is not protected yet: %s", p.Reason)
 	}
 	v.checked("the volume's backups")
 	for _, concern := range protection.Concerns(p) {

@@ -26,6 +26,8 @@ var All = Table{
 	{Method: "GET", Path: "/holt/v1/keys/backups", Callers: Administrators},
 	{Method: "POST", Path: "/holt/v1/keys", Callers: Administrators, Place: Leader},
 	{Method: "POST", Path: "/holt/v1/keys/marks", Callers: Administrators, Place: Leader},
+	{Method: "GET", Path: "/holt/v1/keys/recovery", Callers: Administrators},
+	{Method: "POST", Path: "/holt/v1/keys/recovery", Callers: Administrators, Place: Leader, Body: SmallBody},
 	{Method: "DELETE", Path: "/holt/v1/keys/{id}", Callers: Administrators, Place: Leader},
 	{Method: "GET", Path: "/holt/v1/rotation", Callers: Administrators, Place: Leader},
 	{Method: "POST", Path: "/holt/v1/rotation", Callers: Administrators, Place: Leader, Body: SmallBody},

@@ -7,6 +7,7 @@ import (
 	"io"
 	"path"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/holt-project/holt/internal/linux/datadir"
@@ -98,6 +99,11 @@ func (l Location) mayChange(ctx context.Context) error {
 
 // Cluster returns the directory of the cluster with this ID.
 func (l Location) Cluster(id string) Location { return l.Sub(fmt.Sprintf("%.16s", id)) }
+
+var clusterDirPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
+
+// IsClusterDir reports whether a name can be that of a cluster's directory.
+func IsClusterDir(name string) bool { return clusterDirPattern.MatchString(name) }
 
 // IsDirectory reports whether the location is on a disk, and not in a bucket.
 func (l Location) IsDirectory() bool {

@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -19,8 +18,8 @@ import (
 	"github.com/holt-project/holt/server/backup/s3"
 )
 
-// clusterDirPattern matches the name of a cluster's directory in a location.
-var clusterDirPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
+// errNotEncrypted rejects a file in a location that nothing authenticates.
+var errNotEncrypted = errors.New("it is not encrypted, so anyone who can write to the location may have put it there")
 
 // BackupChoice selects backups in a location, for a restore or a drill.
 type BackupChoice struct {
@@ -85,7 +84,10 @@ func FindBackup(ctx context.Context, store s3.Config, address string, choice Bac
 		found.name = stored.Name
 		found.Address = cluster.dir.Address(stored.Name)
 		err := readStored(ctx, cluster.dir, stored.Name, func(file io.Reader, size int64) error {
-			_, err := backup.Inspect(choice.Progress.Reader("checking", file, size), choice.Keys)
+			report, err := backup.Inspect(choice.Progress.Reader("checking", file, size), choice.Keys)
+			if err == nil && report.Key == "" {
+				return errNotEncrypted
+			}
 			return err
 		})
 		if err == nil {
@@ -108,7 +110,7 @@ func FindBackup(ctx context.Context, store s3.Config, address string, choice Bac
 // isUnusable reports whether an error is the fault of one backup, so that an older one is worth trying.
 func isUnusable(err error) bool {
 	return errors.Is(err, backup.ErrDamaged) || errors.Is(err, backup.ErrNotBackup) || errors.Is(err, backup.ErrSealed) ||
-		errors.Is(err, fs.ErrNotExist)
+		errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNotEncrypted)
 }
 
 // storedCluster is a cluster's directory in a location. It has at least one backup, and the newest comes first.
@@ -167,7 +169,7 @@ func listClusters(ctx context.Context, root location.Location) ([]storedCluster,
 	}
 	var clusters []storedCluster
 	for _, name := range names {
-		if !clusterDirPattern.MatchString(name) { // such as lost+found, which only root can read
+		if !location.IsClusterDir(name) { // such as lost+found, which only root can read
 			continue
 		}
 		backups, err := backup.ListStored(ctx, root.Sub(name))

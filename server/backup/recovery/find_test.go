@@ -55,6 +55,7 @@ func TestFindBackup(t *testing.T) {
 		own + "/" + backupAt(day(3)):   file,
 		own + "/" + backupAt(day(4)):   file[:len(file)-1],
 		own + "/" + backupAt(day(5)):   emptyBackup(t, newRing(t)),
+		own + "/" + backupAt(day(7)):   emptyBackup(t, encryption.Ring{}),
 		other + "/" + backupAt(day(6)): emptyBackup(t, otherKeys),
 	} {
 		testkit.Must(t, root.Write(ctx, name, content))
@@ -65,7 +66,7 @@ func TestFindBackup(t *testing.T) {
 		choice recovery.BackupChoice
 		want   string
 	}{
-		{recovery.BackupChoice{Keys: keys}, own + "/" + backupAt(day(3)) + ", 2 skipped"},
+		{recovery.BackupChoice{Keys: keys}, own + "/" + backupAt(day(3)) + ", 3 skipped"},
 		{recovery.BackupChoice{Keys: keys, At: day(3).Add(-time.Second)}, own + "/" + backupAt(day(2)) + ", 0 skipped"},
 		{recovery.BackupChoice{Keys: keys, At: day(1)}, "pass a --restore-at of 2020-01-02T00:00:00Z or later"},
 		{recovery.BackupChoice{Keys: otherKeys}, other + "/" + backupAt(day(6)) + ", 0 skipped"},

@@ -115,6 +115,9 @@ func (request LocationRestore) restore(ctx context.Context, target Target, found
 	}
 
 	prepare := func(r *restore, header backup.Header) error {
+		if header.Key == "" { // the file may have been replaced since it was checked
+			return fmt.Errorf("%s: %w", found.Address, errNotEncrypted)
+		}
 		plan := totalloss.Match(r.store.View(), totalloss.Sources{Catalog: store.Catalog.Contents(), Saved: header.Created, At: request.At})
 		if plan.RestoresVolumes() {
 			if err := runner.Check(ctx); err != nil {

@@ -8,12 +8,16 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/encryption/recoverykey"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/memory"
@@ -42,6 +46,8 @@ type Target struct {
 	// BackupTo is the location that RestoreLocation reads. S3 has the settings for a bucket.
 	BackupTo string
 	S3       s3.Config
+	// Export is the user's file. If it has recovery keys, the newest becomes the recovery key of the restored cluster.
+	Export recoverykey.Export
 }
 
 // Restored describes the cluster that Restore has brought back.
@@ -190,8 +196,11 @@ func (r *restore) write(keys encryption.Ring) error {
 	if err != nil {
 		return err
 	}
-	listing := keyring.ListingOf(ring).Marked(holtapi.KeyMarks{Exported: keys.IDs()})
-	if err := r.adapt(listing); err != nil {
+	secret, err := target.listKeys(ring, keys)
+	if err != nil {
+		return err
+	}
+	if err := r.adapt(secret); err != nil {
 		return err
 	}
 	raftConfig := consensus.Config{
@@ -222,6 +231,21 @@ func (r *restore) write(keys encryption.Ring) error {
 	return datadir.Sync(string(target.Dir))
 }
 
+// listKeys returns the Secret that lists the server's ring. given are the keys that the user has supplied. The recovery key is
+// not taken from the backup, because that one may have been lost or stolen since.
+func (t Target) listKeys(ring, given encryption.Ring) (*corev1.Secret, error) {
+	listing := keyring.ListingOf(ring)
+	if len(t.Export.RecoveryKeys) == 0 {
+		return keyring.Secret(listing.Marked(holtapi.KeyMarks{Exported: given.IDs()}))
+	}
+	recipient, err := t.Export.RecoveryKeys[0].Recipient()
+	if err != nil {
+		return nil, err
+	}
+	unsealed := slices.DeleteFunc(given.IDs(), t.Export.Ring.Has)
+	return keyring.SecretWith(listing.Marked(holtapi.KeyMarks{Exported: t.Export.Ring.IDs(), Sealed: unsealed}), &recipient)
+}
+
 // emptyDir creates the directory, or empties it. It never removes the directory, which has to survive a crash as a marker.
 func emptyDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -237,11 +261,7 @@ func emptyDir(dir string) error {
 
 // adapt lists the server's keys, because the backup may list a key that was replaced since. It also removes the API's
 // endpoints, which would send the agents to the old servers.
-func (r *restore) adapt(keys holtapi.KeyListing) error {
-	secret, err := keyring.Secret(keys)
-	if err != nil {
-		return err
-	}
+func (r *restore) adapt(secret *corev1.Secret) error {
 	list, err := bootstrap.CreateOp(r.kinds, secret)
 	if err != nil {
 		return err

@@ -72,6 +72,11 @@ func (t *term) ensureRepository(ctx context.Context, name string) (restic.Creden
 		return restic.Credentials{}, err
 	}
 	primary := t.Keys().Keys()[0]
+	if t.SealKeys != nil { // no other key will open this repository
+		if err := t.SealKeys(ctx); err != nil {
+			return restic.Credentials{}, err
+		}
+	}
 	credentials := restic.Credentials{Password: repository.Password(primary, name)}
 	credentials.Key, err = repo.Init(ctx, credentials.Password)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
+	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -87,6 +88,7 @@ func (l *listing) judge(claim *corev1.PersistentVolumeClaim, last failure) volum
 	if settings.Problem != "" && !l.request.isAdmin {
 		settings.Problem = locationFailed
 	}
+	settings.KeysProblem = keyring.BackupProblem(l.view)
 	verdict := volumebackup.Judge(claim, volumeOf(l.view, claim), settings, time.Now())
 	if last.locationProblem != "" && l.request.isAdmin {
 		verdict.Reason = plaintext.OneLine(last.locationProblem)

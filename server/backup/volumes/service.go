@@ -39,6 +39,8 @@ type Config struct {
 	Restic   restic.Runner
 	Keys     func() encryption.Ring
 	State    *fsm.Store
+	// SealKeys, unless nil, returns once the recovery key covers the keys, if the cluster has one.
+	SealKeys func(context.Context) error
 	// Linearize returns once this server has seen all committed writes.
 	Linearize func(context.Context) error
 	// SaveState copies the cluster's present state and its pushed images to the location.

@@ -5,8 +5,9 @@
 //	drop   -> no server or backup needs the key -> its ID out of the Secret -> the key out of the ring files
 //
 // The Secret kube-system/holt-keyring lists only the IDs of the keys, the primary key first. Keys travel between servers
-// over TLS and never enter the log, a snapshot or a backup. A log entry would be encrypted with the previous key, so a
-// leaked key would reveal its successor.
+// over TLS and never enter the log or a snapshot. A log entry would be encrypted with the previous key, so a leaked key
+// would reveal its successor. They are stored with the backups only when sealed to the recovery key, whose public half is
+// in the same Secret.
 //
 // Invariants:
 //
@@ -14,8 +15,9 @@
 //     leaves the file after its last use.
 //   - A server uses the primary key as soon as it has fetched it, and the previous key until then. If a new key is lost
 //     with the server that made it, the leader lists its own keys instead.
-//   - A key that has never been exported stays listed while a backup may need it. A backup store that cannot be checked
-//     counts as needing every key.
+//   - A key that is neither exported nor sealed stays listed while a backup may need it. A backup store that cannot be
+//     checked counts as needing every key.
+//   - A key is marked as sealed only after the location has it. A ring file never keeps a recovery key's private half.
 //   - The Secret decides which keys the cluster uses. The file decides which keys a server can read. After a crash the
 //     server follows the Secret again.
 //

@@ -11,14 +11,14 @@ import (
 )
 
 // Drop takes a key out of the cluster's ring. It only works on the leader. It fails with ErrNeeded if the key is the primary
-// one, if any server needs it or cannot be asked, or if it has never been exported and a backup may need it. It also fails
-// while the backups of volumes or images open with no other key.
+// one, if any server needs it or cannot be asked, or if it is neither exported nor sealed and a backup may need it. It also
+// fails while the backups of volumes or images open with no other key.
 func (m *Manager) Drop(ctx context.Context, id string) error {
 	if err := m.lead(ctx); err != nil {
 		return err
 	}
 	l := load(m.Store.View())
-	if err := m.checkDrop(ctx, l.KeyListing, id); err != nil {
+	if err := m.checkDrop(ctx, l, id); err != nil {
 		return err
 	}
 	if err := m.release(ctx, id); err != nil {
@@ -41,20 +41,25 @@ func (m *Manager) release(ctx context.Context, id string) error {
 }
 
 // checkDrop returns nil if nothing needs the key.
-func (m *Manager) checkDrop(ctx context.Context, listing holtapi.KeyListing, id string) error {
+func (m *Manager) checkDrop(ctx context.Context, l listed, id string) error {
+	listing := l.KeyListing
 	at := slices.Index(listing.IDs(), id)
 	switch {
 	case at < 0:
 		return fmt.Errorf("%w: %s", ErrUnknown, id)
 	case at == 0:
 		return fmt.Errorf("%w: %s is the primary key: create a new one with `holt keys rotate` first", ErrNeeded, id)
+	case l.recovery != nil && !listing[0].IsSafe():
+		// The backups of volumes and images would depend on a key that the recovery key does not open.
+		return fmt.Errorf("%w: %s: the primary key has not been stored in the backup location yet; repair the location, or run: %s",
+			ErrNeeded, id, holtapi.KeyExportCommand(listing[0].ID))
 	}
 	key := listing[at]
-	report := m.Report(ctx, !key.Exported)
+	report := m.Report(ctx, !key.IsSafe())
 	if reasons := serversThatNeed(report, id, listing[0].ID); len(reasons) > 0 {
 		return fmt.Errorf("%w: %s: %s", ErrNeeded, id, strings.Join(reasons, "; "))
 	}
-	if key.Exported {
+	if key.IsSafe() {
 		return nil
 	}
 	if reasons := backupsThatNeed(report, key); len(reasons) > 0 {

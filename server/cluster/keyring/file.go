@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/encryption/recoverykey"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -19,20 +20,27 @@ const File = "keyring.json"
 // ErrNoFile means that the ring file does not exist.
 var ErrNoFile = errors.New("the key ring is missing")
 
-// Load reads the ring file. It fails with ErrNoFile if the file does not exist.
+// Load reads the ring file. It fails with ErrNoFile if the file does not exist. The file may be a copy of an export, so Load
+// removes any recovery key from it, which a server must not keep.
 func Load(path string) (encryption.Ring, error) {
-	var ring encryption.Ring
+	var file recoverykey.Export
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return ring, fmt.Errorf("%w: %s: the data directory cannot be decrypted without it. %s", ErrNoFile, path, Advice(path))
+		return encryption.Ring{}, fmt.Errorf("%w: %s: the data directory cannot be decrypted without it. %s", ErrNoFile, path, Advice(path))
 	}
 	if err == nil {
-		err = json.Unmarshal(data, &ring)
+		err = json.Unmarshal(data, &file)
 	}
 	if err != nil {
 		return encryption.Ring{}, fmt.Errorf("read the key ring %s: %w", path, err)
 	}
-	return ring, nil
+	if len(file.RecoveryKeys) == 0 {
+		return file.Ring, nil
+	}
+	if err := save(path, file.Ring); err != nil {
+		return encryption.Ring{}, fmt.Errorf("%s has a recovery key, which a server must not keep; use a file from holt keys unseal instead: %w", path, err)
+	}
+	return file.Ring, nil
 }
 
 // WithAdvice adds the next step to an error that says that Raft's files need a key which the ring at path lacks.
@@ -46,6 +54,7 @@ func WithAdvice(err error, path string) error {
 // Advice tells the user how to recover from a missing key.
 func Advice(path string) string {
 	return "Restore " + path + " from a copy that has the key, or from the output of `holt keys export`, if you saved it while the key was in use. " +
+		"With a recovery key, `holt keys unseal` gets the key from a backup. " +
 		"Alternatively, but only if other servers have the cluster's state, move the data directory aside and start with --join and a token"
 }
 

@@ -2,6 +2,9 @@ package keyring
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"time"
@@ -44,7 +47,18 @@ func (m *Manager) Handler() http.Handler {
 		if err != nil {
 			return nil, err
 		}
-		return holtapi.KeyRotation{Primary: id}, nil
+		l := load(m.Store.View())
+		return holtapi.KeyRotation{Primary: id, RecoveryKey: l.describeRecoveryKey(), Sealed: slices.Contains(l.Marks().Sealed, id)}, nil
+	}))
+	mux.HandleFunc("GET "+holtapi.PathRecoveryKey, func(w http.ResponseWriter, _ *http.Request) {
+		admin.WriteJSON(w, http.StatusOK, recoveryStatus(m.Store.View()))
+	})
+	mux.HandleFunc("POST "+holtapi.PathRecoveryKey, change(func(ctx context.Context, r *http.Request) (any, error) {
+		var request holtapi.RecoveryKeyChange
+		if err := json.NewDecoder(io.LimitReader(r.Body, maxAnswer)).Decode(&request); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrRejected, err)
+		}
+		return struct{}{}, m.SetRecoveryKey(ctx, request)
 	}))
 	mux.HandleFunc("POST "+holtapi.PathKeyMarks, change(func(ctx context.Context, r *http.Request) (any, error) {
 		return m.Mark(ctx, holtapi.KeyMarks{Saved: r.URL.Query()["saved"], Exported: r.URL.Query()["exported"]})
@@ -85,6 +99,7 @@ var changeErrors = admin.Errors{
 	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "check `holt keys list` before you try again"},
 	{Err: ErrPending, Code: holtapi.StatusDropPending},
 	{Err: ErrNeeded, Code: http.StatusConflict},
+	{Err: ErrRejected, Code: http.StatusConflict},
 	{Err: ErrUnknown, Code: http.StatusNotFound},
 	{Err: ErrUnavailable, Code: http.StatusServiceUnavailable},
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/encryption/recoverykey"
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
@@ -18,6 +19,9 @@ const (
 	namespace = metav1.NamespaceSystem
 	name      = "holt-keyring"
 	dataKeys  = "keys"
+	// dataRecovery holds the servers' half of the recovery key. A leader of v0.4.0 removes it with its next change of the listing,
+	// so no key is taken to be sealed after a downgrade.
+	dataRecovery = "recovery"
 
 	typeKeyring corev1.SecretType = "holt.dev/keyring"
 )
@@ -38,13 +42,20 @@ func Listed(v fsm.View) holtapi.KeyListing { return load(v).KeyListing }
 
 func (l listed) has(id string) bool { return slices.Contains(l.IDs(), id) }
 
-// Secret is the object that keeps the listing.
-func Secret(l holtapi.KeyListing) (*corev1.Secret, error) {
-	data, err := json.Marshal(l)
+// Secret is the object that keeps the listing of a cluster without a recovery key.
+func Secret(l holtapi.KeyListing) (*corev1.Secret, error) { return SecretWith(l, nil) }
+
+// SecretWith is the object that keeps the listing and the recovery key, which may be nil.
+func SecretWith(l holtapi.KeyListing, recovery *recoverykey.Recipient) (*corev1.Secret, error) {
+	keys, err := json.Marshal(l)
+	data := map[string][]byte{dataKeys: keys}
+	if err == nil && recovery != nil {
+		data[dataRecovery], err = json.Marshal(recovery)
+	}
 	return &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name},
 		Type:       typeKeyring,
-		Data:       map[string][]byte{dataKeys: data},
+		Data:       data,
 	}, err
 }
 
@@ -53,6 +64,7 @@ type listed struct {
 	holtapi.KeyListing
 	secret   *corev1.Secret // nil if there is none yet
 	revision uint64
+	recovery *recoverykey.Recipient // nil if there is none
 }
 
 // load reads the listing from the state. A listing that cannot be decoded counts as empty.
@@ -65,6 +77,9 @@ func load(v fsm.View) listed {
 	if err := json.Unmarshal(l.secret.Data[dataKeys], &l.KeyListing); err != nil {
 		l.KeyListing = nil
 	}
+	if err := json.Unmarshal(l.secret.Data[dataRecovery], &l.recovery); err != nil {
+		l.recovery = nil
+	}
 	return l
 }
 
@@ -73,7 +88,7 @@ func (l listed) op(next holtapi.KeyListing, encode func(fsm.Value) ([]byte, erro
 	if l.secret == nil {
 		return fsm.Op{}, fmt.Errorf("%w: the Secret %s/%s does not exist yet", ErrUnavailable, namespace, name)
 	}
-	fresh, err := Secret(next)
+	fresh, err := SecretWith(next, l.recovery)
 	if err != nil {
 		return fsm.Op{}, err
 	}

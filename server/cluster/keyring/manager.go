@@ -70,6 +70,8 @@ type Config struct {
 	// Release returns nil once the backups of volumes and images open without a key. It fails with ErrPending if that is only a
 	// matter of time. It must be set before Handler serves a request, unless there are no such backups.
 	Release func(ctx context.Context, id string) error
+	// StoreSealed stores a key, sealed to a recovery key, in the backup location. It is nil without a location.
+	StoreSealed func(ctx context.Context, recoveryKey, key string, sealed []byte) error
 	// Encode makes the stored form of a Secret.
 	Encode func(fsm.Value) ([]byte, error)
 	// Transport reaches the other servers, with this server's certificate.
@@ -85,6 +87,8 @@ type Manager struct {
 	// changes is held while the ring is changed: in the file first, then in Keys.
 	changes         sync.Mutex
 	appliedRevision uint64 // the listing's revision that this server has fully applied; only Run uses it
+	// storedKeys has the pairs of a recovery key's ID and a key's ID for which StoreSealed has succeeded in this process.
+	storedKeys sync.Map
 }
 
 // New creates a Manager. It does nothing until Run is called.
@@ -97,6 +101,9 @@ func New(c Config) *Manager {
 func (m *Manager) Run(ctx context.Context) {
 	defer m.peers.client.CloseIdleConnections()
 	m.retry(ctx, m.Cluster.Linearize)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { m.keepSealed(ctx) })
 	for ctx.Err() == nil {
 		seen := m.Store.View().Revision()
 		m.retry(ctx, m.follow)

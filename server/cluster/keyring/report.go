@@ -19,7 +19,7 @@ func (m *Manager) Use() (holtapi.KeyUse, error) {
 // Report returns the listing, and the keys that each server uses. It asks all members at once, and sorts them by name.
 // With withBackups, it also asks for the keys of their backups.
 func (m *Manager) Report(ctx context.Context, withBackups bool) holtapi.KeyReport {
-	listing := load(m.Store.View()).KeyListing
+	l := load(m.Store.View())
 	members := m.Cluster.Members()
 	servers := make([]holtapi.ServerKeys, len(members))
 	var wg sync.WaitGroup
@@ -28,7 +28,7 @@ func (m *Manager) Report(ctx context.Context, withBackups bool) holtapi.KeyRepor
 	}
 	wg.Wait()
 	slices.SortFunc(servers, func(a, b holtapi.ServerKeys) int { return strings.Compare(a.Name, b.Name) })
-	return holtapi.KeyReport{Keys: listing, Servers: servers}
+	return holtapi.KeyReport{Keys: l.KeyListing, Servers: servers, RecoveryKey: l.describeRecoveryKey()}
 }
 
 // server asks one member, which may be this server. If the member cannot report its keys, Error has the reason.

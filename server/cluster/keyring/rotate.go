@@ -33,9 +33,15 @@ func (m *Manager) Rotate(ctx context.Context, now time.Time) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	l := load(m.Store.View())
-	// If the proposal fails, the key stays in this server's ring, but it only becomes primary if the listing was committed.
-	return id, m.propose(ctx, l, slices.Concat(ListingOf(m.Keys.Ring().Only(id)), l.KeyListing))
+	marks := m.trySealKeys(ctx)
+	for {
+		l := load(m.Store.View())
+		// If the proposal fails, the key stays in this server's ring, but it only becomes primary if the listing was committed.
+		err := m.propose(ctx, l, slices.Concat(ListingOf(m.Keys.Ring().Only(id)), l.KeyListing).Marked(marks))
+		if !errors.Is(err, fsm.ErrConflict) { // keepSealed may have changed the listing
+			return id, err
+		}
+	}
 }
 
 // lead makes sure that this server leads, and sees everything that was written.

@@ -10,6 +10,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
+	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -36,6 +37,7 @@ func Read(v fsm.View) Cluster {
 	settings := volumebackup.SettingsOf(o.Value.(*corev1.ConfigMap))
 	settings.Location = plaintext.ShortLine(settings.Location, holtapi.MaxDiagnosisText)
 	settings.Problem = plaintext.ShortLine(settings.Problem, volumebackup.MaxText)
+	settings.KeysProblem = keyring.BackupProblem(v)
 	return Cluster{Enabled: true, Settings: settings, view: v}
 }
 

@@ -49,16 +49,21 @@ func virtualIPProblems(holder *virtualip.Address, ip netip.Addr) []holtapi.OwnPr
 			"or, if it is one of the servers, configure the switches between them to forward EtherType 0x88b5", rival, ip)}}
 }
 
-// backupProblems warns if backups are stored elsewhere, but their key has never been exported. Only the leader warns
-// of the files of holt snapshot save, so that the warning appears once.
+// backupProblems warns if backups are stored elsewhere, but their key is neither exported nor sealed. Only the leader warns
+// of the backups of volumes and the files of holt snapshot save, so that the warning appears once.
 func backupProblems(v fsm.View, uploads, leads bool) []holtapi.OwnProblem {
-	uploads = uploads || leads && protection.Read(v).Enabled // the backups of volumes need the exported keys too
+	hasVolumeBackups := protection.Read(v).Enabled
+	if hasVolumeBackups && !leads {
+		return nil
+	}
 
 	for i, key := range keyring.Listed(v) {
 		where := "backups from \"holt snapshot save\" are encrypted"
 		switch {
-		case key.Exported:
+		case key.IsSafe():
 			continue
+		case hasVolumeBackups && i == 0:
+			where = "no PVC counts as Protected, because the backups are encrypted"
 		case uploads && i == 0:
 			where = "the copies of the scheduled backups are encrypted"
 		case !leads || !key.Saved:

@@ -12,6 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/diagnosis/protection"
 )
 
 func TestBackupsOfVolumesNeedAnExportedKey(t *testing.T) {
@@ -26,5 +27,19 @@ func TestBackupsOfVolumesNeedAnExportedKey(t *testing.T) {
 	problems := backupProblems(c.Store.View(), false, true)
 	if len(problems) != 1 || !strings.Contains(problems[0].Reason, "never been exported") {
 		t.Errorf("got %+v", problems)
+	}
+	if problems := backupProblems(c.Store.View(), true, false); len(problems) > 0 {
+		t.Errorf("a follower repeats the warning: %+v", problems)
+	}
+	if problem := protection.Read(c.Store.View()).Settings.KeysProblem; !strings.Contains(problem, holtapi.KeyExportCommand("k1")) {
+		t.Errorf("the PVCs are told %q", problem)
+	}
+
+	listing, err = keyring.Secret(holtapi.KeyListing{{ID: "k1", Sealed: true, Saved: true}})
+	testkit.Must(t, err)
+	c.Put(listing)
+	problems = backupProblems(c.Store.View(), true, true)
+	if len(problems) > 0 || protection.Read(c.Store.View()).Settings.KeysProblem != "" {
+		t.Errorf("a sealed key does not count as safe: %+v", problems)
 	}
 }

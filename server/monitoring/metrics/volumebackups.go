@@ -15,6 +15,7 @@ var (
 	backupClaims   = desc("holt_volume_backup_claims", "Number of PersistentVolumeClaims, by the state of their backups.", "state")
 	backupWarnings = desc("holt_volume_backup_warnings", "Number of PersistentVolumeClaims whose earlier backups are damaged, or could not be verified or pruned.")
 	backupsFailing = desc("holt_volume_backup_cluster_failing", "Whether the backups of volumes have a problem as a whole, such as an unreachable location.")
+	unsafeKeys     = desc("holt_volume_backup_keys_unsafe", "Whether the key of the backups exists only on the servers. Run holt keys export FILE.")
 	failedRestores = desc("holt_volume_restores_failing", "Number of PersistentVolumeClaims whose last attempt at a restore failed.")
 )
 
@@ -33,7 +34,7 @@ func claimDesc(name, help string) *prometheus.Desc {
 }
 
 func describeVolumeBackups(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{backupClaims, backupWarnings, backupsFailing, failedRestores,
+	for _, d := range []*prometheus.Desc{backupClaims, backupWarnings, backupsFailing, unsafeKeys, failedRestores,
 		backupState, backupLastGood, backupVerified, restoredBytes, restoreSize} {
 		to <- d
 	}
@@ -68,5 +69,6 @@ func collectVolumeBackups(v fsm.View, now time.Time, to chan<- prometheus.Metric
 	}
 	gauge(backupWarnings, warnings)
 	gauge(failedRestores, failing)
+	gauge(unsafeKeys, truth(cluster.Settings.KeysProblem != ""))
 	gauge(backupsFailing, truth(cluster.Settings.Problem != ""))
 }

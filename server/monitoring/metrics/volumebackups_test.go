@@ -35,7 +35,8 @@ func TestMetricsOfBackupsAndRestores(t *testing.T) {
 	s := metrics.New("v1")
 	testkit.Must(t, s.Register(metrics.NewState(c.Store, c.Kinds, member{})))
 	text := scrape(t, s)
-	wants(t, text, `holt_volume_backup_claims{state="Overdue"} 0`, `holt_volume_backup_warnings 0`, `holt_volume_backup_cluster_failing 0`)
+	wants(t, text, `holt_volume_backup_claims{state="Overdue"} 0`, `holt_volume_backup_warnings 0`, `holt_volume_backup_cluster_failing 0`,
+		`holt_volume_backup_keys_unsafe 0`)
 	if strings.Contains(text, "persistentvolumeclaim=") {
 		t.Error("a cluster without backups has series for each claim")
 	}

@@ -128,6 +128,11 @@ func (c *Client) Save(ctx context.Context) (Result, error) {
 	})
 }
 
+// StoreSealedKeys copies the sealed keys of a backup into the directory, so that the recovery key opens the images without that file.
+func (c *Client) StoreSealedKeys(ctx context.Context, header backup.Header) error {
+	return backup.StoreSealedKey(ctx, c.dir.Location, header.RecoveryKey, header.Key, []byte(header.SealedKeys))
+}
+
 // prepareSave returns the data key for new files, which is the zero Ring for unencrypted ones.
 func (c *Client) prepareSave(ctx context.Context) (dataKey encryption.Ring, err error) {
 	if c.dir.IsDirectory() {

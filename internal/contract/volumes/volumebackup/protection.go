@@ -20,9 +20,9 @@ type State string
 
 // The states of a claim.
 const (
-	// Protected claims have a recent good backup, and the last attempt succeeded.
+	// Protected claims have a recent good backup whose keys are safe outside the cluster, and the last attempt succeeded.
 	Protected State = "Protected"
-	// Waiting claims have no good backup yet, and none is overdue.
+	// Waiting claims have no good backup yet or its keys exist only on the servers, and no backup is overdue.
 	Waiting State = "Waiting"
 	// Failing claims failed their last attempt, but no backup is overdue yet.
 	Failing State = "Failing"
@@ -134,6 +134,8 @@ func Judge(claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume, set
 		return Protection{Waiting, cmp.Or(problem, "there is no intact backup, and a new one has not been taken yet"), status}
 	case status.LastGood.IsZero():
 		return Protection{Waiting, cmp.Or(problem, "the first backup has not been taken yet"), status}
+	case settings.KeysProblem != "":
+		return Protection{Waiting, settings.KeysProblem, status}
 	}
 	return Protection{Protected, "", status}
 }

@@ -62,6 +62,7 @@ func TestJudge(t *testing.T) {
 			f.settings.Problem = "the bucket is full"
 		}, Overdue, "the bucket is full"},
 		{"opted out", func(f *fixture) { f.claim.Annotations[IncludeAnnotation] = "false" }, Excluded, "opted out"},
+		{"keys only on the servers", func(f *fixture) { f.settings.KeysProblem = "export them" }, Waiting, "export them"},
 		{"misspelled opt-out", func(f *fixture) { f.claim.Annotations[IncludeAnnotation] = "nope" }, Protected, ""},
 		{"ephemeral", func(f *fixture) { f.pv.Annotations = map[string]string{volumedata.EphemeralAnnotation: "true"} }, Excluded, "ephemeral"},
 		{"unbound", func(f *fixture) { f.pv = nil }, Excluded, "no volume yet"},

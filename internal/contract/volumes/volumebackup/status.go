@@ -29,6 +29,9 @@ type Settings struct {
 	Missing bool `json:"missing,omitempty"`
 	// Problem says what is wrong with the backups as a whole, and gives the next step.
 	Problem string `json:"problem,omitempty"`
+	// KeysProblem gives the next step if the keys of the backups exist only on the servers. It is not stored, because the reader
+	// derives it from the list of keys.
+	KeysProblem string `json:"-"`
 }
 
 // SettingsOf decodes the ConfigMap. It returns the zero Settings if the ConfigMap is malformed.
