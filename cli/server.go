@@ -190,6 +190,9 @@ func addVolumeBackups(cmd *cobra.Command, c *server.Config) {
 	durationFlag(f, &policy.KeepAll, "backup-keep-all", defaults.KeepAll, "how far back from a volume's newest backup to keep all of its backups")
 	f.IntVar(&policy.KeepDaily, "backup-keep-daily", defaults.KeepDaily, "number of days for which to keep one backup of each volume")
 	f.IntVar(&policy.KeepWeekly, "backup-keep-weekly", defaults.KeepWeekly, "number of weeks for which to keep one backup of each volume")
+	durationFlag(f, &policy.MinInterval, "backup-min-interval", defaults.MinInterval, "shortest interval of backups that a namespace may set for itself")
+	durationFlag(f, &policy.MaxInterval, "backup-max-interval", defaults.MaxInterval,
+		"longest interval of backups that a namespace may set for itself; 0 also lets it turn them off")
 	durationFlag(f, &policy.VerifyInterval, "backup-verify-interval", defaults.VerifyInterval,
 		"how often the leader reads all backups of volumes and images back; 0 turns this off")
 }

@@ -15,21 +15,23 @@ import (
 // newVolumeBackups wires the backups of volumes, adds their routes to own, and makes holt keys drop wait for them.
 func newVolumeBackups(cfg *Config, m *member, agents volumes.Agents, authz auth.Rules, own handlers) (*volumes.Service, error) {
 	config := volumes.Config{
-		Name:      cfg.Name,
-		URL:       cfg.url(),
-		Address:   cfg.BackupTo,
-		Interval:  cfg.SnapshotInterval,
-		Policy:    cfg.VolumeBackups,
-		Restic:    cfg.restic(),
-		Keys:      m.keys.Ring,
-		SealKeys:  m.keyring.SealKeys,
-		State:     m.store,
-		Linearize: m.log().Linearize,
-		SaveState: m.saveStateAndImages,
-		Agents:    agents,
-		Authz:     authz,
-		Leader:    m.raft.Leader,
-		Log:       cfg.Log,
+		Name:       cfg.Name,
+		URL:        cfg.url(),
+		Address:    cfg.BackupTo,
+		Interval:   cfg.SnapshotInterval,
+		Policy:     cfg.VolumeBackups,
+		Restic:     cfg.restic(),
+		Keys:       m.keys.Ring,
+		SealKeys:   m.keyring.SealKeys,
+		State:      m.store,
+		Linearize:  m.log().Linearize,
+		SaveState:  m.saveStateAndImages,
+		SaveImages: m.imageUploader.Store,
+		Kinds:      m.kinds,
+		Agents:     agents,
+		Authz:      authz,
+		Leader:     m.raft.Leader,
+		Log:        cfg.Log,
 	}
 	if cfg.BackupTo != "" {
 		root, err := cfg.openBackupLocation()

@@ -15,13 +15,17 @@ const (
 	// only a cluster administrator may pass, each backup has the grant for that existing namespace.
 	PathRecoveryPoints = NamespacesPrefix + "points"
 	// PathTakeRecoveryPoint answers POST with a stream of BackupUpdates, the last of which has the Point. It takes a namespace and a
-	// reason. It fails with 412 if the cluster has no location, and with 404 if some server is too old.
+	// reason. It fails with 412 if the cluster has no location, and with 404 if some server is too old. If the point is incomplete, the
+	// last update has an Error too.
 	PathTakeRecoveryPoint = NamespacesPrefix + "backup"
 	// PathRecoveryPointObjects answers GET with a SavedNamespace. It takes a namespace and a point.
 	PathRecoveryPointObjects = NamespacesPrefix + "objects"
 	// PathContinueNamespace answers POST. It lets a namespace's users see and restore the backups of an earlier namespace, as if they
 	// were its own. It takes a namespace and the earlier uid, and is only for cluster administrators.
 	PathContinueNamespace = NamespacesPrefix + "continue"
+	// PathForgetRecoveryPoints answers POST with a stream of BackupUpdates. It takes a namespace, and deletes the points of the deleted
+	// namespaces with that name. It is only for cluster administrators.
+	PathForgetRecoveryPoints = NamespacesPrefix + "forget"
 	// PathRestoreImages answers POST once the pushed images of a point, or of the trashed namespace with a uid, can be pulled from the
 	// namespace into. It also takes the namespace that they were saved from. It writes the ImageManifests and ImageTags itself, so a
 	// client skips those kinds. A tag that exists is moved back to its saved image, and other tags stay. It can be repeated.
@@ -41,6 +45,9 @@ const (
 	ParamUID    = "uid"
 	ParamInto   = "into"
 	ParamReason = "reason"
+	// ParamIfChanged makes PathTakeRecoveryPoint pass over a namespace that has no volumes to back up and no new objects. The Point is
+	// then the last one, or nil.
+	ParamIfChanged = "ifChanged"
 )
 
 // SavedNamespace has the objects of one namespace at one instant.
@@ -68,8 +75,10 @@ type RecoveryPoint struct {
 	Reason  string `json:"reason,omitempty"`
 	Objects int    `json:"objects"`
 	// Complete says that the point has its objects and images, and an intact backup of every claim that Holt was to back up.
-	Complete bool         `json:"complete"`
-	Claims   []PointClaim `json:"claims,omitempty"`
+	Complete bool `json:"complete"`
+	// Problem says why the point is incomplete, unless that is only for its claims.
+	Problem string       `json:"problem,omitempty"`
+	Claims  []PointClaim `json:"claims,omitempty"`
 }
 
 // PointClaim is a PersistentVolumeClaim's part of a RecoveryPoint.
@@ -78,6 +87,8 @@ type PointClaim struct {
 	// Backup is nil if the point lacks the claim's data. Missing then says why.
 	Backup  *VolumeBackup `json:"backup,omitempty"`
 	Missing string        `json:"missing,omitempty"`
+	// Skipped says that Holt was not to back the claim up, so the point is complete without it.
+	Skipped bool `json:"skipped,omitempty"`
 }
 
 // TrashedNamespace is a deleted namespace that can still be restored.

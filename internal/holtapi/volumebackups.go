@@ -85,4 +85,6 @@ type BackupUpdate struct {
 	Claims []BackedUpClaim `json:"claims,omitempty"`
 	// Point is the result of PathTakeRecoveryPoint.
 	Point *RecoveryPoint `json:"point,omitempty"`
+	// Forgotten counts the points that PathForgetRecoveryPoints has deleted.
+	Forgotten int `json:"forgotten,omitempty"`
 }

@@ -48,6 +48,11 @@ var All = Table{
 	{Method: "POST", Path: "/holt/v1/volume-backups/restore", Callers: Users, Place: Leader, Kind: Stream},
 	{Method: "POST", Path: "/holt/v1/volume-backups/state", Callers: Users, Place: Leader, Kind: Stream},
 	{Method: "POST", Path: "/holt/v1/volume-backups/forget", Callers: Users, Place: Leader, Kind: Stream},
+	{Method: "GET", Path: "/holt/v1/namespaces/points", Callers: Users, Place: Leader, Kind: Stream},
+	{Method: "GET", Path: "/holt/v1/namespaces/objects", Callers: Users, Place: Leader, Kind: Stream},
+	{Method: "POST", Path: "/holt/v1/namespaces/backup", Callers: Users, Place: Leader, Kind: Stream},
+	{Method: "POST", Path: "/holt/v1/namespaces/continue", Callers: Users, Place: Leader, Kind: Stream},
+	{Method: "POST", Path: "/holt/v1/namespaces/forget", Callers: Users, Place: Leader, Kind: Stream},
 	{Path: "/holt/v1/restic/", Callers: Nodes, Kind: Feed},
 
 	// The trash of namespaces. The handlers admit only cluster administrators.

@@ -18,15 +18,6 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// The limits on the scheduled backups that run at once.
-const (
-	maxBackups        = 4
-	maxBackupsPerNode = 2
-	// longBackup is the time after which a backup counts only against its own namespace. A tenant's backup command may run for
-	// hours, and must not keep the claims of others from being backed up.
-	longBackup = 15 * time.Minute
-)
-
 // The delays before a failed backup is tried again. No delay is longer than the interval.
 var (
 	backupRetries = backoff.Policy{First: 30 * time.Second, Max: 15 * time.Minute}
@@ -35,104 +26,8 @@ var (
 	unprotectedRetries = backoff.Policy{First: 30 * time.Second, Max: 2 * time.Minute}
 )
 
-// runningBackup is a scheduled backup.
-type runningBackup struct {
-	node, namespace string
-	began           time.Time
-}
-
 // progressFunc receives the progress of an operation.
 type progressFunc func(volumebackup.Progress)
-
-// startBackups starts the backups that are due, the longest overdue first.
-func (t *term) startBackups(ctx context.Context, v fsm.View) {
-	contents := t.store.Catalog.Contents()
-	for _, due := range t.dueTargets(v, contents, time.Now()) {
-		running := &runningBackup{node: due.node, namespace: due.claim.Namespace, began: time.Now()}
-		if !t.hasRoomFor(running) {
-			continue
-		}
-		members := groupOf(v, contents, due)
-		release, holder := t.turns.tryTake(nil, members.volumes()...)
-		if holder != nil {
-			continue
-		}
-		if !t.isStillDue(due) {
-			release()
-			continue
-		}
-		finished := t.addScheduled(running)
-		t.workers.Go(func() {
-			defer finished()
-			defer release()
-			_, _ = t.backUp(ctx, members, func(volumebackup.Progress) {}) // backUp records the outcome
-		})
-	}
-}
-
-func (t *term) dueTargets(v fsm.View, contents *catalog.Contents, now time.Time) []target {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var due []target
-	dueAt := map[string]time.Time{}
-	for claim := range claimsIn(v, "") {
-		candidate, included := includedTarget(v, claim)
-		// A restore that has just released its claim still has an entry in failures, which would make a backup due at once.
-		if !included || t.restores[claim.UID] != nil {
-			continue
-		}
-		at := t.nextAttempt(candidate, contents, now)
-		if !at.After(now) {
-			due = append(due, candidate)
-			dueAt[candidate.pv.Name] = at
-		}
-	}
-	slices.SortStableFunc(due, func(a, b target) int { return dueAt[a.pv.Name].Compare(dueAt[b.pv.Name]) })
-	return due
-}
-
-// nextAttempt returns when the target is to be backed up. It must be called with mu held.
-func (t *term) nextAttempt(of target, contents *catalog.Contents, now time.Time) time.Time {
-	if last, failed := t.failures[goalOf(of.claim)]; failed {
-		return last.retry
-	}
-	return of.dueAt(contents, t.Interval, now)
-}
-
-// isStillDue is false if another backup of the target has ended between dueTargets and the taking of its turn.
-func (t *term) isStillDue(due target) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	now := time.Now()
-	return !t.nextAttempt(due, t.store.Catalog.Contents(), now).After(now)
-}
-
-func (t *term) hasRoomFor(next *runningBackup) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var total, onNode int
-	for running := range t.scheduled {
-		if running.namespace != next.namespace && next.began.Sub(running.began) > longBackup {
-			continue
-		}
-		total++
-		if running.node == next.node {
-			onNode++
-		}
-	}
-	return total < maxBackups && onNode < maxBackupsPerNode
-}
-
-func (t *term) addScheduled(running *runningBackup) (remove func()) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.scheduled[running] = true
-	return func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		delete(t.scheduled, running)
-	}
-}
 
 // backUpNow backs up a claim for a user. The backup begins after the call, even if another one is running.
 func (t *term) backUpNow(ctx context.Context, namespace, name string, progress progressFunc) (catalog.Backup, error) {
@@ -147,20 +42,37 @@ func (t *term) backUpNow(ctx context.Context, namespace, name string, progress p
 		return catalog.Backup{}, err
 	}
 	defer release()
-	// The wait may have taken hours, in which a volume can move to another node, or a pod can get another claim.
-	current, err := t.groupFor(namespace, name)
+	current, err := t.currentGroup(members)
 	if err != nil {
 		return catalog.Backup{}, err
 	}
-	if !slices.EqualFunc(members, current, target.isSame) {
-		return catalog.Backup{}, fmt.Errorf("PVC %s or the other PVCs of its pods have changed while the backup was waiting; run the command again", name)
-	}
-	backup, err := t.backUp(ctx, current, progress)
+	backup, err := t.backUp(ctx, current, false, progress)
 	t.publish(ctx)
 	if err != nil {
 		return catalog.Backup{}, err
 	}
 	return backup, t.checkUndamaged(backup)
+}
+
+// currentGroup reads a group again after the wait for its turn. That may have taken hours, in which a volume can move to another
+// node, or a pod can get another claim.
+func (t *term) currentGroup(members group) (group, error) {
+	v := t.State.View()
+	current := make(group, len(members))
+	for i, member := range members {
+		now, err := targetFor(v, member.claim.Namespace, member.claim.Name)
+		if err != nil {
+			return nil, err
+		}
+		current[i] = now
+	}
+	isSameGroup := func(first target) bool {
+		return slices.EqualFunc(members, groupOf(v, t.store.Catalog.Contents(), first), target.isSame)
+	}
+	if !slices.ContainsFunc(current, isSameGroup) {
+		return nil, fmt.Errorf("PVC %s or the other PVCs of its pods have changed while the backup was waiting; run the command again", members[0].claim.Name)
+	}
+	return current, nil
 }
 
 // checkUndamaged fails if a verification has found damage in one of the backup's repositories while it was being taken.
@@ -178,18 +90,26 @@ func (t *term) checkUndamaged(backup catalog.Backup) error {
 // groupFor returns the group of a claim, or explains why the claim is not backed up.
 func (t *term) groupFor(namespace, name string) (group, error) {
 	v := t.State.View()
+	first, err := targetFor(v, namespace, name)
+	if err != nil {
+		return nil, err
+	}
+	return groupOf(v, t.store.Catalog.Contents(), first), nil
+}
+
+func targetFor(v fsm.View, namespace, name string) (target, error) {
 	claim := volumeutil.Claim(v, namespace, name)
 	if claim == nil {
-		return nil, errNoClaim(namespace, name)
+		return target{}, errNoClaim(namespace, name)
 	}
 	if first, included := includedTarget(v, claim); included {
-		return groupOf(v, t.store.Catalog.Contents(), first), nil
+		return first, nil
 	}
 	if volumebackup.IsRestoring(claim) {
-		return nil, fmt.Errorf("PVC %s is still being restored; see holt volume backups -n %s", name, namespace)
+		return target{}, fmt.Errorf("PVC %s is still being restored; see holt volume backups -n %s", name, namespace)
 	}
 	_, reason := volumebackup.Exclusion(claim, volumeOf(v, claim))
-	return nil, fmt.Errorf("PVC %s cannot be backed up: %s", name, reason)
+	return target{}, fmt.Errorf("PVC %s cannot be backed up: %s", name, reason)
 }
 
 func errNoClaim(namespace, name string) error {
@@ -197,8 +117,12 @@ func errNoClaim(namespace, name string) error {
 }
 
 // backUp takes one backup and records the outcome. The caller must have the turn for the group's volumes.
-func (t *term) backUp(ctx context.Context, members group, progress progressFunc) (catalog.Backup, error) {
-	backup, err := t.takeBackup(ctx, members, progress)
+func (t *term) backUp(ctx context.Context, members group, onDemand bool, progress progressFunc) (catalog.Backup, error) {
+	began := time.Now()
+	backup, err := t.takeBackup(ctx, members, onDemand, progress)
+	if err == nil {
+		err = t.completePoint(backup, began)
+	}
 	if err != nil && ctx.Err() != nil {
 		return catalog.Backup{}, context.Cause(ctx) // an interruption says nothing about the claims
 	}
@@ -217,8 +141,9 @@ func (t *term) backUp(ctx context.Context, members group, progress progressFunc)
 	case volumebackup.CauseUnprotected:
 		delays = unprotectedRetries
 	}
-	delays.First = min(delays.First, t.Interval)
-	delays.Max = min(delays.Max, t.Interval)
+	v := t.State.View()
+	interval, _ := t.intervalOf(v, namespaceIn(v, first.Namespace))
+	delays = withinInterval(delays, interval)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, member := range members {
@@ -233,6 +158,15 @@ func (t *term) backUp(ctx context.Context, members group, progress progressFunc)
 	return backup, err
 }
 
+// withinInterval shortens the delays to an interval, unless that is zero.
+func withinInterval(delays backoff.Policy, interval time.Duration) backoff.Policy {
+	if interval > 0 {
+		delays.First = min(delays.First, interval)
+		delays.Max = min(delays.Max, interval)
+	}
+	return delays
+}
+
 func causeOf(err error) volumebackup.Cause {
 	if failure, ok := errors.AsType[*volumebackup.Failure](err); ok {
 		return failure.Cause
@@ -240,7 +174,7 @@ func causeOf(err error) volumebackup.Cause {
 	return ""
 }
 
-func (t *term) takeBackup(ctx context.Context, members group, progress progressFunc) (catalog.Backup, error) {
+func (t *term) takeBackup(ctx context.Context, members group, onDemand bool, progress progressFunc) (catalog.Backup, error) {
 	job, err := t.newJob(ctx, members[0])
 	if err != nil {
 		return catalog.Backup{}, err
@@ -271,6 +205,7 @@ func (t *term) takeBackup(ctx context.Context, members group, progress progressF
 	if err != nil {
 		return catalog.Backup{}, err
 	}
+	backup.OnDemand = onDemand
 	backup.Taken = job.captured.UTC()
 	err = t.commit(&backup, sessions)
 	return backup, err

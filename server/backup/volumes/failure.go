@@ -114,6 +114,9 @@ func (t *term) locationProblem() (problem string) {
 	for _, f := range t.repositoryFailures {
 		problem = max(problem, f.locationProblem)
 	}
+	for _, state := range t.points {
+		problem = max(problem, state.failure.locationProblem)
+	}
 	return problem
 }
 
@@ -122,4 +125,9 @@ func (t *term) locationProblem() (problem string) {
 func (t *term) forgetLocationProblems() {
 	maps.DeleteFunc(t.failures, func(_ goal, f failure) bool { return f.locationProblem != "" })
 	maps.DeleteFunc(t.repositoryFailures, func(_ chore, f failure) bool { return f.locationProblem != "" })
+	for _, state := range t.points {
+		if state.failure.locationProblem != "" {
+			state.failure = failure{}
+		}
+	}
 }

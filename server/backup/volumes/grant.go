@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
@@ -16,7 +17,7 @@ import (
 
 // A backup belongs to the namespace that it was taken in, which is identified by its UID. A tenant who gets a namespace with the
 // same name later must not get the earlier owner's data. Anyone who can create a claim can write a request into it, so the
-// exception that a cluster administrator makes is a grant, which only a server can compute.
+// exception that a cluster administrator makes is a grant, which only a server can compute, or a catalog.Lineage.
 
 // grantFor returns the grant that lets the namespace with this UID restore an entry.
 func grantFor(key encryption.Key, entry catalog.Entry, namespace types.UID) string {
@@ -31,11 +32,19 @@ func isGrant(ring encryption.Ring, grant string, entry catalog.Entry, namespace 
 	})
 }
 
-// namespaceUID is empty if the namespace does not exist.
-func namespaceUID(v fsm.View, name string) types.UID {
+// namespaceIn returns nil if the namespace does not exist.
+func namespaceIn(v fsm.View, name string) *corev1.Namespace {
 	o, exists := v.Get(fsm.Key{Resource: "namespaces", Name: name})
 	if !exists {
-		return ""
+		return nil
 	}
-	return o.Value.GetUID()
+	return o.Value.(*corev1.Namespace)
+}
+
+// namespaceUID is empty if the namespace does not exist.
+func namespaceUID(v fsm.View, name string) types.UID {
+	if namespace := namespaceIn(v, name); namespace != nil {
+		return namespace.UID
+	}
+	return ""
 }

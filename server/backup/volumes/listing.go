@@ -55,7 +55,7 @@ func (t *term) list(r request) []holtapi.BackedUpClaim {
 	}
 	for _, backup := range slices.SortedFunc(maps.Values(l.contents.Backups), catalog.NewestFirst) {
 		for _, volume := range backup.Volumes {
-			if isSelected(backup.Namespace, volume.Claim) && r.maySee(l.view, backup) {
+			if isSelected(backup.Namespace, volume.Claim) && r.maySee(l.view, l.contents, backup) {
 				l.add(backup, volume)
 			}
 		}
@@ -98,6 +98,12 @@ func (l *listing) judge(claim *corev1.PersistentVolumeClaim, last failure) volum
 
 // add must only be called with a backup that the user may see, because that includes a grant to restore it.
 func (l *listing) add(backup catalog.Backup, volume catalog.Volume) {
+	claim := l.claim(backup.Namespace, volume.Claim)
+	claim.Backups = append(claim.Backups, l.describe(backup, volume, namespaceUID(l.view, backup.Namespace)))
+}
+
+// describe includes a grant for the namespace into, if that exists and needs one.
+func (l *listing) describe(backup catalog.Backup, volume catalog.Volume, into types.UID) holtapi.VolumeBackup {
 	record := l.contents.Repositories[volume.Repository]
 	listed := holtapi.VolumeBackup{
 		ID:         backup.ID,
@@ -120,11 +126,10 @@ func (l *listing) add(backup catalog.Backup, volume catalog.Volume) {
 	if node := volumeutil.Node(l.view, backup.Node); node != nil && volumeutil.Available(node) {
 		listed.Node = node.Name
 	}
-	if uid := namespaceUID(l.view, backup.Namespace); uid != "" && uid != backup.NamespaceUID {
-		listed.Grant = grantFor(l.term.Keys().Keys()[0], catalog.Entry{Backup: backup, Volume: volume}, uid)
+	if into != "" && !l.contents.Owns(into, backup.NamespaceUID) {
+		listed.Grant = grantFor(l.term.Keys().Keys()[0], catalog.Entry{Backup: backup, Volume: volume}, into)
 	}
-	claim := l.claim(backup.Namespace, volume.Claim)
-	claim.Backups = append(claim.Backups, listed)
+	return listed
 }
 
 func (l *listing) sorted() []holtapi.BackedUpClaim {

@@ -2,11 +2,17 @@ package volumes
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 
+	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
@@ -31,4 +37,76 @@ func (s Store) ReadObjects(ctx context.Context, point catalog.Point, ring encryp
 		return holtapi.SavedNamespace{}, fmt.Errorf("recovery point %s has the objects of another namespace; select another point", point.ID)
 	}
 	return saved, nil
+}
+
+// storeObjects uploads the objects of a point, and then lists the point.
+func (t *term) storeObjects(ctx context.Context, point *catalog.Point, saved holtapi.SavedNamespace) error {
+	content, err := json.Marshal(saved)
+	if err != nil {
+		return err
+	}
+	objects := catalog.ObjectsOf(point.NamespaceUID)
+	release, err := t.turns.take(ctx, objects)
+	if err != nil {
+		return err
+	}
+	defer release()
+	select {
+	case t.objectUploads <- struct{}{}:
+		defer func() { <-t.objectUploads }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	name, credentials, err := t.prepareRepository(ctx, objects)
+	if err != nil {
+		return err
+	}
+	session, snapshot, err := t.store.Repository(name).UploadDump(ctx, credentials, volumebackup.DumpName, content)
+	if err != nil {
+		t.suspectIfResticFailed(name, err)
+		return err
+	}
+	point.Repository = name
+	point.Snapshot = snapshot
+	// A user's Ctrl-C must not leave a snapshot that is not listed, because such a snapshot is never pruned.
+	if err := session.Commit(t.ctx, snapshot); err != nil {
+		return err
+	}
+	if err := t.store.Catalog.AddPoint(t.ctx, point); err != nil {
+		return err
+	}
+	if len(t.store.Catalog.Contents().PointsOf(point.NamespaceUID)) == 1 {
+		t.stateIsBehind.Store(true)
+	}
+	return nil
+}
+
+// fingerprint hashes no content, because the catalog is not encrypted.
+func fingerprint(saved holtapi.SavedNamespace) string {
+	hash := sha256.New()
+	fmt.Fprintln(hash, saved.Namespace.ResourceVersion)
+	for _, object := range saved.Objects {
+		fmt.Fprintln(hash, object.GetUID(), object.GetResourceVersion())
+	}
+	return hex.EncodeToString(hash.Sum(nil))
+}
+
+// isBlank reports whether a namespace has only the objects that every namespace gets.
+func isBlank(saved holtapi.SavedNamespace) bool {
+	for _, object := range saved.Objects {
+		id := object.GetAPIVersion() + "/" + object.GetKind() + "/" + object.GetName()
+		if id != "v1/ServiceAccount/default" && id != "v1/ConfigMap/kube-root-ca.crt" {
+			return false
+		}
+	}
+	return true
+}
+
+// blobsIn returns the files of a namespace's pushed images, each once.
+func blobsIn(v fsm.View, namespace string) (blobs []images.Blob) {
+	for o := range v.List(images.ManifestStore, namespace) {
+		blobs = append(blobs, o.Value.(*images.Manifest).Spec.Blobs...)
+	}
+	slices.SortFunc(blobs, func(a, b images.Blob) int { return cmp.Compare(a.Digest, b.Digest) })
+	return slices.Compact(blobs)
 }

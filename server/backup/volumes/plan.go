@@ -92,7 +92,8 @@ func (t target) forAgent() volumebackup.Volume {
 	return volumebackup.Volume{Name: t.pv.Name, Kind: kind, Namespace: t.claim.Namespace, Claim: t.claim.Name}
 }
 
-// dueAt returns when the target's next backup is due, if the last attempt has not failed.
+// dueAt returns when the target's next backup is due, if the last attempt has not failed. Where recovery points are taken, the next
+// one comes before the interval is over.
 func (t target) dueAt(contents *catalog.Contents, interval time.Duration, now time.Time) time.Time {
 	entries := contents.Of(t.pv.Name)
 	restored := volumebackup.LastRestore(t.claim)

@@ -69,20 +69,20 @@ func TestWhenABackupIsDue(t *testing.T) {
 }
 
 func TestLongBackupsHoldUpOnlyTheirOwnNamespace(t *testing.T) {
-	leader := &term{scheduled: map[*runningBackup]bool{}}
+	var all slots
 	expectRoom := func(want bool, node, namespace string, after time.Duration) {
 		t.Helper()
-		if got := leader.hasRoomFor(&runningBackup{node, namespace, monday.Add(after)}); got != want {
+		if got := all.hasRoomFor(&slot{node: node, namespace: namespace}, monday.Add(after)); got != want {
 			t.Errorf("room for %s on %s after %s: got %t", namespace, node, after, got)
 		}
 	}
 	for range maxBackupsPerNode {
-		leader.addScheduled(&runningBackup{"n1", "slow", monday})
+		all.running = append(all.running, &slot{node: "n1", namespace: "slow", began: monday})
 	}
 	expectRoom(false, "n1", "other", time.Minute)
 	expectRoom(true, "n2", "slow", time.Minute)
 	for range maxBackups - maxBackupsPerNode {
-		leader.addScheduled(&runningBackup{"n2", "slow", monday})
+		all.running = append(all.running, &slot{node: "n2", namespace: "slow", began: monday})
 	}
 	expectRoom(false, "n3", "other", time.Minute)
 	expectRoom(false, "n3", "slow", time.Hour)

@@ -18,6 +18,8 @@ const (
 	expiryInterval = 10 * time.Minute
 	// intervalsPerPrune has a repository pruned once a day by default. A prune reads all of its indexes and directories.
 	intervalsPerPrune = 4
+	// maxExpired is how many expired snapshots make a prune due at once, before their list outgrows its file.
+	maxExpired = 1000
 )
 
 // keepPruning tries the prunes that are due at every tick. At a longer interval, it could meet a running backup every time.
@@ -43,7 +45,7 @@ func (t *term) pruneRepositories(ctx context.Context) {
 		// If a volume was deleted before its first backup had finished, nothing in its repository ever expires.
 		isAbandoned := len(contents.In(name)) == 0 && len(contents.Of(volume)) == 0 && !isInUse(t.State.View(), volume)
 		hasGarbage := len(record.Expired) > 0 || isAbandoned
-		if hasGarbage && time.Since(record.Pruned).Abs() > intervalsPerPrune*t.Interval {
+		if hasGarbage && time.Since(record.Pruned).Abs() > intervalsPerPrune*t.Interval || len(record.Expired) > maxExpired {
 			t.doChore(ctx, chore{pruning, name}, []string{volume, deletionsIn(name)}, t.prune)
 		}
 	}
@@ -60,15 +62,12 @@ func (t *term) expireBackups(ctx context.Context) error {
 	for _, state := range states {
 		r.states = append(r.states, state.Created)
 	}
+	if err := t.expirePoints(ctx, v, r); err != nil {
+		return err
+	}
 	for _, expired := range r.expired(t.store.Catalog.Contents()) {
-		// The snapshots are noted first, because one that is neither listed nor noted would never be pruned.
 		for _, volume := range expired.Volumes {
-			err := t.store.Catalog.UpdateRepository(ctx, volume.Repository, func(r *catalog.Repository) {
-				if !slices.Contains(r.Expired, volume.Snapshot) {
-					r.Expired = append(r.Expired, volume.Snapshot)
-				}
-			})
-			if err != nil {
+			if err := t.noteExpired(ctx, volume.Repository, volume.Snapshot); err != nil {
 				return err
 			}
 		}
@@ -77,6 +76,15 @@ func (t *term) expireBackups(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// noteExpired must be called before the snapshot leaves the list, because one that is neither listed nor noted is never pruned.
+func (t *term) noteExpired(ctx context.Context, repository, snapshot string) error {
+	return t.store.Catalog.UpdateRepository(ctx, repository, func(r *catalog.Repository) {
+		if !slices.Contains(r.Expired, snapshot) {
+			r.Expired = append(r.Expired, snapshot)
+		}
+	})
 }
 
 // awaitedBackups returns the IDs of the backups that claims are waiting for, and may have.
@@ -144,7 +152,13 @@ func (t *term) pruneData(ctx context.Context, name string, entries []catalog.Ent
 // removeRepository deletes a repository along with the backups in it. The caller must have the volume's turn.
 func (t *term) removeRepository(ctx context.Context, name string) error {
 	for _, entry := range t.store.Catalog.Contents().In(name) {
-		if err := t.store.Catalog.RemoveFrom(ctx, entry.Backup.ID, name); err != nil {
+		var err error
+		if _, isPoint := t.store.Catalog.Contents().Points[entry.Backup.ID]; isPoint {
+			err = t.store.Catalog.RemovePoint(ctx, entry.Backup.ID)
+		} else {
+			err = t.store.Catalog.RemoveFrom(ctx, entry.Backup.ID, name)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -190,12 +204,15 @@ func (t *term) forget(ctx context.Context, volume string) (deleted []catalog.Ent
 	v := t.State.View()
 	contents := t.store.Catalog.Contents()
 	awaited := t.awaitedBackups(v)
+	owners := ownersIn(v, contents)
 	removed := 0
 	for _, name := range names {
 		entries := contents.In(name)
 		isAwaited := slices.ContainsFunc(entries, func(e catalog.Entry) bool { return awaited[e.Backup.ID] })
 		protectsClaim := slices.ContainsFunc(entries, func(e catalog.Entry) bool { return !e.Damaged && isIncluded(v, e.Volume.Name) })
-		if isAwaited || protectsClaim {
+		protectsNamespace := catalog.HoldsObjects(name) &&
+			slices.ContainsFunc(entries, func(e catalog.Entry) bool { return !e.Damaged && owners[e.Backup.NamespaceUID] != "" })
+		if isAwaited || protectsClaim || protectsNamespace {
 			continue
 		}
 		if err := t.removeRepository(ctx, name); err != nil {
@@ -203,6 +220,9 @@ func (t *term) forget(ctx context.Context, volume string) (deleted []catalog.Ent
 		}
 		removed++
 		deleted = append(deleted, entries...)
+	}
+	if removed == 0 && catalog.HoldsObjects(volume) {
+		return nil, fmt.Errorf("nothing was deleted, because %s holds the recovery points of a namespace that still exists", volume)
 	}
 	if removed == 0 {
 		return nil, fmt.Errorf("nothing was deleted, because a PVC depends on the backups of volume %s; delete the PVC first, or annotate it with %s=false",

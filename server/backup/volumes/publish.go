@@ -200,6 +200,9 @@ func (t *term) statusOf(v fsm.View, contents *catalog.Contents, claim *corev1.Pe
 		status.Dump = entry.Volume.Dump
 	}
 	status.Warning = t.warningFor(contents, pv.Name)
+	if included {
+		t.describeSchedule(v, claim, &status)
+	}
 	return status, included
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -36,9 +37,9 @@ var restoreRetries = backoff.Policy{First: 2 * time.Second, Max: 2 * time.Minute
 
 // runningRestore is a restore into a new claim. Its fields are guarded by term.mu.
 type runningRestore struct {
-	node    string
-	request volumebackup.Restore
-	cancel  context.CancelFunc
+	node, namespace string
+	request         volumebackup.Restore
+	cancel          context.CancelFunc
 	// done is the progress in bytes, as of noted.
 	done  int64
 	noted time.Time
@@ -51,10 +52,7 @@ func (t *term) startRestores(ctx context.Context) {
 	// A view from before the lock could show the request of a restore that has just finished, and start it again under its pods.
 	v := t.State.View()
 	requests := map[types.UID]volumebackup.Restore{}
-	perNode := map[string]int{}
-	for _, running := range t.restores {
-		perNode[running.node]++
-	}
+	var due []dueRestore
 	for claim := range claimsIn(v, "") {
 		request, requested := volumebackup.RestoreOf(claim)
 		if !requested || claim.DeletionTimestamp != nil {
@@ -63,24 +61,56 @@ func (t *term) startRestores(ctx context.Context) {
 		requests[claim.UID] = request
 		into, bound := targetOf(v, claim)
 		isDue := t.restores[claim.UID] == nil && !time.Now().Before(t.failures[goalOf(claim)].retry)
-		hasRoom := len(t.restores) < maxRestores && perNode[into.node] < maxRestoresPerNode
-		if !bound || !isCreated(v, into) || !isDue || !hasRoom {
+		if !bound || !isCreated(v, into) || !isDue {
 			continue
 		}
 		entry, err := t.requestedEntry(v, claim, request)
 		if err != nil {
 			continue // publish reports it
 		}
-		restoring, cancel := context.WithCancel(ctx)
-		running := &runningRestore{node: into.node, request: request, cancel: cancel}
-		t.restores[claim.UID] = running
-		perNode[into.node]++
-		t.workers.Go(func() { t.fillClaim(restoring, into, entry, running) })
+		due = append(due, dueRestore{into, request, entry})
+	}
+	t.startRestoresInTurn(ctx, due)
+	if len(requests) == 0 {
+		t.restoreRotation = rotation{}
 	}
 	for uid, running := range t.restores {
 		if request, requested := requests[uid]; !requested || request != running.request {
 			running.cancel()
 		}
+	}
+}
+
+// dueRestore is a restore that lacks only a slot.
+type dueRestore struct {
+	into    target
+	request volumebackup.Restore
+	entry   catalog.Entry
+}
+
+// startRestoresInTurn shares the free slots out among the namespaces. It must be called with mu held.
+func (t *term) startRestoresInTurn(ctx context.Context, due []dueRestore) {
+	for len(due) > 0 && len(t.restores) < maxRestores {
+		perNode := map[string]int{}
+		perNamespace := map[string]int{}
+		for _, running := range t.restores {
+			perNode[running.node]++
+			perNamespace[running.namespace]++
+		}
+		due = slices.DeleteFunc(due, func(d dueRestore) bool {
+			return t.restores[d.into.claim.UID] != nil || perNode[d.into.node] >= maxRestoresPerNode
+		})
+		if len(due) == 0 {
+			return
+		}
+		next := slices.MinFunc(due, func(a, b dueRestore) int {
+			return t.restoreRotation.compare(a.into.claim.Namespace, b.into.claim.Namespace, perNamespace)
+		})
+		restoring, cancel := context.WithCancel(ctx)
+		running := &runningRestore{node: next.into.node, namespace: next.into.claim.Namespace, request: next.request, cancel: cancel}
+		t.restores[next.into.claim.UID] = running
+		t.restoreRotation.serve(running.namespace)
+		t.workers.Go(func() { t.fillClaim(restoring, next.into, next.entry, running) })
 	}
 }
 
@@ -121,7 +151,7 @@ func (t *term) requestedEntry(v fsm.View, claim *corev1.PersistentVolumeClaim, r
 // mayRestore reports whether the entry belongs to the claim's namespace, or the request has a grant for it.
 func (t *term) mayRestore(v fsm.View, claim *corev1.PersistentVolumeClaim, request volumebackup.Restore, entry catalog.Entry) bool {
 	uid := namespaceUID(v, claim.Namespace)
-	return entry.Backup.NamespaceUID == uid || isGrant(t.Keys(), request.Grant, entry, uid)
+	return t.store.Catalog.Contents().Owns(uid, entry.Backup.NamespaceUID) || isGrant(t.Keys(), request.Grant, entry, uid)
 }
 
 var errForeignClass = errors.New("a backup can be restored only into the storage classes local, sized and replicated; use a PVC of one of them")

@@ -17,7 +17,7 @@ type retention struct {
 	inUse func(volume string) bool
 	// states has the times of the retained backups of the cluster's state.
 	states []time.Time
-	// pinned has the IDs of the backups that a claim is waiting for.
+	// pinned has the IDs of the backups that a claim is waiting for, or that a recovery point needs.
 	pinned map[string]bool
 }
 
@@ -65,7 +65,7 @@ func (r retention) kept(contents *catalog.Contents, volume string) []catalog.Ent
 			}
 			continue
 		}
-		isRecent := latest.Sub(taken) < r.policy.KeepAll
+		isRecent := latest.Sub(taken) < r.policy.KeepAll && !entry.Backup.OnDemand // its point decides
 		isLastOfDay := days.begins(taken)
 		isLastOfWeek := weeks.begins(taken)
 		if (isRecent || isLastOfDay || isLastOfWeek) && (inUse || isWithinLongest) {

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/holt-project/holt/fsm"
@@ -52,12 +54,20 @@ var routes = map[string]route{
 	holtapi.PathVolumeDump:        {readDumps, (*term).serveDump},
 	holtapi.PathVolumeBackupState: {nil, (*term).serveState},
 	holtapi.PathVolumeForget:      {nil, (*term).serveForget},
+
+	holtapi.PathRecoveryPoints:       {[]right{listClaims}, (*term).servePoints},
+	holtapi.PathTakeRecoveryPoint:    {[]right{updateClaims}, (*term).serveTakePoint},
+	holtapi.PathRecoveryPointObjects: {[]right{listClaims}, (*term).serveObjects},
+	holtapi.PathContinueNamespace:    {nil, (*term).serveContinue},
+	holtapi.PathForgetRecoveryPoints: {nil, (*term).serveForgetPoints},
 }
 
 // request is an authorized request.
 type request struct {
 	ctx                              context.Context
 	namespace, claim, backup, volume string
+	query                            url.Values
+	may                              rights.May
 	// isAdmin is set for a cluster administrator.
 	isAdmin bool
 	// mayReadDumps is set if the user has the rights readDumps.
@@ -79,8 +89,8 @@ func (r request) explain(err error) string {
 }
 
 // maySee reports whether the user may see a backup, given that the user has rights in the namespace with the backup's name.
-func (r request) maySee(v fsm.View, backup catalog.Backup) bool {
-	return r.isAdmin || backup.NamespaceUID == namespaceUID(v, backup.Namespace)
+func (r request) maySee(v fsm.View, contents *catalog.Contents, backup catalog.Backup) bool {
+	return r.isAdmin || contents.Owns(namespaceUID(v, backup.Namespace), backup.NamespaceUID)
 }
 
 // Routes returns the handlers by path.
@@ -102,7 +112,11 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request, user auth.User, 
 	}
 	t := s.term.Load()
 	if t == nil && s.Address == "" {
-		admin.WriteStatus(w, http.StatusConflict, s.errOff().Error())
+		code := http.StatusConflict
+		if _, configured := settingsIn(s.State.View()); !configured && strings.HasPrefix(r.URL.Path, holtapi.NamespacesPrefix) {
+			code = http.StatusPreconditionFailed
+		}
+		admin.WriteStatus(w, code, s.errOff().Error())
 		return
 	}
 	if t == nil || t.ctx.Err() != nil { // the term has not begun yet, or is over
@@ -131,6 +145,8 @@ func (s *Service) authorize(r *http.Request, user auth.User, route route) (reque
 		claim:     query.Get(holtapi.ParamClaim),
 		backup:    query.Get(holtapi.ParamBackup),
 		volume:    query.Get(holtapi.ParamVolume),
+		query:     query,
+		may:       may,
 		isAdmin:   may("*", fsm.Key{Resource: "*.*"}) && !query.Has(paramTenant),
 	}
 	lacks := func(needed right) bool {
@@ -232,15 +248,23 @@ func (t *term) dump(ctx context.Context, entry catalog.Entry, out transfer.Sende
 // entryFor returns the backup that a request names, provided that it belongs to the request's namespace.
 func (t *term) entryFor(r request) (catalog.Entry, error) {
 	entry, found := t.store.Catalog.Contents().Find(r.backup, r.volume)
-	if !found || entry.Backup.Namespace != r.namespace || !r.maySee(t.State.View(), entry.Backup) {
+	if !found || entry.Backup.Namespace != r.namespace || !r.maySee(t.State.View(), t.store.Catalog.Contents(), entry.Backup) {
 		return catalog.Entry{}, errNoBackup(r.namespace, r.backup)
 	}
 	return entry, nil
 }
 
-// streamUpdates answers with the progress and the outcome of an operation. The operation never waits for the client, which
-// could otherwise hold a volume's turn by not reading.
+// streamUpdates is streamOutcome for an operation whose result is a list of claims.
 func streamUpdates(w http.ResponseWriter, r request, operation func(progressFunc) ([]holtapi.BackedUpClaim, error)) {
+	streamOutcome(w, r, func(progress progressFunc) (holtapi.BackupUpdate, error) {
+		claims, err := operation(progress)
+		return holtapi.BackupUpdate{Claims: claims}, err
+	})
+}
+
+// streamOutcome answers with the progress and the outcome of an operation. The operation never waits for the client, which
+// could otherwise hold a volume's turn by not reading.
+func streamOutcome(w http.ResponseWriter, r request, operation func(progressFunc) (holtapi.BackupUpdate, error)) {
 	w.Header().Set("Content-Type", "application/json")
 	send := func(update holtapi.BackupUpdate) {
 		// If the client has left, the request's context cancels the operation.
@@ -255,7 +279,7 @@ func streamUpdates(w http.ResponseWriter, r request, operation func(progressFunc
 			send(holtapi.BackupUpdate{Progress: progress})
 		}
 	})
-	claims, err := operation(func(progress volumebackup.Progress) {
+	outcome, err := operation(func(progress volumebackup.Progress) {
 		select {
 		case updates <- progress:
 		default:
@@ -264,8 +288,8 @@ func streamUpdates(w http.ResponseWriter, r request, operation func(progressFunc
 	close(updates)
 	sender.Wait()
 	if err != nil {
-		send(holtapi.BackupUpdate{Error: r.explain(err)})
-		return
+		outcome.Error = r.explain(err)
 	}
-	send(holtapi.BackupUpdate{Done: true, Claims: claims})
+	outcome.Done = err == nil
+	send(outcome)
 }

@@ -14,11 +14,13 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/restic"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/backup/location"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/kinds"
 )
 
 // Agents reaches the agents of nodes.
@@ -45,8 +47,11 @@ type Config struct {
 	Linearize func(context.Context) error
 	// SaveState copies the cluster's present state and its pushed images to the location.
 	SaveState func(context.Context) error
-	Agents    Agents
-	Authz     auth.Rules
+	// SaveImages copies blobs of the namespace with a UID to the location.
+	SaveImages func(ctx context.Context, uid string, blobs []images.Blob) error
+	Kinds      *kinds.Registry
+	Agents     Agents
+	Authz      auth.Rules
 	// Leader reports whether this server leads, as its last result.
 	Leader func() (name, address string, self bool)
 	Log    *slog.Logger

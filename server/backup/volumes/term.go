@@ -35,7 +35,7 @@ const (
 
 	// markerFile shows that a location is the one that the cluster has been using.
 	markerFile = "README"
-	markerText = "Each directory here is a restic repository with the backups of one volume of a Holt cluster.\n" +
+	markerText = "Each directory here is a restic repository with the backups of one volume of a Holt cluster, or of the objects of one namespace.\n" +
 		"The files in _catalog say which claim each volume belongs to. Do not remove this file.\n"
 )
 
@@ -52,6 +52,9 @@ type term struct {
 	writer controllers.Writer
 	store  Store
 	turns  turns
+	slots  slots
+	// objectUploads is a semaphore.
+	objectUploads chan struct{}
 	// sessions has a *nodeSession for each repository that a node's job is using, by its ID.
 	sessions sync.Map
 	// stateIsBehind says that the newest backup of the state may lack a claim that has a backup.
@@ -68,9 +71,12 @@ type term struct {
 	// failures has the last failure of each goal that is not reached yet, and repositoryFailures has that of each chore.
 	failures           map[goal]failure
 	repositoryFailures map[chore]failure
-	// scheduled has the scheduled backups that are running, and restores has the running restores by claim.
-	scheduled map[*runningBackup]bool
-	restores  map[types.UID]*runningRestore
+	// points is indexed by namespace, and queued has the claims whose scheduled backup outside a point is waiting or running.
+	points map[types.UID]*pointState
+	queued map[types.UID]bool
+	// restores has the running restores by claim.
+	restores        map[types.UID]*runningRestore
+	restoreRotation rotation
 	// suspects has the repositories with which restic has failed, and which are therefore verified early. verifiedEarly has
 	// the last such time for each, because a failure that keeps recurring must not keep reading the whole repository.
 	suspects      map[string]bool
@@ -99,7 +105,9 @@ func newTerm(ctx context.Context, s *Service, writer controllers.Writer) *term {
 		locationErr:        errNotLoaded,
 		failures:           map[goal]failure{},
 		repositoryFailures: map[chore]failure{},
-		scheduled:          map[*runningBackup]bool{},
+		objectUploads:      make(chan struct{}, maxObjectUploads),
+		points:             map[types.UID]*pointState{},
+		queued:             map[types.UID]bool{},
 		restores:           map[types.UID]*runningRestore{},
 		suspects:           map[string]bool{},
 		verifiedEarly:      map[string]time.Time{},

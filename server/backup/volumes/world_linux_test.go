@@ -37,6 +37,7 @@ import (
 	"github.com/holt-project/holt/server/backup/s3"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 	table "github.com/holt-project/holt/server/routes"
 	"github.com/holt-project/holt/server/transport/forward"
@@ -98,6 +99,7 @@ func newWorldAt(t *testing.T, store s3.Config, address string) *world {
 		Keys: func() encryption.Ring { return *w.ring.Load() }, State: w.cluster.Store, Agents: w, Authz: w,
 		Linearize: func(context.Context) error { return nil },
 		SaveState: func(context.Context) error { return nil },
+		Kinds:     kinds.Builtin(),
 		Leader:    func() (string, string, bool) { return "", "", !w.deposed.Load() },
 		Log:       slog.New(slog.DiscardHandler),
 	})
@@ -144,7 +146,7 @@ func serveAPI(t *testing.T, service *Service, leader *httptest.Server) *httptest
 }
 
 func (w *world) Authorize(_ context.Context, a auth.Attributes) (bool, string) {
-	inNamespace := a.User.Name == tenant || a.User.Name == viewer && a.Verb == "list"
+	inNamespace := a.User.Name == tenant || a.User.Name == viewer && a.Verb == "list" && a.Resource != "secrets"
 	return a.User.Name == clusterAdmin || inNamespace && a.Namespace == "default", ""
 }
 

@@ -2,6 +2,7 @@
 //
 //	names.go        the annotations that users set
 //	policy.go       the settings of the servers
+//	interval.go     a namespace's own interval
 //	status.go       what the leader publishes: the cluster's Settings, and the Status of each claim
 //	protection.go   how well a claim is protected, for holt status, the console and the metrics
 //	restore.go      the request to fill a new claim from a backup

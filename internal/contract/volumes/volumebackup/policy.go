@@ -16,6 +16,8 @@ type Policy struct {
 	KeepDaily, KeepWeekly int
 	// VerifyInterval is how often each repository is read back. Zero turns that off.
 	VerifyInterval time.Duration
+	// MinInterval and MaxInterval bound the interval that a namespace sets for itself. Without a MaxInterval, it may choose never.
+	MinInterval, MaxInterval time.Duration
 }
 
 // DefaultPolicy has the defaults of the flags.
@@ -25,6 +27,7 @@ var DefaultPolicy = Policy{
 	KeepDaily:      14,
 	KeepWeekly:     12,
 	VerifyInterval: Week,
+	MinInterval:    5 * time.Minute,
 }
 
 const (
@@ -46,6 +49,9 @@ func (p Policy) Validate() error {
 	}
 	if min(p.KeepDaily, p.KeepWeekly) < 0 || max(p.KeepDaily, p.KeepWeekly) > maxKeep {
 		errs = errors.Join(errs, fmt.Errorf("--backup-keep-daily and --backup-keep-weekly must be from 0 to %d", maxKeep))
+	}
+	if min(p.MinInterval, p.MaxInterval) < 0 || p.MaxInterval > 0 && p.MaxInterval < p.MinInterval {
+		errs = errors.Join(errs, errors.New("--backup-min-interval must not be negative, and --backup-max-interval must be 0 or at least as long"))
 	}
 	return errs
 }

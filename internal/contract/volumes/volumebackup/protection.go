@@ -122,6 +122,9 @@ func Judge(claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume, set
 		return Protection{state, reason, status}
 	}
 	switch {
+	case status.Unscheduled:
+		status.Warning = ""
+		return Protection{Excluded, "the namespace has turned scheduled backups off with the annotation " + IntervalAnnotation, status}
 	case settings.Missing:
 		return Protection{Unprotected, settings.Problem, status}
 	case status.Unprotected:
@@ -145,6 +148,7 @@ func cleaned(status Status, now time.Time) Status {
 	status.Warning = plaintext.ShortLine(status.Warning, MaxText)
 	status.LastGood = plausible(status.LastGood, now)
 	status.Verified = plausible(status.Verified, now)
+	status.Interval.Duration = min(max(status.Interval.Duration, 0), maxInterval)
 	status.TotalBytes = max(status.TotalBytes, 0)
 	status.RestoredBytes = min(max(status.RestoredBytes, 0), status.TotalBytes)
 	return status
@@ -161,7 +165,7 @@ func plausible(t, now time.Time) time.Time {
 
 // Deadline returns the time after which the volume's next backup is overdue.
 func Deadline(status Status, pv *corev1.PersistentVolume, settings Settings) time.Time {
-	interval := settings.Interval.Duration
+	interval := cmp.Or(status.Interval.Duration, settings.Interval.Duration)
 	grace := max(interval, minGrace)
 	if !status.LastGood.IsZero() {
 		return status.LastGood.Add(interval + grace)

@@ -63,6 +63,9 @@ type Status struct {
 	Unprotected bool `json:"unprotected,omitempty"`
 	// Warning is about the earlier backups, which may be damaged, or could not be verified or pruned.
 	Warning string `json:"warning,omitempty"`
+	// Interval is set if the namespace has its own, and Unscheduled if it has turned the scheduled backups off.
+	Interval    metav1.Duration `json:"interval,omitzero"`
+	Unscheduled bool            `json:"unscheduled,omitempty"`
 	// RestoredBytes and TotalBytes are the progress of a restore into the claim.
 	RestoredBytes int64 `json:"restoredBytes,omitempty"`
 	TotalBytes    int64 `json:"totalBytes,omitempty"`
