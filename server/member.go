@@ -80,7 +80,7 @@ func openMember(cfg *Config, creds credentials.Credentials, issuers *oidc.Authen
 	raft, err := consensus.Open(consensus.Config{
 		Name: cfg.Name, Address: cfg.address(), Cluster: cluster, DataDir: cfg.dir().Raft(),
 		Transport: port.Streams(), Bootstrap: creds.Initial != nil, Keys: keys, Log: cfg.Log,
-		DiskReserve: consensus.DefaultDiskReserve, Decode: decoderOf(reg),
+		DiskReserve: consensus.DefaultDiskReserve, Decode: decoderOf(reg), KnownToAll: isKnownToAll,
 		Timing: consensus.Timing{Heartbeat: cfg.HeartbeatTimeout, Election: cfg.ElectionTimeout},
 	}, store)
 	stopAnswering()

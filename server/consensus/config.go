@@ -81,6 +81,9 @@ type Config struct {
 	// Decode decodes the object of an op, so that the leader can decide whether the op may use a reserve. It is required
 	// with DiskReserve.
 	Decode func(fsm.Op) (fsm.Value, error)
+	// KnownToAll, unless nil, reports whether the state records that all members know a resource. The first write of such a
+	// resource does not have to wait for a member that is down.
+	KnownToAll func(v fsm.View, resource string) bool
 	// Storage opens the stores in DataDir. Nil stands for disk.OpenFiles; a simulation brings its own.
 	Storage func(dir string, log hclog.Logger) (disk.Storage, error)
 	// Keys encrypt the data in DataDir, and their key ring may be replaced at any time. Nil keeps everything in plain text,

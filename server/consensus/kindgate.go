@@ -10,8 +10,6 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/compat"
-	"github.com/holt-project/holt/server/kinds"
-	storedfeatures "github.com/holt-project/holt/server/objects/features"
 )
 
 // kindGate keeps one invariant on the leader: every member knows every resource in the state and in the log. A server
@@ -23,6 +21,8 @@ type kindGate struct {
 	members *membership
 	store   *fsm.Store
 	logs    raft.LogStore
+	// knownToAll is Config.KnownToAll.
+	knownToAll func(fsm.View, string) bool
 
 	// agreed holds the term in which all members were last found to know a resource. It also covers ops that have
 	// passed the gate and are not in the log yet. It is guarded by members.changing.
@@ -98,7 +98,8 @@ func (g *kindGate) agree(ctx context.Context, resource string, term uint64) erro
 		}
 		for _, m := range g.members.observe(ctx, g.store) {
 			switch {
-			case m.Health == nil && g.wasKnownToAll(resource):
+			case m.Health == nil && g.knownToAll != nil && g.knownToAll(g.store.View(), resource):
+				// It knew the resource when it last answered.
 			case m.Health == nil:
 				return fmt.Errorf("%w: server %s does not answer and may not support %s: start it, or remove it with holt member remove",
 					ErrUnsupportedResource, m.Name, resource)
@@ -108,12 +109,6 @@ func (g *kindGate) agree(ctx context.Context, resource string, term uint64) erro
 			knowing = append(knowing, raft.ServerID(m.ID))
 		}
 	}
-}
-
-// wasKnownToAll reports whether the state says that all members knew the resource when they last answered. Without this, an
-// empty trash of namespaces would take nothing while a server is down.
-func (g *kindGate) wasKnownToAll(resource string) bool {
-	return resource == kinds.TrashStore && storedfeatures.Known(g.store.View(), storedfeatures.RecoveryPoints)
 }
 
 // record notes the agreement if knowing covers all members. It reports whether there is an agreement in this term.

@@ -57,6 +57,22 @@ func wantError(t *testing.T, err, want error, text string) {
 	}
 }
 
+func TestARecordedKindWaitsOnlyForMembersThatAnswer(t *testing.T) {
+	c := newCluster(t, 1, func(cfg *consensus.Config) {
+		cfg.KnownToAll = func(_ fsm.View, resource string) bool { return resource == widgets }
+	})
+	c.upgrade(c.servers[0])
+	other, err := c.startOld("other")
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantError(t, c.write(createWidget(t, "w"))[0].Err, consensus.ErrUnsupportedResource, "server other does not support")
+	c.stop(other)
+	if err := c.write(createWidget(t, "w"))[0].Err; err != nil {
+		t.Errorf("while a member is down: %v", err)
+	}
+}
+
 func TestNewKindWaitsForAllMembers(t *testing.T) {
 	c := newCluster(t, 1, steady)
 	c.upgrade(c.servers[0])

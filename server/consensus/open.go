@@ -157,7 +157,7 @@ func (s *Server) assemble(logs raft.LogStore) *answerer {
 	}
 	s.reads = newReads(s.members, s.store, logs)
 
-	gate := &kindGate{members: s.members, store: s.store, logs: logs, agreed: map[string]uint64{}}
+	gate := &kindGate{members: s.members, store: s.store, logs: logs, knownToAll: s.cfg.KnownToAll, agreed: map[string]uint64{}}
 	s.space = &diskSpace{cfg: s.cfg, reserve: s.engine.reserve, store: s.store, members: s.members}
 	s.proposer = newProposer(s.leadership, gate, s.space, s.engine.trans.commits)
 	s.handover = &handover{
