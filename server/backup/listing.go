@@ -17,6 +17,7 @@ type StoredBackup struct {
 	// Name is relative to the cluster's directory.
 	Server, Name string
 	Created      time.Time
+	Size         int64
 }
 
 // ListStored returns the scheduled backups of all servers in a cluster's directory, the newest first. Backups that are dated
@@ -41,7 +42,7 @@ func ListStored(ctx context.Context, cluster location.Location) ([]StoredBackup,
 			if !scheduled {
 				continue
 			}
-			stored := StoredBackup{Server: server, Name: path.Join(server, file.Key), Created: created}
+			stored := StoredBackup{Server: server, Name: path.Join(server, file.Key), Created: created, Size: file.Size}
 			if file.Key < firstFuture {
 				past = append(past, stored)
 			} else {

@@ -111,6 +111,17 @@ func (l Location) IsDirectory() bool {
 	return isDirectory
 }
 
+// Room returns how many more bytes Put would accept, and the size of the disk. Neither is known for a bucket, or for a disk that
+// does not answer.
+func (l Location) Room() (room, diskSize int64, isKnown bool) {
+	root, isDirectory := l.store.(directory)
+	if !isDirectory {
+		return 0, 0, false
+	}
+	free, size, err := datadir.Space(string(root))
+	return int64(free) - diskReserve, int64(size), err == nil
+}
+
 // Address returns the s3:// address or the path of a file.
 func (l Location) Address(name string) string { return l.store.Address(l.prefix + name) }
 

@@ -35,6 +35,8 @@ type job struct {
 	cancel   context.CancelCauseFunc
 	node     *corev1.Node
 	sessions []*nodeSession
+	// namespace is charged for what the job uploads.
+	namespace string
 	// captured is when the agent reported the instant of a backup, or else when the job began.
 	captured time.Time
 }
@@ -57,12 +59,15 @@ func (t *term) newJob(ctx context.Context, on target) (*job, error) {
 		return nil, errNotReady(node.Name)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	return &job{term: t, ctx: ctx, cancel: cancel, node: node, captured: time.Now()}, nil
+	return &job{term: t, ctx: ctx, cancel: cancel, node: node, namespace: on.claim.Namespace, captured: time.Now()}, nil
 }
 
 // open lets the job's node use a repository.
 func (j *job) open(name string, credentials restic.Credentials, access repository.Access) *nodeSession {
 	s := &nodeSession{Session: j.term.store.Repository(name).NewSession(access), id: rand.Text(), repository: name, job: j}
+	s.Reserve = func(ctx context.Context, size int64) (func(), error) {
+		return j.term.reserveRoom(ctx, j.namespace, size)
+	}
 	s.forAgent = volumebackup.Repository{URL: j.term.URL + volumebackup.SessionPrefix + s.id, Password: credentials.Password, Key: credentials.Key}
 	j.sessions = append(j.sessions, s)
 	j.term.sessions.Store(s.id, s)
@@ -78,13 +83,14 @@ func (j *job) close() {
 }
 
 // run sends the job to the agent and waits for its result. If the location has failed, that is reported as the cause.
-func (j *job) run(path string, request any, progress progressFunc) (volumebackup.Result, error) {
+func (j *job) run(path string, request any, progress progressFunc) (result volumebackup.Result, err error) {
 	stop := j.watchNode()
-	result, err := j.follow(path, request, progress)
+	result, err = j.follow(path, request, progress)
 	stop()
 	if err == nil {
 		return result, nil
 	}
+	defer func() { j.noteLeftovers(err) }()
 	if j.ctx.Err() != nil {
 		return result, context.Cause(j.ctx)
 	}
@@ -101,8 +107,8 @@ func (j *job) run(path string, request any, progress progressFunc) (volumebackup
 	return result, err
 }
 
-// watchNode cancels the job if its node stops being Ready before stop is called. An agent that hangs keeps its connection
-// open, so its job would otherwise hold the turns of its volumes forever.
+// watchNode cancels the job if it stalls or its node stops being Ready before stop is called. An agent that hangs keeps its
+// connection open, so its job would otherwise hold the turns of its volumes forever.
 func (j *job) watchNode() (stop func()) {
 	ctx, cancel := context.WithCancel(j.ctx)
 	var watcher sync.WaitGroup
@@ -110,6 +116,9 @@ func (j *job) watchNode() (stop func()) {
 		for sleep.For(ctx, tick) {
 			if node := volumeutil.Node(j.term.State.View(), j.node.Name); node == nil || !podrules.NodeReady(node) {
 				j.cancel(errNotReady(j.node.Name))
+			}
+			if err := j.checkProgress(stallTimeout); err != nil {
+				j.cancel(err)
 			}
 		}
 	})

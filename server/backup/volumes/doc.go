@@ -6,7 +6,9 @@
 //	backup.go      one backup, from the repositories to the entry in the catalog
 //	restore.go     restores into new claims, and in place
 //	agent.go       the job on the agent, and the sessions through which its restic reaches the repositories
-//	keys.go        the passwords that open each repository
+//	keys.go        the passwords that open each repository; slowkeys.go replaces the key files that restic has written
+//	shares.go      each namespace's share of the location; leftovers.go prunes what failed backups have uploaded
+//	stall.go       the timeout for a job that stands still
 //	chores.go      the retries of the work on repositories; turns.go keeps operations apart
 //	verify.go      reading the backups back
 //	retention.go   which backups expire; prune.go deletes them

@@ -57,6 +57,11 @@ func (t *term) storeObjects(ctx context.Context, point *catalog.Point, saved hol
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	done, err := t.reserveRoom(ctx, point.Namespace, int64(len(content)))
+	if err != nil {
+		return err
+	}
+	defer done()
 	name, credentials, err := t.prepareRepository(ctx, objects)
 	if err != nil {
 		return err

@@ -38,6 +38,7 @@ func (t *term) keepPruning(ctx context.Context) {
 }
 
 func (t *term) pruneRepositories(ctx context.Context) {
+	t.pruneLeftovers(ctx)
 	contents := t.store.Catalog.Contents()
 	for _, name := range contents.RepositoryNames() {
 		record := contents.Repositories[name]

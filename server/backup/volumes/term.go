@@ -57,6 +57,11 @@ type term struct {
 	objectUploads chan struct{}
 	// sessions has a *nodeSession for each repository that a node's job is using, by its ID.
 	sessions sync.Map
+	// leftovers has the repositories with data of failed backups, and the time.Time at which each is to be pruned.
+	leftovers sync.Map
+	shares    shares
+	// room is Location.Room, unless a test replaces it.
+	room func() (room, diskSize int64, isKnown bool)
 	// stateIsBehind says that the newest backup of the state may lack a claim that has a backup.
 	stateIsBehind atomic.Bool
 	workers       sync.WaitGroup
@@ -101,6 +106,7 @@ func newTerm(ctx context.Context, s *Service, writer controllers.Writer) *term {
 	t := &term{
 		Service:            s,
 		ctx:                ctx,
+		room:               s.Location.Room,
 		writer:             writer,
 		locationErr:        errNotLoaded,
 		failures:           map[goal]failure{},

@@ -62,13 +62,17 @@ func (f file) path() string {
 
 // Session serves restic's REST protocol for one operation.
 type Session struct {
+	// Reserve, if set before the first request, is asked before a pack or an index is stored. done follows the attempt.
+	Reserve func(ctx context.Context, size int64) (done func(), err error)
+
 	repository Repository
 	access     Access
 	uploads    chan struct{} // a semaphore
 	sent       atomic.Int64
+	activity   activity
 
 	mu sync.Mutex // guards the rest
-	// failure is the first error of the location.
+	// failure is the first error of the location or of Reserve.
 	failure error
 	// locks has the names of the locks that this session has created.
 	locks map[string]bool
@@ -87,7 +91,7 @@ func (r Repository) NewSession(access Access) *Session {
 // Sent returns how many bytes have been stored.
 func (s *Session) Sent() int64 { return s.sent.Load() }
 
-// Failure returns the first error of the location, or nil. It is the cause if restic has failed too.
+// Failure returns the first error of the location or of Reserve, or nil. It is the cause if restic has failed too.
 func (s *Session) Failure() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -99,11 +103,13 @@ func (s *Session) fail(ctx context.Context, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failure == nil && ctx.Err() == nil {
-		s.failure = &location.Error{Err: err}
+		s.failure = err
 	}
 }
 
 func (s *Session) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.activity.note(1)
+	defer s.activity.note(-1)
 	err := s.serve(w, r)
 	switch {
 	case err == nil:
@@ -116,7 +122,7 @@ func (s *Session) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		// restic would retry most other codes for 15 minutes, and the location has been retried already. The error is not sent,
 		// because a node need not know where the backups are.
-		s.fail(r.Context(), err)
+		s.fail(r.Context(), &location.Error{Err: err})
 		http.Error(w, "the backup location has failed", http.StatusInsufficientStorage)
 	}
 }
@@ -191,10 +197,10 @@ func (s *Session) download(w http.ResponseWriter, r *http.Request, f file) error
 	if size > 0 {
 		w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
 	}
-	source := &errorKeeper{Reader: content}
+	source := &errorKeeper{Reader: activeReader{content, &s.activity}}
 	_, _ = io.Copy(w, source) // restic notices a short response
 	if source.err != nil {
-		s.fail(r.Context(), fmt.Errorf("read %s: %w", s.repository.Files.Address(f.path()), source.err))
+		s.fail(r.Context(), &location.Error{Err: fmt.Errorf("read %s: %w", s.repository.Files.Address(f.path()), source.err)})
 	}
 	return nil
 }

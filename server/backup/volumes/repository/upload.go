@@ -73,7 +73,7 @@ func (s *Session) uploadLarge(r *http.Request, f file) error {
 	}
 	defer temp.Close()
 	hash := sha256.New()
-	body := &errorKeeper{Reader: r.Body}
+	body := &errorKeeper{Reader: activeReader{r.Body, &s.activity}}
 	size, err := io.Copy(io.MultiWriter(temp, hash), body)
 	if err != nil && body.err == nil {
 		return fmt.Errorf("buffer an upload on the leader: %w", err)
@@ -81,7 +81,15 @@ func (s *Session) uploadLarge(r *http.Request, f file) error {
 	if err != nil || hex.EncodeToString(hash.Sum(nil)) != f.name {
 		return errBrokenUpload
 	}
-	if err := s.repository.Files.Put(r.Context(), f.path(), io.NewSectionReader(temp, 0, size)); err != nil {
+	if s.Reserve != nil {
+		done, err := s.Reserve(r.Context(), size)
+		if err != nil {
+			s.fail(r.Context(), err) // ServeHTTP would record it as an error of the location, which tenants may not see
+			return err
+		}
+		defer done()
+	}
+	if err := s.repository.Files.Put(r.Context(), f.path(), io.NewSectionReader(activeFile{temp, &s.activity}, 0, size)); err != nil {
 		return err
 	}
 	s.sent.Add(size)
