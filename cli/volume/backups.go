@@ -15,7 +15,6 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/volumes/transfer"
-	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
@@ -79,32 +78,6 @@ func (c Cluster) backUpState(ctx context.Context) error {
 		c.Note("Backed up the cluster's state and its pushed images.")
 	}
 	return err
-}
-
-// BackupAll is like Backup for each claim of a namespace, or of the cluster, that is not excluded. It continues after a
-// failure, and returns the backups that it has taken along with all errors.
-func (c Cluster) BackupAll(ctx context.Context, namespace string) (taken []holtapi.BackedUpClaim, errs error) {
-	all, err := c.Backups(ctx, namespace, "")
-	if err != nil {
-		return nil, err
-	}
-	for _, claim := range all {
-		isSame := func(other holtapi.BackedUpClaim) bool {
-			return other.Namespace == claim.Namespace && other.Name == claim.Name
-		}
-		if claim.Protection == nil || claim.Protection.State == volumebackup.Excluded || slices.ContainsFunc(taken, isSame) {
-			continue
-		}
-		more, err := c.backUpClaim(ctx, claim.Namespace, claim.Name)
-		if ctx.Err() != nil {
-			return taken, errors.Join(errs, err)
-		}
-		if err != nil {
-			errs = errors.Join(errs, fmt.Errorf("%s/%s: %w", claim.Namespace, claim.Name, err))
-		}
-		taken = append(taken, more...)
-	}
-	return taken, errors.Join(errs, c.backUpState(ctx))
 }
 
 // Selection chooses one backup of a claim. The zero value chooses the newest.

@@ -36,8 +36,7 @@ func (t *term) backUpNow(ctx context.Context, namespace, name string, progress p
 		return catalog.Backup{}, err
 	}
 	progress(volumebackup.Progress{Step: "waiting"})
-	// The namespace's turn keeps one tenant from running any number of restics.
-	release, err := t.turns.take(ctx, append(members.volumes(), "namespace/"+namespace)...)
+	release, err := t.turns.take(ctx, append(members.volumes(), t.turns.nextOfNamespace(namespace))...)
 	if err != nil {
 		return catalog.Backup{}, err
 	}

@@ -3,8 +3,10 @@ package volumes
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // errYielded means that a chore has not begun or has stopped early, because another operation needs its repository.
@@ -14,10 +16,20 @@ var errYielded = errors.New("another operation needs the repository")
 // which cannot contain a slash.
 func deletionsIn(repository string) string { return "deletions/" + repository }
 
+// turnsPerNamespace keeps one tenant from running any number of restics.
+const turnsPerNamespace = 5
+
+// nextOfNamespace names one of the turns that the backups on demand of a namespace share.
+func (t *turns) nextOfNamespace(namespace string) string {
+	return fmt.Sprintf("namespace/%s/%d", namespace, t.requests.Add(1)%turnsPerNamespace)
+}
+
 // turns lets one operation at a time work on each volume. The zero value is ready to use.
 type turns struct {
 	mu      sync.Mutex
 	holders map[string]*turn // guarded by mu
+	// requests counts the calls of nextOfNamespace.
+	requests atomic.Uint64
 }
 
 type turn struct {
