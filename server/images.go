@@ -9,6 +9,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/backup/location"
+	"github.com/holt-project/holt/server/backup/volumes"
 	"github.com/holt-project/holt/server/registry"
 	"github.com/holt-project/holt/server/registry/blobs"
 	"github.com/holt-project/holt/server/registry/imagebackup"
@@ -52,11 +53,12 @@ func newImageUploader(cfg *Config, m *member) (*imagebackup.Uploader, error) {
 }
 
 // newRegistry adds the routes of pushed images to own, and returns the service that keeps their files.
-func newRegistry(cfg *Config, m *member, authz auth.Rules, own handlers) service {
+func newRegistry(cfg *Config, m *member, authz auth.Rules, points *volumes.Service, own handlers) service {
 	self := m.ownAPI(cfg)
 	r := &registry.Registry{Replica: m.images, Authz: authz, Writer: self}
 	own[images.Path] = forward.Handler{Serve: r.Serve}
-	restorer := registry.Restorer{Registry: r, Backup: func(ctx context.Context) registry.BackupReader { return m.imageUploader.Reader(ctx) }}
+	restorer := registry.Restorer{Registry: r, WithPoint: points.WithPoint,
+		Backup: func(ctx context.Context) registry.BackupReader { return m.imageUploader.Reader(ctx) }}
 	own[holtapi.PathRestoreImages] = forward.Handler{Serve: restorer.Serve}
 	own[replica.Path] = forward.Handler{Serve: m.images.ServePeer}
 	return func(ctx context.Context) {

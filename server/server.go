@@ -168,11 +168,11 @@ func serve(ctx context.Context, cfg *Config, creds credentials.Credentials, m *m
 	own[appsleep.WakePath] = forward.Plain(waker)
 	recordChanges, sampleMetrics := newHistory(cfg, m, c, users.authz, podLogs, own)
 	consolePort := newConsolePort(cfg, m, users, own)
-	keepImages := newRegistry(cfg, m, users.authz, own)
 	volumeBackups, err := newVolumeBackups(cfg, m, c.agents, users.authz, own)
 	if err != nil {
 		return err
 	}
+	keepImages := newRegistry(cfg, m, users.authz, volumeBackups, own)
 	trash := newNamespaceTrash(cfg, m, users.authz, own)
 	denied, recordDenials := newDenials(cfg, m)
 	users.bearers.InvalidPodToken = denied.InvalidToken

@@ -13,11 +13,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
-	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/features"
@@ -63,7 +61,7 @@ func (t *Trash) save(ctx context.Context, d deletion) error {
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(saved.Objects, isWorthSaving) {
+	if savednamespace.IsBlank(saved) {
 		return nil
 	}
 	data, err := compress(saved)
@@ -78,7 +76,7 @@ func (t *Trash) save(ctx context.Context, d deletion) error {
 		Expires:       metav1.NewTime(expires),
 		Late:          !d.seen.Before(deleted.Add(t.DeletionDelay)),
 		Objects:       len(saved.Objects),
-		Blobs:         blobsOf(d.view, d.namespace.Name),
+		Blobs:         savednamespace.Blobs(d.view, d.namespace.Name),
 	}
 	for _, pv := range saved.Volumes {
 		entry.Volumes = append(entry.Volumes, pv.Name)
@@ -106,14 +104,6 @@ func (t *Trash) save(ctx context.Context, d deletion) error {
 	return nil
 }
 
-// isWorthSaving is false for the objects that every namespace gets by itself.
-func isWorthSaving(u *unstructured.Unstructured) bool {
-	isDefaultAccount := u.GetKind() == "ServiceAccount" && u.GetName() == "default"
-	isRootCA := u.GetKind() == "ConfigMap" && u.GetName() == "kube-root-ca.crt"
-	isAutomatic := u.GetAPIVersion() == "v1" && (isDefaultAccount || isRootCA)
-	return !isAutomatic
-}
-
 func compress(saved holtapi.SavedNamespace) ([]byte, error) {
 	var data bytes.Buffer
 	w := gzip.NewWriter(&data)
@@ -122,20 +112,6 @@ func compress(saved holtapi.SavedNamespace) ([]byte, error) {
 	}
 	err := w.Close()
 	return data.Bytes(), err
-}
-
-// blobsOf returns each file of a namespace's pushed images once.
-func blobsOf(v fsm.View, namespace string) (list []images.Blob) {
-	seen := map[images.Blob]bool{}
-	for o := range v.List(images.ManifestStore, namespace) {
-		for _, b := range o.Value.(*images.Manifest).Spec.Blobs {
-			if !seen[b] {
-				seen[b] = true
-				list = append(list, b)
-			}
-		}
-	}
-	return list
 }
 
 // makeRoom returns the entries that must leave so that a new one fits, with data of this size. Those without volumes go first, and among

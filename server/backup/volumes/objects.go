@@ -2,17 +2,13 @@ package volumes
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"slices"
 
-	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
-	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
@@ -94,24 +90,4 @@ func fingerprint(saved holtapi.SavedNamespace) string {
 		fmt.Fprintln(hash, object.GetUID(), object.GetResourceVersion())
 	}
 	return hex.EncodeToString(hash.Sum(nil))
-}
-
-// isBlank reports whether a namespace has only the objects that every namespace gets.
-func isBlank(saved holtapi.SavedNamespace) bool {
-	for _, object := range saved.Objects {
-		id := object.GetAPIVersion() + "/" + object.GetKind() + "/" + object.GetName()
-		if id != "v1/ServiceAccount/default" && id != "v1/ConfigMap/kube-root-ca.crt" {
-			return false
-		}
-	}
-	return true
-}
-
-// blobsIn returns the files of a namespace's pushed images, each once.
-func blobsIn(v fsm.View, namespace string) (blobs []images.Blob) {
-	for o := range v.List(images.ManifestStore, namespace) {
-		blobs = append(blobs, o.Value.(*images.Manifest).Spec.Blobs...)
-	}
-	slices.SortFunc(blobs, func(a, b images.Blob) int { return cmp.Compare(a.Digest, b.Digest) })
-	return slices.Compact(blobs)
 }

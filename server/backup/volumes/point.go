@@ -71,7 +71,7 @@ func (t *term) takePoint(ctx context.Context, request pointRequest) (pointResult
 		last, exists := basePoint(contents, point.NamespaceUID)
 		isUnchanged := exists && last.Fingerprint == point.Fingerprint && !last.Taken.After(point.Taken)
 		isIntact := contents.Repositories[last.Repository].Damage == ""
-		if isUnchanged && isIntact || !exists && isBlank(saved) {
+		if isUnchanged && isIntact || !exists && savednamespace.IsBlank(saved) {
 			return pointResult{point: last}, nil
 		}
 	}
@@ -131,7 +131,7 @@ func checkTakesPoints(v fsm.View, name string) error {
 func planPoint(v fsm.View, contents *catalog.Contents, saved holtapi.SavedNamespace) (catalog.Point, []group) {
 	namespace := saved.Namespace.Name
 	point := catalog.Point{ID: catalog.NewID(), Taken: saved.Taken, Namespace: namespace, NamespaceUID: saved.Namespace.UID,
-		Objects: len(saved.Objects), Fingerprint: fingerprint(saved), Blobs: blobsIn(v, namespace)}
+		Objects: len(saved.Objects), Fingerprint: fingerprint(saved), Blobs: savednamespace.Blobs(v, namespace)}
 	var groups []group
 	grouped := map[types.UID]bool{}
 	for claim := range claimsIn(v, namespace) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/plaintext"
+	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/objects/features"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -114,6 +115,23 @@ func (t *term) serveTakePoint(w http.ResponseWriter, r request) {
 }
 
 func (t *term) serveObjects(w http.ResponseWriter, r request) {
+	t.withObjects(w, r, func(saved holtapi.SavedNamespace) {
+		if !r.isAdmin {
+			t.withhold(r, &saved)
+		}
+		admin.WriteJSON(w, http.StatusOK, saved)
+	})
+}
+
+// WithPoint passes all objects of the recovery point that a request names to respond, if the user may see that point. Otherwise it
+// responds itself.
+func (s *Service) WithPoint(w http.ResponseWriter, r *http.Request, user auth.User, respond func(holtapi.SavedNamespace)) {
+	objects := routes[holtapi.PathRecoveryPointObjects]
+	objects.serve = func(t *term, w http.ResponseWriter, r request) { t.withObjects(w, r, respond) }
+	s.serve(w, r, user, objects)
+}
+
+func (t *term) withObjects(w http.ResponseWriter, r request, respond func(holtapi.SavedNamespace)) {
 	id := r.query.Get(holtapi.ParamPoint)
 	contents := t.store.Catalog.Contents()
 	point, found := contents.Points[id]
@@ -132,10 +150,7 @@ func (t *term) serveObjects(w http.ResponseWriter, r request) {
 		admin.WriteStatus(w, http.StatusConflict, r.explain(err))
 		return
 	}
-	if !r.isAdmin {
-		t.withhold(r, &saved)
-	}
-	admin.WriteJSON(w, http.StatusOK, saved)
+	respond(saved)
 }
 
 // readObjects makes a prune of the repository yield, because that would delete files under the reader.
