@@ -137,7 +137,7 @@ var withoutJSON = []string{
 	"project deploy", "project update", "project rollback", "project stop", "project start", "project remove", "project run",
 	"gateway install", "image pull", "image import", "image rm",
 	"volume install-snapshots", "volume move", "volume import", "volume promote", "volume adopt", "volume discard",
-	"volume trash on", "volume trash off", "volume trash empty", "volume restore", "volume forget",
+	"volume trash on", "volume trash off", "volume trash empty", "volume restore", "volume forget", "namespace forget",
 	"namespace trash empty",
 	"host kill", "host stop", "host start", "host pause", "host resume", "host cut", "host heal",
 }

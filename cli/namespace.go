@@ -11,6 +11,7 @@ func newNamespace() *cobra.Command {
 		Args: arguments(),
 		RunE: showHelp,
 	}
+	cmd.AddCommand(newNamespaceBackup(), newNamespaceBackups(), newNamespaceForget())
 	cmd.AddCommand(newNamespaceTrash())
 	return cmd
 }

@@ -23,7 +23,10 @@ func newVolumeBackup() *cobra.Command {
 
 CLAIM is the name of a PersistentVolumeClaim. Its pods keep running, except for a short pause, and their other
 claims are backed up at the same instant. The servers need --backup-to. If you are a cluster administrator, the
-command also backs up the cluster's state and its pushed images, so that a recovery has everything.`,
+command also backs up the cluster's state and its pushed images, so that a recovery has everything.
+
+With --all or -A, the command takes a recovery point of each namespace, as holt namespace backup does. A recovery
+takes a namespace's objects from its last point, so the backup of a single claim does not make those any newer.`,
 		Example: `  holt volume backup data -n shop
   holt volume backup -A`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -40,21 +43,21 @@ command also backs up the cluster's state and its pushed images, so that a recov
 	cmd.Flags().BoolVar(&all, "all", false, "back up all claims of the namespace")
 	cmd.Flags().BoolVarP(&allNamespaces, "all-namespaces", "A", false, "back up all claims of all namespaces")
 	volumeCommand(cmd, func(ctx context.Context, c volumeCall, _ []string) (err error) {
-		var taken []holtapi.BackedUpClaim
+		var taken volume.Taken
 		switch {
 		case allNamespaces:
 			taken, err = c.BackupAll(ctx, "")
 		case all:
 			taken, err = c.BackupAll(ctx, c.namespace)
 		default:
-			taken, err = c.Backup(ctx, c.namespace, c.name)
+			taken.Claims, err = c.Backup(ctx, c.namespace, c.name)
 		}
 		c.endProgress()
 		switch {
 		case output.isJSON():
-			return errors.Join(err, printJSONLine(cmd, append([]holtapi.BackedUpClaim{}, taken...)))
-		case len(taken) > 0:
-			return errors.Join(err, volume.PrintBackups(cmd.OutOrStdout(), taken, time.Now()))
+			return errors.Join(err, printJSONLine(cmd, append([]holtapi.BackedUpClaim{}, taken.Claims...)))
+		case len(taken.Claims) > 0:
+			return errors.Join(err, volume.PrintBackups(cmd.OutOrStdout(), taken.Claims, time.Now()))
 		case err == nil:
 			c.Note("There are no claims to back up.")
 		}

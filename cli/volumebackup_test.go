@@ -87,6 +87,8 @@ func (l *fakeLeader) serve(w http.ResponseWriter, r *http.Request) {
 			cause = errors.New(text)
 		}
 		_ = out.End(cause)
+	case r.URL.Path == holtapi.PathTakeRecoveryPoint && l.updates["all"].Done:
+		answer(l.updates["all"])
 	case strings.HasPrefix(r.URL.Path, holtapi.VolumeBackupsPrefix):
 		operation := strings.TrimSpace(base + " " + claimName)
 		l.operations = append(l.operations, operation)
@@ -224,6 +226,19 @@ func TestARestoreInPlaceAsksFirst(t *testing.T) {
 	wantVolumeOutput(t, "restore data --in-place --yes --backup b7", true, "may bring back the replaced data")
 	l.updates["forget"] = holtapi.BackupUpdate{Done: true, Claims: l.listed}
 	wantVolumeOutput(t, "forget pvc-1 --yes", true, "Deleted 2 backups of volume pvc-1.")
+}
+
+func TestABackupOfAllClaimsTakesAPointAndRepeatsNoClaim(t *testing.T) {
+	data := listedClaim("data", volumebackup.Protected, backupAt(9))
+	l := useLeader(t, listedClaim("bad", volumebackup.Failing), data)
+	claims := []holtapi.PointClaim{{Name: "bad", Missing: "the node is full"}, {Name: "data", Backup: &data.Backups[0]}}
+	l.updates["all"] = holtapi.BackupUpdate{Done: true, Point: &holtapi.RecoveryPoint{Namespace: "shop", Claims: claims}, Claims: []holtapi.BackedUpClaim{data}}
+	l.updates["state"] = holtapi.BackupUpdate{Done: true}
+
+	wantVolumeOutput(t, "backup --all", false, "data b9", "shop/bad: the node is full")
+	if got := strings.Join(l.operations, ", "); got != "state" {
+		t.Errorf("the operations were: %s", got)
+	}
 }
 
 func TestABackupOfAllClaimsContinuesAfterAFailure(t *testing.T) {

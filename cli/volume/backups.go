@@ -31,9 +31,15 @@ func (c Cluster) Backups(ctx context.Context, namespace, claim string) ([]holtap
 
 // run starts an operation on the leader, shows its progress under a label, and returns its result.
 func (c Cluster) run(ctx context.Context, path string, query url.Values, label string) ([]holtapi.BackedUpClaim, error) {
+	last, err := c.follow(ctx, path, query, label)
+	return last.Claims, err
+}
+
+// follow is like run, but returns the whole last update.
+func (c Cluster) follow(ctx context.Context, path string, query url.Values, label string) (last holtapi.BackupUpdate, err error) {
 	body, err := c.API.Stream(ctx, client.Request{Method: http.MethodPost, Path: path, Query: query.Encode()})
 	if err != nil {
-		return nil, err
+		return last, err
 	}
 	defer body.Close()
 	updates := json.NewDecoder(body)
@@ -42,13 +48,13 @@ func (c Cluster) run(ctx context.Context, path string, query url.Values, label s
 		err := updates.Decode(&update)
 		switch {
 		case ctx.Err() != nil:
-			return nil, errors.New("interrupted")
+			return last, errors.New("interrupted")
 		case err != nil:
-			return nil, errors.New("the connection to the leader broke, so it is not known whether the operation has finished; run the command again")
+			return last, errors.New("the connection to the leader broke, so it is not known whether the operation has finished; run the command again")
 		case update.Error != "":
-			return nil, errors.New(update.Error)
+			return last, errors.New(update.Error)
 		case update.Done:
-			return update.Claims, nil
+			return update, nil
 		case update.Progress.Step != "":
 			c.Progress(update.Progress.Step+" "+label, update.Progress.Done, update.Progress.Total)
 		}

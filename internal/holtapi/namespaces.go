@@ -15,8 +15,7 @@ const (
 	// only a cluster administrator may pass, each backup has the grant for that existing namespace.
 	PathRecoveryPoints = NamespacesPrefix + "points"
 	// PathTakeRecoveryPoint answers POST with a stream of BackupUpdates, the last of which has the Point. It takes a namespace and a
-	// reason. It fails with 412 if the cluster has no location, and with 404 if some server is too old. If the point is incomplete, the
-	// last update has an Error too.
+	// reason. It fails with 412 if the cluster has no location, and with 404 if some server is too old. The Point may be incomplete.
 	PathTakeRecoveryPoint = NamespacesPrefix + "backup"
 	// PathRecoveryPointObjects answers GET with a SavedNamespace. It takes a namespace and a point.
 	PathRecoveryPointObjects = NamespacesPrefix + "objects"

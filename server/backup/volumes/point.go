@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -246,23 +245,4 @@ func (t *term) completePoint(backup catalog.Backup, began time.Time) error {
 		return nil
 	}
 	return t.store.Catalog.UpdatePoint(t.ctx, point.ID, func(p *catalog.Point) { addBackup(p, backup) })
-}
-
-// explainIncomplete returns nil if a point that was just taken is complete.
-func (r request) explainIncomplete(point holtapi.RecoveryPoint, failures map[string]error) error {
-	if point.Complete {
-		return nil
-	}
-	text := fmt.Sprintf("recovery point %s of the namespace %s is incomplete", point.ID, point.Namespace)
-	if point.Problem != "" {
-		text += ": " + point.Problem
-	}
-	for _, claim := range point.Claims {
-		if err, failed := failures[claim.Name]; failed {
-			text += fmt.Sprintf("\n  PVC %s: %s", claim.Name, r.explain(err))
-		} else if claim.Missing != "" && !claim.Skipped {
-			text += fmt.Sprintf("\n  PVC %s: %s", claim.Name, claim.Missing)
-		}
-	}
-	return errors.New(text)
 }

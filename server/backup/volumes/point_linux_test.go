@@ -91,8 +91,10 @@ func TestAFailingVolumeIsRepeatedAloneAndCompletesItsPoint(t *testing.T) {
 		t.Errorf("got the backups %q", got)
 	}
 	w.duringJob = func(context.Context, volumebackup.Repository) error { return errors.New("the disk is broken") }
-	_, err := w.ask(tenant, holtapi.PathTakeRecoveryPoint, "")
-	expectError(t, err, "PVC a: the disk is broken")
+	body, err := w.ask(tenant, holtapi.PathTakeRecoveryPoint, "")
+	if err != nil || !strings.Contains(body, `"complete":false`) || !strings.Contains(body, `"missing":"the disk is broken"`) {
+		t.Errorf("got %s: %v", body, err)
+	}
 	w.duringJob = nil
 	retry()
 	if newest := w.points()[0]; newest.Reason == "" || w.contents().IsComplete(newest) {

@@ -105,12 +105,14 @@ func (t *term) serveTakePoint(w http.ResponseWriter, r request) {
 			return holtapi.BackupUpdate{}, fmt.Errorf("the namespace %s was deleted meanwhile", r.namespace)
 		}
 		point := l.describePoint(result.point, "")
-		for _, claim := range point.Claims {
+		for i, claim := range point.Claims {
 			if claim.Backup != nil {
 				l.claim(point.Namespace, claim.Name).Backups = []holtapi.VolumeBackup{*claim.Backup}
+			} else if err, failed := result.failures[claim.Name]; failed {
+				point.Claims[i].Missing = r.explain(err) // this user may get more than the catalog has
 			}
 		}
-		return holtapi.BackupUpdate{Point: &point, Claims: l.sorted()}, r.explainIncomplete(point, result.failures)
+		return holtapi.BackupUpdate{Point: &point, Claims: l.sorted()}, nil
 	})
 }
 
