@@ -216,12 +216,13 @@ func printReport(w io.Writer, r backup.Report) error {
 
 // restoreFlags are the flags of holt snapshot restore.
 type restoreFlags struct {
-	output     outputFlag
-	store      s3.Config
-	keyring    string
-	fromServer string
-	noBackup   bool
-	yes        bool
+	output       outputFlag
+	store        s3.Config
+	keyring      string
+	fromServer   string
+	noBackup     bool
+	roleBindings bool
+	yes          bool
 }
 
 func newSnapshotRestore() *cobra.Command {
@@ -236,7 +237,11 @@ Objects that were created after the snapshot disappear, deleted objects come bac
 match. The cluster keeps only its identity: its CA, keys, tokens and servers. Revisions never go backwards,
 and clients read everything again.
 
-Without --yes, the command lists what the restore would do to volumes, changes nothing, and exits with code 1.
+Running pods stay where they are, and surplus ones get their grace period. No finished Job or run of a CronJob
+is repeated. Role bindings that have been deleted since the snapshot, or have lost subjects, are listed and left
+out, unless you pass --role-bindings.
+
+Without --yes, the command lists what the restore would do, changes nothing, and exits with code 1.
 With --yes, the leader first saves the present state on its disk, and the command prints how to undo the restore.
 A restore cancels the pending deletions of volumes in the backup, and never turns Retain back into Delete.
 
@@ -274,6 +279,7 @@ holt server restore --help.`,
 	cmd.Flags().StringVar(&flags.fromServer, "from-server", "",
 		"take FILE from the backups on the disk of this `server`, as holt snapshot list shows them")
 	cmd.Flags().BoolVar(&flags.noBackup, "no-backup", false, "do not save the present state first, so the restore cannot be undone")
+	cmd.Flags().BoolVar(&flags.roleBindings, "role-bindings", false, "also restore role bindings and subjects that have been deleted since the snapshot")
 	yesFlag(cmd, &flags.yes, "confirm that you want to replace the cluster's state")
 	s3Flags(cmd, &flags.store)
 	return cmd
@@ -286,6 +292,7 @@ func (f *restoreFlags) withBackup(cmd *cobra.Command, c *client.Client, source s
 	defer bar.End()
 	backups := backupClient(c, bar, "restore")
 	backups.Options.NoBackup = f.noBackup
+	backups.Options.RoleBindings = f.roleBindings
 	usePath := func(path string) error {
 		ring, err := backup.OpenKeys(cmd.Context(), f.store, path, export)
 		if err != nil {

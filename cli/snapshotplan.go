@@ -47,7 +47,7 @@ func printPreview(cmd *cobra.Command, plan holtapi.RestorePlan) error {
 	if len(plan.Effects) == 0 {
 		summary = "The restore would not orphan, misplace or delete any volume."
 	}
-	_, err := io.WriteString(cmd.OutOrStdout(), summary+"\n"+formatPlan(plan, explicitClusterFlags(cmd)))
+	_, err := io.WriteString(cmd.OutOrStdout(), summary+"\n"+formatPlan(plan, explicitClusterFlags(cmd))+formatNotes(cmd, plan.RestoreNotes))
 	return err
 }
 
@@ -57,9 +57,11 @@ func printRestoreAnswer(cmd *cobra.Command, answer holtapi.RestoreAnswer) error 
 	if answer.Volumes != nil {
 		text += formatPlan(*answer.Volumes, explicitClusterFlags(cmd))
 	}
+	text += formatNotes(cmd, answer.RestoreNotes)
 	if file := answer.Backup; file != nil {
 		text += fmt.Sprintf("\nServer %s has the previous state in %s. To undo the restore, run:\n", file.Server, file.Path)
-		text += fmt.Sprintf("  holt snapshot restore %s --from-server %s%s --yes\n", file.Name, file.Server, explicitClusterFlags(cmd))
+		// Without --role-bindings, the undo would leave out the bindings that this restore has removed.
+		text += fmt.Sprintf("  holt snapshot restore %s --from-server %s%s --role-bindings --yes\n", file.Name, file.Server, explicitClusterFlags(cmd))
 	}
 	_, err := io.WriteString(cmd.OutOrStdout(), text)
 	return err

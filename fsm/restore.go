@@ -242,7 +242,7 @@ func (s *Schema) fromBackup(k Key, raw []byte) ([]byte, error) {
 // is not in any log entry, so only the last remaining server of a cluster may make it, just before it writes a snapshot.
 // If it fails, the store is unchanged.
 func (s *Store) TreatAsBackup() error {
-	return s.rewriteAll(0, func(t *txn, old *Object) error {
+	return s.rewriteAll(0, nil, func(t *txn, old *Object) error {
 		raw, err := s.schema.fromBackup(old.Key, old.Raw)
 		if err != nil || bytes.Equal(raw, old.Raw) {
 			return err
@@ -252,11 +252,11 @@ func (s *Store) TreatAsBackup() error {
 }
 
 // Renumber gives every object a new revision above floor, so that no client takes a state with lost entries for the one that it
-// has cached. changes has new stored forms for some objects, and nil for those that are removed. As with TreatAsBackup, only
+// has cached. changes has the stored forms of changed and new objects, and nil for those that are removed. As with TreatAsBackup, only
 // the last remaining server may call it, just before it writes a snapshot. If it fails, the store is unchanged.
 func (s *Store) Renumber(floor uint64, changes map[Key][]byte) error {
 	floor = max(floor, s.state.Load().revision+RevisionJump)
-	return s.rewriteAll(floor, func(t *txn, old *Object) error {
+	return s.rewriteAll(floor, changes, func(t *txn, old *Object) error {
 		raw, changed := changes[old.Key]
 		switch {
 		case !changed:
@@ -270,9 +270,9 @@ func (s *Store) Renumber(floor uint64, changes map[Key][]byte) error {
 	})
 }
 
-// rewriteAll calls visit for every object, in one transaction whose new revisions are above floor. The result replaces the
-// store's state, unless visit fails.
-func (s *Store) rewriteAll(floor uint64, visit func(t *txn, old *Object) error) error {
+// rewriteAll calls visit for every object, in one transaction whose new revisions are above floor. It then adds the objects
+// of changes that the state lacks. The result replaces the store's state, unless a step fails.
+func (s *Store) rewriteAll(floor uint64, changes map[Key][]byte, visit func(t *txn, old *Object) error) error {
 	current := s.state.Load()
 	t := current.txn(s.schema, s.cache, current.index)
 	t.revision = max(t.revision, floor)
@@ -280,6 +280,18 @@ func (s *Store) rewriteAll(floor uint64, visit func(t *txn, old *Object) error) 
 		if err := visit(t, old); err != nil {
 			return err
 		}
+	}
+	exists := func(key Key) bool {
+		_, found := current.objects.Get(key)
+		return found
+	}
+	for _, key := range addedKeys(changes, exists) {
+		t.revision++
+		o, err := t.object(key, changes[key], t.revision)
+		if err != nil {
+			return err
+		}
+		t.put(nil, o)
 	}
 	next, _ := t.commit() // the second result is the dropped outcomes, not an error
 	s.reset(next, byRestore)

@@ -383,12 +383,13 @@ func TestRenumberLeavesNoOldRevision(t *testing.T) {
 		apply(t, s, create(cm("x", "kept", "old")), create(cm("x", "changed", "old")), create(cm("x", "removed", "old")))
 		changed := cm("x", "changed", "new").op(fsm.Create)
 		key := func(name string) fsm.Key { return fsm.Key{Resource: "configmaps", Namespace: "x", Name: name} }
-		if err := s.Renumber(floor, map[fsm.Key][]byte{key("changed"): changed.Raw, key("removed"): nil}); err != nil {
+		added := cm("x", "added", "new").op(fsm.Create)
+		if err := s.Renumber(floor, map[fsm.Key][]byte{key("changed"): changed.Raw, key("added"): added.Raw, key("removed"): nil}); err != nil {
 			t.Fatal(err)
 		}
 
 		want := newStore()
-		apply(t, want, create(cm("x", "kept", "old")), changed)
+		apply(t, want, create(cm("x", "kept", "old")), changed, added)
 		if diff := cmp.Diff(values(want), values(copyOf(t, s))); diff != "" {
 			t.Error(diff)
 		}

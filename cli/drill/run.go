@@ -175,7 +175,7 @@ func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("the restore failed: %w", err)
 	}
-	leftOut := newLeftOut(answer.Volumes)
+	leftOut := newLeftOut(answer)
 	report := &Report{Backup: header, Servers: in.Servers, RestoreSeconds: time.Since(began).Seconds(), Read: map[string]int{}}
 	var done, total int64
 	for _, o := range objects {

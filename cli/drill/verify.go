@@ -33,7 +33,7 @@ type Report struct {
 	Identity int `json:"identity"`
 	// Unserved counts custom objects that were only decoded, because their version is not served.
 	Unserved int `json:"unserved"`
-	// LeftOut counts the records of volumes that were being erased, which no restore brings back.
+	// LeftOut counts the records of volumes that were being erased and the unfinished runs of CronJobs, which no restore brings back.
 	LeftOut  int      `json:"leftOut,omitempty"`
 	Problems []string `json:"problems,omitempty"`
 
@@ -73,21 +73,33 @@ func readBackup(path string, ring encryption.Ring, progress backup.Progress) (h 
 // leftOut recognizes the objects that the restore has left out on purpose.
 type leftOut struct {
 	names map[string]bool
+	// runs are the unfinished Jobs of CronJobs, as NAMESPACE/NAME. moreRuns is set if the answer had no room for all of them.
+	runs     map[string]bool
+	moreRuns bool
 	// incomplete is set if the answer had no room for all names.
 	incomplete bool
 }
 
-func newLeftOut(plan *holtapi.RestorePlan) leftOut {
+func newLeftOut(answer holtapi.RestoreAnswer) leftOut {
+	plan := answer.Volumes
 	l := leftOut{names: map[string]bool{}, incomplete: plan.Omitted[holtapi.EffectLeftOut] > 0}
 	for _, effect := range plan.Effects {
 		if effect.Kind == holtapi.EffectLeftOut {
 			l.names[effect.Volume] = true
 		}
 	}
+	l.runs = map[string]bool{}
+	l.moreRuns = answer.OmittedJobs > 0
+	for _, job := range answer.Jobs {
+		l.runs[job.Namespace+"/"+job.Name] = job.LeftOut
+	}
 	return l
 }
 
 func (l leftOut) has(o recovery.StoredObject) bool {
+	if o.Key.Resource == "jobs.batch" {
+		return l.moreRuns || l.runs[o.Key.Namespace+"/"+o.Key.Name]
+	}
 	isRecord := slices.Contains([]string{"persistentvolumes", copies.Resource.Resource, "volumesnapshotcontents"}, o.Resource.Resource)
 	return isRecord && (l.incomplete || l.names[o.Key.Name])
 }
@@ -135,7 +147,7 @@ func (r *Report) Print(out io.Writer) error {
 		fmt.Fprintf(w, "%d custom objects were decoded but not read back, because their API version is not served.\n", r.Unserved)
 	}
 	if r.LeftOut > 0 {
-		fmt.Fprintf(w, "%d objects belong to volumes that were being erased, so a restore leaves them out.\n", r.LeftOut)
+		fmt.Fprintf(w, "%d objects belong to volumes that were being erased or to unfinished runs of CronJobs, so a restore leaves them out.\n", r.LeftOut)
 	}
 	r.printHistory(w)
 	if r.Images != nil {

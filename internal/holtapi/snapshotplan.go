@@ -8,6 +8,36 @@ type RestorePlan struct {
 	Omitted map[EffectKind]int `json:"omitted,omitempty"`
 	// UnreportedNodes cannot say what is on their disks, so Effects may be incomplete.
 	UnreportedNodes []string `json:"unreportedNodes,omitempty"`
+	// RestoreNotes are set in a preview. A RestoreAnswer has them beside the plan.
+	RestoreNotes
+}
+
+// RestoreNotes list what a restore holds back, because it could reopen access or repeat work.
+type RestoreNotes struct {
+	// RoleBindings are restored only with RestoreOptions.RoleBindings.
+	RoleBindings []RevokedBinding `json:"roleBindings,omitempty"`
+	Jobs         []HeldJob        `json:"jobs,omitempty"`
+	// OmittedRoleBindings and OmittedJobs count the entries that did not fit into the answer.
+	OmittedRoleBindings int `json:"omittedRoleBindings,omitempty"`
+	OmittedJobs         int `json:"omittedJobs,omitempty"`
+}
+
+// RevokedBinding is a role binding of a backup that has been deleted since, or has lost subjects.
+type RevokedBinding struct {
+	// Namespace is empty for a ClusterRoleBinding.
+	Namespace string `json:"namespace,omitempty"`
+	Name      string `json:"name"`
+	// Role and Subjects have the form KIND/NAME. Subjects are those that have lost the role.
+	Role     string   `json:"role"`
+	Subjects []string `json:"subjects"`
+}
+
+// HeldJob is a Job that is unfinished in a backup, and may have finished since.
+type HeldJob struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	// LeftOut is set for a run of a CronJob. Any other Job is restored as suspended.
+	LeftOut bool `json:"leftOut,omitempty"`
 }
 
 // EffectKind classifies a RestoreEffect.

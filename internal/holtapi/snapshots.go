@@ -29,16 +29,19 @@ type RestoreOptions struct {
 	// Since, unless zero, is the resource version of the namespace kube-system when the client began. Every restore raises
 	// that version, so the leader can reject an attempt that would overwrite a restore which the client knows nothing about.
 	Since uint64
+	// RoleBindings also restores the role bindings, and the subjects of bindings, that have been deleted since the backup.
+	RoleBindings bool
 }
 
 // Query returns the options as the query of a URL.
 func (o RestoreOptions) Query() string {
-	return fmt.Sprintf("noBackup=%t&since=%d", o.NoBackup, o.Since)
+	return fmt.Sprintf("noBackup=%t&since=%d&roleBindings=%t", o.NoBackup, o.Since, o.RoleBindings)
 }
 
-// ParseRestoreOptions is the inverse of Query. An option that is absent has its zero value.
+// ParseRestoreOptions is the inverse of Query. An option that is absent has its zero value, except for RoleBindings. The
+// command of v0.4.0 does not send that one, and would neither list the bindings that are left out nor be able to ask for them.
 func ParseRestoreOptions(query url.Values) (RestoreOptions, error) {
-	options := RestoreOptions{NoBackup: query.Get("noBackup") == "true"}
+	options := RestoreOptions{NoBackup: query.Get("noBackup") == "true", RoleBindings: query.Get("roleBindings") != "false"}
 	if !query.Has("since") {
 		return options, nil
 	}
@@ -64,6 +67,7 @@ type RestoreAnswer struct {
 	Volumes *RestorePlan `json:"volumes,omitempty"`
 	// Backup has the state from before the restore. It is nil if none was saved.
 	Backup *StoredSnapshot `json:"backup,omitempty"`
+	RestoreNotes
 }
 
 // StoredSnapshot is a backup on a server's disk.

@@ -14,6 +14,17 @@ import (
 //
 // There is no present state to compare the backup with, so Load amends it as if the data of every volume still existed.
 func (f *File) Load(ctx context.Context, store *fsm.Store, ring encryption.Ring, kubernetes string, leaveOut []fsm.Selection, floor uint64) error {
+	return f.load(ctx, store, ring, kubernetes, leaveOut, floor, amendAlone)
+}
+
+// LoadAsSaved is Load without the amendments, for a caller that adds objects first, and then calls AmendLoaded.
+func (f *File) LoadAsSaved(ctx context.Context, store *fsm.Store, ring encryption.Ring, kubernetes string, leaveOut []fsm.Selection, floor uint64) error {
+	changeNothing := func(map[fsm.Key][]byte) (map[fsm.Key][]byte, error) { return nil, nil }
+	return f.load(ctx, store, ring, kubernetes, leaveOut, floor, changeNothing)
+}
+
+func (f *File) load(ctx context.Context, store *fsm.Store, ring encryption.Ring, kubernetes string, leaveOut []fsm.Selection, floor uint64,
+	changes amender) error {
 	if err := f.checkVersion(kubernetes); err != nil {
 		return err
 	}
@@ -23,10 +34,7 @@ func (f *File) Load(ctx context.Context, store *fsm.Store, ring encryption.Ring,
 	}
 	const id = "load"
 	log := localLog{store, floor}
-	count, err := stageObjects(ctx, log, id, body, func(held map[fsm.Key][]byte) (map[fsm.Key][]byte, error) {
-		result, err := amendBackup(held, nil)
-		return result.Changes, err
-	})
+	count, err := stageObjects(ctx, log, id, body, changes)
 	if err != nil {
 		return err
 	}
@@ -34,20 +42,33 @@ func (f *File) Load(ctx context.Context, store *fsm.Store, ring encryption.Ring,
 	return err
 }
 
-// AmendSurvivor does to the state of a recovered server what Load does to a backup, because that server may have missed any
-// number of writes. The objects get revisions above floor.
+// amendAlone is the amender for a backup that has no present state to be compared with.
+func amendAlone(held map[fsm.Key][]byte) (map[fsm.Key][]byte, error) {
+	result, err := amendBackup(held, nil, amend.Options{})
+	return result.Changes, err
+}
+
+// AmendLoaded makes the changes that LoadAsSaved has left out. The objects get revisions above floor.
+func AmendLoaded(store *fsm.Store, floor uint64) error { return amendStore(store, floor, amend.Needs) }
+
+// AmendSurvivor does to the volumes of a recovered server what Load does to those of a backup, because that server may have
+// missed any number of writes. Its Jobs stay, because they are most likely still running. The objects get revisions above floor.
 func AmendSurvivor(store *fsm.Store, floor uint64) error {
+	return amendStore(store, floor, amend.ConcernsVolumes)
+}
+
+func amendStore(store *fsm.Store, floor uint64, selected func(fsm.Key) bool) error {
 	held := map[fsm.Key][]byte{}
 	for o := range store.View().All() {
-		if amend.Needs(o.Key) {
+		if selected(o.Key) {
 			held[o.Key] = o.Raw
 		}
 	}
-	result, err := amendBackup(held, nil)
+	changes, err := amendAlone(held)
 	if err != nil {
 		return err
 	}
-	return store.Renumber(floor, result.Changes)
+	return store.Renumber(floor, changes)
 }
 
 // localLog applies commands to a store that no other server follows.

@@ -113,7 +113,7 @@ func (r *Restorer) Restore(ctx context.Context, file io.Reader, options holtapi.
 	return answer, nil
 }
 
-// Preview reads and verifies the file, and returns what a restore would do to volumes. It changes nothing.
+// Preview reads and verifies the file, and returns what a restore would do to volumes, role bindings and Jobs. It changes nothing.
 func (r *Restorer) Preview(ctx context.Context, file io.Reader) (holtapi.RestorePlan, error) {
 	body, err := r.open(file)
 	if err != nil {
@@ -123,7 +123,7 @@ func (r *Restorer) Preview(ctx context.Context, file io.Reader) (holtapi.Restore
 	if err != nil {
 		return holtapi.RestorePlan{}, err
 	}
-	result, err := r.amend(ctx, held)
+	result, err := r.amend(ctx, held, amend.Options{})
 	return result.Plan, err
 }
 
@@ -158,7 +158,9 @@ func (r *Restorer) prepare(ctx context.Context, held map[fsm.Key][]byte, options
 			return nil, fmt.Errorf("%w in %s on server %s: %w; %s", ErrNotSaved, r.files.Path, saved.Server, err, adviceIfNotSaved(err))
 		}
 	}
-	result, err := r.amend(ctx, held)
+	result, err := r.amend(ctx, held, amend.Options{RoleBindings: options.RoleBindings})
+	answer.RestoreNotes = result.Plan.RestoreNotes
+	result.Plan.RestoreNotes = holtapi.RestoreNotes{}
 	answer.Volumes = &result.Plan
 	return result.Changes, err
 }
@@ -175,16 +177,16 @@ func adviceIfNotSaved(cause error) string {
 }
 
 // amend compares the objects of a backup with the state as it is at this moment.
-func (r *Restorer) amend(ctx context.Context, held map[fsm.Key][]byte) (amend.Result, error) {
+func (r *Restorer) amend(ctx context.Context, held map[fsm.Key][]byte, options amend.Options) (amend.Result, error) {
 	if err := r.saver.state.Linearize(ctx); err != nil {
 		return amend.Result{}, err
 	}
 	view := r.saver.state.View()
-	return amendBackup(held, &view)
+	return amendBackup(held, &view, options)
 }
 
-func amendBackup(held map[fsm.Key][]byte, present *fsm.View) (amend.Result, error) {
-	result, err := amend.Backup(held, present, time.Now())
+func amendBackup(held map[fsm.Key][]byte, present *fsm.View, options amend.Options) (amend.Result, error) {
+	result, err := amend.Backup(held, present, options, time.Now())
 	if err != nil {
 		return amend.Result{}, fmt.Errorf("%w: %w", ErrUnsuitable, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"reflect"
 	"testing"
 
 	"github.com/holt-project/holt/fsm"
@@ -25,7 +26,7 @@ func TestRestore(t *testing.T) {
 	done, err := restorer(t, c, ring, keep).Restore(t.Context(), bytes.NewReader(data), holtapi.RestoreOptions{})
 	want := holtapi.RestoreAnswer{Before: 2, Snapshot: 60000, After: fsm.RevisionJump + 120000, Objects: 60000, Kept: 1,
 		Volumes: done.Volumes, Backup: done.Backup}
-	if err != nil || done != want || pieces < 3 {
+	if err != nil || !reflect.DeepEqual(done, want) || pieces < 3 {
 		t.Errorf("%+v in %d pieces, %v", done, pieces, err)
 	}
 	if c.View().Len() != 60001 || c.View().Staged() != "" {

@@ -10,7 +10,10 @@ import (
 	"sync"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/network/podranges"
 	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/holtapi"
@@ -19,26 +22,45 @@ import (
 )
 
 const (
-	namespaces = "namespaces"
-	nodes      = "nodes"
+	namespaces          = "namespaces"
+	nodes               = "nodes"
+	pods                = "pods"
+	jobs                = "jobs.batch"
+	cronJobs            = "cronjobs.batch"
+	roleBindings        = "rolebindings.rbac.authorization.k8s.io"
+	clusterRoleBindings = "clusterrolebindings.rbac.authorization.k8s.io"
+
 	// maxEffectBytes keeps an answer below the 1 MiB that a follower passes on from the leader.
 	maxEffectBytes = 512 << 10
 	// maxUnreportedNodes does the same for the names of nodes.
 	maxUnreportedNodes = 1000
+	// maxNoteBytes does the same for the role bindings, and for the Jobs.
+	maxNoteBytes = 100 << 10
 )
 
 var (
-	resources = []string{namespaces, nodes, volumeutil.Claims, volumeutil.Volumes, copies.Store,
+	storageResources = []string{namespaces, nodes, volumeutil.Claims, volumeutil.Volumes, copies.Store,
 		volumeutil.Snapshots, volumeutil.SnapshotContents}
-	registry = sync.OnceValue(kinds.Builtin)
+	resources    = slices.Concat(storageResources, []string{pods, jobs, cronJobs, roleBindings, clusterRoleBindings, kinds.Definitions})
+	podRangesKey = fsm.Key{Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: podranges.ConfigMap}
+	registry     = sync.OnceValue(kinds.Builtin)
 )
 
 // Needs reports whether Backup needs the object with this key.
-func Needs(key fsm.Key) bool { return slices.Contains(resources, key.Resource) }
+func Needs(key fsm.Key) bool { return slices.Contains(resources, key.Resource) || key == podRangesKey }
+
+// ConcernsVolumes selects the objects that the rules about volumes need. If Backup gets only these, no other rule has any effect.
+func ConcernsVolumes(key fsm.Key) bool { return slices.Contains(storageResources, key.Resource) }
+
+// Options are an administrator's choices.
+type Options struct {
+	// RoleBindings restores access that has been revoked since the backup.
+	RoleBindings bool
+}
 
 // Result is the outcome of Backup.
 type Result struct {
-	// Changes has the new stored form of each changed object. It is nil for an object that must not be restored.
+	// Changes has the new stored form of each changed or added object. It is nil for an object that must not be restored.
 	Changes map[fsm.Key][]byte
 	Plan    holtapi.RestorePlan
 }
@@ -48,7 +70,11 @@ type amendment struct {
 	// backup is edited in place, and becomes the restored state.
 	backup  *objects
 	present *present
+	options Options
 	effects []holtapi.RestoreEffect
+	notes   holtapi.RestoreNotes
+	// crds has the names of the backup's CRDs.
+	crds map[string]bool
 	// leftOut has the data that the left-out records pointed to.
 	leftOut map[string][]holding
 	// recency has the orphaned volumes that compete for one claim.
@@ -57,12 +83,16 @@ type amendment struct {
 
 // Backup applies all rules. stored has the stored form of each object of the backup that Needs selects. view is the state
 // that the restore replaces, or nil if there is none. Backup fails if it cannot decode an object.
-func Backup(stored map[fsm.Key][]byte, view *fsm.View, now time.Time) (Result, error) {
+func Backup(stored map[fsm.Key][]byte, view *fsm.View, options Options, now time.Time) (Result, error) {
 	a := amendment{backup: newObjects(), present: newPresent(view), leftOut: map[string][]holding{},
-		recency: map[string]volumedata.Recency{}}
+		recency: map[string]volumedata.Recency{}, options: options, crds: map[string]bool{}}
 	// An object may come from a build that encodes it differently, so changes are found by comparing this build's encodings.
 	before := map[fsm.Key][]byte{}
 	for key, raw := range stored {
+		if key.Resource == kinds.Definitions {
+			a.crds[key.Name] = true
+			continue
+		}
 		kind := registry().ByStore(key.Resource)
 		value, err := kind.Decode(raw)
 		if err != nil {
@@ -77,8 +107,8 @@ func Backup(stored map[fsm.Key][]byte, view *fsm.View, now time.Time) (Result, e
 	}
 	a.present.sameCluster = a.present.clusterID() != "" && a.present.clusterID() == a.backup.clusterID()
 
-	// Retain comes first, because a volume that keeps it has no pending deletion. The effects and the reports come last,
-	// because they describe the outcome of the other rules.
+	// Retain comes first, because a volume that keeps it has no pending deletion. The pods, the effects and the reports
+	// come last, because they depend on the outcome of the other rules.
 	a.keepRetain()
 	a.cancelClaimDeletions()
 	a.protectSnapshots()
@@ -86,21 +116,27 @@ func Backup(stored map[fsm.Key][]byte, view *fsm.View, now time.Time) (Result, e
 	a.stopVolumeDeletions()
 	a.markClaims()
 	a.markMisplaced()
+	a.withholdRevokedAccess()
+	a.advanceCronJobs(now)
+	a.advanceJobs()
+	if err := a.keepPods(now); err != nil {
+		return Result{}, err
+	}
 	a.compareWithPresent(now)
 	a.updateReports(now)
 
 	changes := map[fsm.Key][]byte{}
-	for key, old := range before {
-		value, restored := a.backup.all[key]
-		if !restored {
+	for key := range before {
+		if a.backup.all[key] == nil {
 			changes[key] = nil
-			continue
 		}
+	}
+	for key, value := range a.backup.all {
 		raw, err := registry().ByStore(key.Resource).Encode(value)
 		if err != nil {
 			return Result{}, fmt.Errorf("%s: %w", key, err)
 		}
-		if !bytes.Equal(raw, old) {
+		if !bytes.Equal(raw, before[key]) {
 			changes[key] = raw
 		}
 	}
@@ -125,7 +161,7 @@ func (a *amendment) plan() holtapi.RestorePlan {
 			cmp.Compare(x.Volume, y.Volume),
 			cmp.Compare(x.Note, y.Note))
 	})
-	plan := holtapi.RestorePlan{Effects: []holtapi.RestoreEffect{}, Omitted: map[holtapi.EffectKind]int{}}
+	plan := holtapi.RestorePlan{Effects: []holtapi.RestoreEffect{}, Omitted: map[holtapi.EffectKind]int{}, RestoreNotes: a.sortedNotes()}
 	size := 0
 	for _, effect := range a.effects {
 		encoded, _ := json.Marshal(effect) // strings cannot fail
@@ -142,4 +178,31 @@ func (a *amendment) plan() holtapi.RestorePlan {
 		}
 	}
 	return plan
+}
+
+// sortedNotes sorts the notes, and leaves out the last ones if there are too many.
+func (a *amendment) sortedNotes() holtapi.RestoreNotes {
+	notes := a.notes
+	slices.SortFunc(notes.RoleBindings, func(x, y holtapi.RevokedBinding) int {
+		return cmp.Or(cmp.Compare(x.Namespace, y.Namespace), cmp.Compare(x.Name, y.Name))
+	})
+	slices.SortFunc(notes.Jobs, func(x, y holtapi.HeldJob) int {
+		return cmp.Or(cmp.Compare(x.Namespace, y.Namespace), cmp.Compare(x.Name, y.Name))
+	})
+	notes.RoleBindings, notes.OmittedRoleBindings = truncate(notes.RoleBindings)
+	notes.Jobs, notes.OmittedJobs = truncate(notes.Jobs)
+	return notes
+}
+
+// truncate returns the first entries that fit into maxNoteBytes, and the number of the others.
+func truncate[T any](entries []T) (kept []T, omitted int) {
+	size := 0
+	for i, entry := range entries {
+		encoded, _ := json.Marshal(entry) // strings cannot fail
+		size += len(encoded)
+		if size > maxNoteBytes {
+			return entries[:i], len(entries) - i
+		}
+	}
+	return entries, 0
 }

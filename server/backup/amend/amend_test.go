@@ -364,7 +364,7 @@ func TestThePlanFitsIntoAForwardedAnswer(t *testing.T) {
 }
 
 func TestAnUndecodableObjectIsAnError(t *testing.T) {
-	if _, err := amend.Backup(map[fsm.Key][]byte{keyOf(claim()): []byte("garbage")}, nil, now); err == nil {
+	if _, err := amend.Backup(map[fsm.Key][]byte{keyOf(claim()): []byte("garbage")}, nil, amend.Options{}, now); err == nil {
 		t.Error("it was taken for absent")
 	}
 }

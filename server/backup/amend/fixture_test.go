@@ -83,7 +83,7 @@ func restore(t *testing.T, backup, present state) (fsm.View, amend.Result) {
 		view = new(viewOf(t, present.encode(t)))
 	}
 	stored := backup.encode(t)
-	result, err := amend.Backup(stored, view, now)
+	result, err := amend.Backup(stored, view, amend.Options{}, now)
 	testkit.Must(t, err)
 	for key, raw := range result.Changes {
 		stored[key] = raw

@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 
 	snapshotv1 "github.com/kubernetes-csi/external-snapshotter/client/v8/apis/volumesnapshot/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -18,7 +20,7 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// objects are the storage objects of one state. The typed maps point to the same objects as all.
+// objects are the objects of one state that Needs selects. The typed maps point to the same objects as all.
 type objects struct {
 	all        map[fsm.Key]fsm.Value
 	namespaces map[string]*corev1.Namespace
@@ -28,6 +30,14 @@ type objects struct {
 	records    map[string]*copies.VolumeCopies
 	snapshots  map[fsm.Key]*snapshot
 	contents   map[string]*content
+	pods       map[fsm.Key]*corev1.Pod
+	jobs       map[fsm.Key]*batchv1.Job
+	cronJobs   map[fsm.Key]*batchv1.CronJob
+	bindings   map[fsm.Key]binding
+	// podsByOwner finds pods by the UID of their controller. It may list pods that have been removed.
+	podsByOwner map[types.UID][]fsm.Key
+	// podRanges is the content of the ConfigMap that adds address ranges for pods.
+	podRanges map[string]string
 }
 
 // snapshot and content are custom objects. Changes go to the embedded object, and typed is a copy from before any change.
@@ -44,14 +54,19 @@ type (
 
 func newObjects() *objects {
 	return &objects{
-		all:        map[fsm.Key]fsm.Value{},
-		namespaces: map[string]*corev1.Namespace{},
-		nodes:      map[string]*corev1.Node{},
-		claims:     map[fsm.Key]*corev1.PersistentVolumeClaim{},
-		volumes:    map[string]*corev1.PersistentVolume{},
-		records:    map[string]*copies.VolumeCopies{},
-		snapshots:  map[fsm.Key]*snapshot{},
-		contents:   map[string]*content{},
+		all:         map[fsm.Key]fsm.Value{},
+		namespaces:  map[string]*corev1.Namespace{},
+		nodes:       map[string]*corev1.Node{},
+		claims:      map[fsm.Key]*corev1.PersistentVolumeClaim{},
+		volumes:     map[string]*corev1.PersistentVolume{},
+		records:     map[string]*copies.VolumeCopies{},
+		snapshots:   map[fsm.Key]*snapshot{},
+		contents:    map[string]*content{},
+		pods:        map[fsm.Key]*corev1.Pod{},
+		jobs:        map[fsm.Key]*batchv1.Job{},
+		cronJobs:    map[fsm.Key]*batchv1.CronJob{},
+		bindings:    map[fsm.Key]binding{},
+		podsByOwner: map[types.UID][]fsm.Key{},
 	}
 }
 
@@ -70,7 +85,28 @@ func (o *objects) add(key fsm.Key, value fsm.Value) {
 		o.records[key.Name] = v
 	case *kinds.CustomObject:
 		o.addCustom(key, v)
+	case *corev1.Pod:
+		o.pods[key] = v
+		if owner := metav1.GetControllerOfNoCopy(v); owner != nil {
+			o.podsByOwner[owner.UID] = append(o.podsByOwner[owner.UID], key)
+		}
+	case *batchv1.Job:
+		o.jobs[key] = v
+	case *batchv1.CronJob:
+		o.cronJobs[key] = v
+	case *rbacv1.RoleBinding:
+		o.bindings[key] = binding{Value: v, role: v.RoleRef, subjects: &v.Subjects}
+	case *rbacv1.ClusterRoleBinding:
+		o.bindings[key] = binding{Value: v, role: v.RoleRef, subjects: &v.Subjects}
+	case *corev1.ConfigMap:
+		o.podRanges = v.Data
 	}
+}
+
+// hasSame reports whether the object with this key is obj, perhaps in another version.
+func (o *objects) hasSame(key fsm.Key, obj metav1.Object) bool {
+	own := o.all[key]
+	return own != nil && own.GetUID() == obj.GetUID()
 }
 
 // addCustom skips an object that does not fit its type, because no controller acts on such an object.

@@ -36,6 +36,9 @@ func newPresent(view *fsm.View) *present {
 				p.add(o.Key, o.Value)
 			}
 		}
+		if o, exists := view.Get(podRangesKey); exists {
+			p.add(o.Key, o.Value)
+		}
 	}
 	p.disks = volumedata.NewDisks(maps.Values(p.nodes))
 	for node := range p.nodes {
@@ -170,4 +173,10 @@ func (a *amendment) volumeIsGone(name string) bool {
 		return a.dataIsGone(name)
 	}
 	return a.present.sameCluster && len(a.present.sameVolumes(pv)) == 0
+}
+
+// namespaceLivesOn reports whether a namespace of the backup still exists, and has not been replaced by another with its name.
+func (a *amendment) namespaceLivesOn(name string) bool {
+	old := a.backup.namespaces[name]
+	return old != nil && a.present.hasSame(fsm.Key{Resource: namespaces, Name: name}, old)
 }
