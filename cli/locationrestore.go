@@ -60,7 +60,8 @@ func (r *locationRestoreFlags) add(cmd *cobra.Command) {
 	r.choice.add(cmd)
 	f.StringSliceVar(&r.ignoredListeners, "ignore-listener", nil,
 		"with --restore, the `IP:PORT` of an old server at which a program that is not one of the cluster's servers is listening")
-	f.BoolVar(&r.ignoreUnreadable, "ignore-unreadable-volumes", false, "with --restore, continue even if the keys do not open the backups of some volumes")
+	f.BoolVar(&r.ignoreUnreadable, "ignore-unreadable-volumes", false,
+		"with --restore, continue even if the keys do not open the backups of some volumes, or a recovery point cannot be read")
 }
 
 // check rejects flags that would otherwise create a new, empty cluster although the user has asked for a restore.
@@ -124,6 +125,7 @@ func printRestoredLocation(out io.Writer, restored recovery.RestoredLocation) er
 		fmt.Fprintln(w, "Warning:", warning)
 	}
 	fmt.Fprintf(w, "Restored the cluster's state from the backup taken at %s (%s).\n", created, restored.Address)
+	printRecoveredNamespaces(w, restored)
 
 	outcomes := map[totalloss.Outcome]bool{}
 	if len(restored.Claims) > 0 {
@@ -134,7 +136,7 @@ func printRestoredLocation(out io.Writer, restored recovery.RestoredLocation) er
 		fmt.Fprintf(w, "%s\t%s\t%s\n", claim.Namespace, claim.Name, describeClaimBackup(claim))
 	}
 	if len(restored.Others) > 0 {
-		fmt.Fprintln(w, "\nThese PVCs have backups, but were created after the state was saved, or deleted before. To restore one, run:")
+		fmt.Fprintln(w, "\nThese PVCs have backups, but were created after their namespace was last saved, or deleted before. To restore one, run:")
 	}
 	for _, claim := range restored.Others {
 		command := fmt.Sprintf("holt volume restore %s -n %s", claim.Name, claim.Namespace)
@@ -147,7 +149,8 @@ func printRestoredLocation(out io.Writer, restored recovery.RestoredLocation) er
 		fmt.Fprintf(w, "  %s\t# %s\n", command, describeClaimBackup(claim))
 	}
 
-	fmt.Fprintf(w, "\nNext:\n  %s\n", strings.Join(stepsAfterRestore(outcomes, restored.Nodes), "\n  "))
+	steps := slices.Concat(stepsAfterRestore(outcomes, restored.Nodes), stepsForDumps(restored.Claims))
+	fmt.Fprintf(w, "\nNext:\n  %s\n", strings.Join(steps, "\n  "))
 	fmt.Fprintln(w, "Do not start the old servers with their old data, because they would form a second cluster.")
 	return w.Flush()
 }

@@ -14,8 +14,8 @@ var serverPackagesOfCommands = map[string][]string{
 	"server/backup":    {"cli/drill", "cli/drill.go", "cli/serverrestore.go", "cli/snapshot.go"},
 	"server/backup/s3": {"cli/drill.go", "cli/s3.go", "cli/serverrestore.go", "cli/snapshot.go", "cli/snapshotimages.go"},
 	// These commands restore, recover or check a cluster while none of its servers runs.
-	"server/backup/recovery":        {"cli/drill", "cli/drill.go", "cli/locationrestore.go", "cli/recover.go", "cli/serverrestore.go"},
-	"server/backup/amend/totalloss": {"cli/locationrestore.go"},
+	"server/backup/recovery":        {"cli/drill", "cli/drill.go", "cli/locationpoints.go", "cli/locationrestore.go", "cli/recover.go", "cli/serverrestore.go"},
+	"server/backup/amend/totalloss": {"cli/locationpoints.go", "cli/locationrestore.go"},
 	// holt install checks manifests before there is a cluster.
 	"server/kinds": {"cli/install/manifests.go"},
 

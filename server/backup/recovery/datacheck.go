@@ -90,7 +90,7 @@ func (d DataCheck) Run(ctx context.Context, path string) (checked CheckedData, e
 		return CheckedData{}, err
 	}
 	state := fsm.New(kinds.Builtin().Schema(), 0)
-	if err := f.Load(ctx, state, d.Keys, api.DefaultVersion.GitVersion, nil, 0); err != nil {
+	if err := f.LoadAsSaved(ctx, state, d.Keys, api.DefaultVersion.GitVersion, nil, 0); err != nil {
 		return CheckedData{}, err
 	}
 	runner, cleanUp, err := temporaryRestic()
@@ -114,8 +114,18 @@ func (d DataCheck) Run(ctx context.Context, path string) (checked CheckedData, e
 			return CheckedData{}, err
 		}
 	}
-	checked.Volumes = d.checkVolumes(ctx, store, state.View(), f.Created)
+	d.SkipUnreadablePoints = true
+	plan, err := d.planRecovery(ctx, store, state, f.Header)
+	if err != nil {
+		return CheckedData{}, err
+	}
+	checked.Volumes = d.checkVolumes(ctx, store, plan.Plan)
 	checked.History, checked.Problems = d.checkHistory(ctx, store)
+	for _, namespace := range plan.namespaces {
+		if namespace.Unreadable != nil {
+			checked.Problems = append(checked.Problems, fmt.Sprintf("namespace %s cannot be recovered from its point: %v", namespace.Name, namespace.Unreadable))
+		}
+	}
 	for _, err := range store.Catalog.Contents().Unreadable {
 		checked.Problems = append(checked.Problems, err.Error())
 	}
@@ -139,8 +149,7 @@ func (d DataCheck) clusterDir(id string) (cluster location.Location, err error) 
 	return location.Open(d.S3, strings.Join(dirParts, "/"))
 }
 
-func (d DataCheck) checkVolumes(ctx context.Context, store volumes.Store, view fsm.View, saved time.Time) []CheckedVolume {
-	plan := totalloss.Match(view, totalloss.Sources{Catalog: store.Catalog.Contents(), Saved: saved, At: d.At})
+func (d DataCheck) checkVolumes(ctx context.Context, store volumes.Store, plan totalloss.Plan) []CheckedVolume {
 	checked := []CheckedVolume{}
 	for _, claim := range plan.Claims {
 		switch claim.Outcome {

@@ -9,6 +9,8 @@
 // writes the state to a temporary directory, and renames that into place last. So after a crash the data directory has no
 // state, a server refuses to start from it, and the restore can be repeated.
 //
+// RestoreLocation takes the objects of each namespace from its last complete recovery point (points.go).
+//
 // The other functions only read, and also serve the restore drill. FindBackup chooses a backup in a location, ListBackup
 // decodes its objects, and a DataCheck reads back the volumes and images that belong to it.
 //

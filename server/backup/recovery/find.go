@@ -28,6 +28,8 @@ type BackupChoice struct {
 	At time.Time
 	// Cluster is the start of a cluster's ID. It is needed only if the keys open the backups of several clusters.
 	Cluster string
+	// SkipUnreadablePoints takes a namespace from the state if its recovery point cannot be read for any reason.
+	SkipUnreadablePoints bool
 	// Progress may be nil.
 	Progress backup.Progress
 }

@@ -48,6 +48,9 @@ type RestoredLocation struct {
 	Created time.Time
 	// Warnings are about the backups that could not be used.
 	Warnings []string
+	// Namespaces leaves out the cluster's own, such as kube-system, which always come from the state.
+	Namespaces    []RecoveredNamespace
+	MovedServices []totalloss.MovedService
 	// Claims are the PVCs of the state, except for the ephemeral ones. Others have a backup, but are not in the state.
 	Claims, Others []RestoredClaim
 	// Nodes is how many nodes the cluster had that could run pods.
@@ -66,8 +69,9 @@ type RestoredClaim struct {
 	OtherNamespace bool
 }
 
-// RestoreLocation is Restore for a cluster that has lost every machine. It takes the state from target.BackupTo, removes the
-// nodes, and has each PVC filled from its backup once the server runs. If it has restored the directory before, it does nothing.
+// RestoreLocation is Restore for a cluster that has lost every machine. It takes the state and the recovery points from
+// target.BackupTo, removes the nodes, and has each PVC filled from its backup once the server runs. If it has restored the
+// directory before, it does nothing.
 func RestoreLocation(ctx context.Context, target Target, request LocationRestore) (RestoredLocation, error) {
 	if len(target.Join) > 0 {
 		return RestoredLocation{}, errors.New("--restore cannot be used with --join: restore the first server, and then join the others without --restore")
@@ -118,7 +122,14 @@ func (request LocationRestore) restore(ctx context.Context, target Target, found
 		if header.Key == "" { // the file may have been replaced since it was checked
 			return fmt.Errorf("%s: %w", found.Address, errNotEncrypted)
 		}
-		plan := totalloss.Match(r.store.View(), totalloss.Sources{Catalog: store.Catalog.Contents(), Saved: header.Created, At: request.At})
+		request.SkipUnreadablePoints = request.IgnoreUnreadable
+		recovered, err := request.planRecovery(ctx, store, r.store, header)
+		if err != nil {
+			return err
+		}
+		plan := recovered.Plan
+		done.Namespaces = recovered.namespaces
+		done.MovedServices = recovered.moved
 		if plan.RestoresVolumes() {
 			if err := runner.Check(ctx); err != nil {
 				return fmt.Errorf("the volumes cannot be restored: %w", err)

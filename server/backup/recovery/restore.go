@@ -63,10 +63,10 @@ type Restored struct {
 // is the cluster's only server, with the backup's CA, tokens and address ranges. keys decrypt the backup, and become the
 // server's keys.
 func Restore(ctx context.Context, target Target, file io.Reader, keys encryption.Ring) (Restored, error) {
-	return restoreFile(ctx, target, file, keys, func(*restore, backup.Header) error { return nil })
+	return restoreFile(ctx, target, file, keys, nil)
 }
 
-// restoreFile is Restore with a step that may reject or change the loaded state before it is written.
+// restoreFile is Restore with an optional step that gets the state as it was saved, and must amend or reject it.
 func restoreFile(ctx context.Context, target Target, file io.Reader, keys encryption.Ring, prepare func(*restore, backup.Header) error) (Restored, error) {
 	if err := checkEmpty(target.Dir); err != nil { // check first: locking would create a file in an unrelated directory
 		return Restored{}, err
@@ -96,15 +96,17 @@ func restoreFile(ctx context.Context, target Target, file io.Reader, keys encryp
 	defer cancel()
 	wg.Go(func() { memory.New().Run(ctx) }) // manage memory as a server does, so that the same machine is large enough
 	r := restore{target: target, kinds: kinds.Builtin()}
-	if err := r.load(ctx, f, keys); err != nil {
+	if err := r.load(ctx, f, keys, prepare != nil); err != nil {
 		return Restored{}, err
 	}
 	done := Restored{Backup: f.Header, OldServers: oldServers(r.store.View())}
 	if err := r.checkGone(ctx, done.OldServers); err != nil {
 		return Restored{}, err
 	}
-	if err := prepare(&r, f.Header); err != nil {
-		return Restored{}, err
+	if prepare != nil {
+		if err := prepare(&r, f.Header); err != nil {
+			return Restored{}, err
+		}
 	}
 	if err := r.write(keys); err != nil {
 		return Restored{}, fmt.Errorf("%w; the directory has no state yet, so you can run the command again", err)
@@ -161,9 +163,13 @@ type restore struct {
 }
 
 // load reads and verifies the backup, and issues the server's certificate.
-func (r *restore) load(ctx context.Context, f *backup.File, keys encryption.Ring) (err error) {
+func (r *restore) load(ctx context.Context, f *backup.File, keys encryption.Ring, asSaved bool) (err error) {
 	r.store = fsm.New(r.kinds.Schema(), 0)
-	if err := f.Load(ctx, r.store, keys, api.DefaultVersion.GitVersion, []fsm.Selection{bootstrap.KeyListing}, revisionFloor()); err != nil {
+	load := f.Load
+	if asSaved {
+		load = f.LoadAsSaved
+	}
+	if err := load(ctx, r.store, keys, api.DefaultVersion.GitVersion, []fsm.Selection{bootstrap.KeyListing}, revisionFloor()); err != nil {
 		return err
 	}
 	if r.cluster, err = clusterkeys.Load(r.store.View()); err != nil {

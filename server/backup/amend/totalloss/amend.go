@@ -13,6 +13,8 @@ import (
 )
 
 const (
+	namespaces     = "namespaces"
+	services       = "services"
 	nodes          = "nodes"
 	pods           = "pods"
 	jobs           = "jobs.batch"
@@ -37,7 +39,11 @@ func Amend(registry *kinds.Registry, view fsm.View, plan Plan) (map[fsm.Key][]by
 	a.amendPods()
 	a.restartJobDeadlines()
 	a.amendVolumes(plan)
+	return a.encode(registry)
+}
 
+// encode returns the stored form of the changes.
+func (a *amendment) encode(registry *kinds.Registry) (map[fsm.Key][]byte, error) {
 	changes := map[fsm.Key][]byte{}
 	for key, value := range a.changed {
 		if value == nil {

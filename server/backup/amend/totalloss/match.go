@@ -69,8 +69,18 @@ type Sources struct {
 	Catalog *catalog.Contents
 	// Saved is when the state was backed up.
 	Saved time.Time
-	// At rules out later backups of volumes, unless it is zero.
+	// At rules out later points and backups of volumes, unless it is zero.
 	At time.Time
+	// Points says when each recovery point that has been merged into the state was taken, by namespace.
+	Points map[string]time.Time
+}
+
+// claimsSaved returns when the claims of a namespace were saved. They come from its point or from the state, whichever is newer.
+func (s Sources) claimsSaved(namespace string) time.Time {
+	if taken := s.Points[namespace]; taken.After(s.Saved) {
+		return taken
+	}
+	return s.Saved
 }
 
 // matcher chooses backups for the claims of one state.
@@ -89,7 +99,7 @@ func Match(view fsm.View, sources Sources) Plan {
 		successors: map[types.NamespacedName][]catalog.Entry{}}
 	for _, volume := range sources.Catalog.Volumes() {
 		for _, entry := range sources.Catalog.Of(volume) {
-			if sources.At.IsZero() || !entry.Backup.Taken.After(sources.At) {
+			if sources.inTime(entry.Backup.Taken) {
 				m.add(entry)
 			}
 		}
@@ -110,7 +120,7 @@ func Match(view fsm.View, sources Sources) Plan {
 func (m matcher) add(entry catalog.Entry) {
 	m.byVolume[entry.Volume.Name] = append(m.byVolume[entry.Volume.Name], entry)
 	m.byClaim[entry.Volume.ClaimUID] = append(m.byClaim[entry.Volume.ClaimUID], entry)
-	if entry.Volume.Restored && entry.Backup.Taken.After(m.Saved) {
+	if entry.Volume.Restored && entry.Backup.Taken.After(m.claimsSaved(entry.Backup.Namespace)) {
 		name := types.NamespacedName{Namespace: entry.Backup.Namespace, Name: entry.Volume.Claim}
 		m.successors[name] = append(m.successors[name], entry)
 	}
@@ -127,7 +137,7 @@ func (m matcher) match(c *corev1.PersistentVolumeClaim) Claim {
 	lastRestore := volumebackup.LastRestore(c)
 	origin, wasRestored := m.Catalog.Find(lastRestore.Backup, lastRestore.Volume)
 	// A claim is not backed up while it waits for its data, so a later backup proves that the restore has finished.
-	finishedSince := found && backup.Backup.Taken.After(m.Saved)
+	finishedSince := found && backup.Backup.Taken.After(m.claimsSaved(c.Namespace))
 	switch {
 	case m.isEphemeral(claim):
 		claim.Outcome = Ephemeral
@@ -157,11 +167,11 @@ func (m matcher) match(c *corev1.PersistentVolumeClaim) Claim {
 // A later claim of the same name counts only if it was restored. Otherwise it may be the empty one that a StatefulSet creates
 // after a deletion by mistake.
 func (m matcher) ownBackup(c *corev1.PersistentVolumeClaim) (catalog.Entry, bool) {
-	namespace, exists := m.view.Get(fsm.Key{Resource: "namespaces", Name: c.Namespace})
+	namespace, exists := m.view.Get(fsm.Key{Resource: namespaces, Name: c.Namespace})
 	successors := m.successors[types.NamespacedName{Namespace: c.Namespace, Name: c.Name}]
 	candidates := slices.Concat(m.byVolume[volumeutil.VolumeName(c)], m.byClaim[c.UID], successors)
 	candidates = slices.DeleteFunc(candidates, func(e catalog.Entry) bool {
-		return !exists || e.Backup.NamespaceUID != namespace.Value.GetUID()
+		return !exists || !m.Catalog.Owns(namespace.Value.GetUID(), e.Backup.NamespaceUID)
 	})
 	if len(candidates) == 0 {
 		return catalog.Entry{}, false

@@ -31,7 +31,11 @@ func (a *amendment) amendVolumes(plan Plan) {
 		case Restore:
 			a.changed[key] = a.restoring(claim, plan.Nodes)
 		case Lost:
-			lost[volumeutil.VolumeName(claim.PersistentVolumeClaim)] = true
+			// A claim from a recovery point may name a volume that another claim has adopted since.
+			name := volumeutil.VolumeName(claim.PersistentVolumeClaim)
+			if claim.Volume != nil || volumeutil.Volume(a.view, name) == nil {
+				lost[name] = true
+			}
 		case Unprovisioned:
 			next := claim.DeepCopy()
 			forgetBinding(next)

@@ -1,0 +1,78 @@
+package totalloss
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/server/backup/volumes/catalog"
+)
+
+// Origin says where the objects of a namespace come from.
+type Origin int
+
+const (
+	// FromPoint namespaces get the objects of a recovery point.
+	FromPoint Origin = iota
+	// FromState namespaces have no usable point, and stay as the state has them.
+	FromState
+	// Deleted namespaces have a point, but were deleted before the state was saved. They do not come back.
+	Deleted
+)
+
+// Namespace is the choice for one namespace.
+type Namespace struct {
+	Name   string
+	Origin Origin
+	// Point is set unless the origin is FromState.
+	Point catalog.Point
+}
+
+// ChoosePoints returns the origin of each namespace that the state or a complete point has, in alphabetical order. view is the
+// state as it was saved.
+//
+// It leaves out the cluster's own namespaces, which always come from the state. They hold keys, revocations and settings, which
+// must be as new as possible, and must match the cluster-wide objects.
+func ChoosePoints(view fsm.View, sources Sources) []Namespace {
+	choices := map[string]Namespace{}
+	for o := range view.List(namespaces, "") {
+		choices[o.Name] = Namespace{Name: o.Name, Origin: FromState}
+	}
+	for _, point := range slices.SortedFunc(maps.Values(sources.Catalog.Points), catalog.NewestPointFirst) {
+		if choices[point.Namespace].Point.ID != "" || !sources.canUse(point) {
+			continue
+		}
+		choice := Namespace{Name: point.Namespace, Origin: FromPoint, Point: point}
+		stored, exists := view.Get(fsm.Key{Resource: namespaces, Name: point.Namespace})
+		isSame := exists && stored.Value.GetUID() == point.NamespaceUID
+		switch {
+		case point.Taken.After(sources.Saved):
+		case exists && !isSame:
+			continue // the point belongs to an earlier namespace with the same name
+		case !exists || stored.Value.GetDeletionTimestamp() != nil:
+			choice.Origin = Deleted
+		}
+		choices[point.Namespace] = choice
+	}
+	delete(choices, metav1.NamespaceSystem)
+	delete(choices, metav1.NamespacePublic)
+	delete(choices, corev1.NamespaceNodeLease)
+	var sorted []Namespace
+	for _, name := range slices.Sorted(maps.Keys(choices)) {
+		sorted = append(sorted, choices[name])
+	}
+	return sorted
+}
+
+// canUse reports whether a point is complete and in time. That includes its volumes, which would otherwise get backups from
+// before its objects.
+func (s Sources) canUse(point catalog.Point) bool {
+	isLate := func(claim catalog.PointClaim) bool { return !s.inTime(s.Catalog.Backups[claim.Backup].Taken) }
+	return s.inTime(point.Taken) && s.Catalog.IsComplete(point) && !slices.ContainsFunc(point.Claims, isLate)
+}
+
+func (s Sources) inTime(taken time.Time) bool { return s.At.IsZero() || !taken.After(s.At) }
