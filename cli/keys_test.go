@@ -77,6 +77,10 @@ func TestKeysCountAsExportedOnlyOnceTheyAreWritten(t *testing.T) {
 	testkit.Must(t, err)
 	var marked atomic.Bool
 	useHandler(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == holtapi.PathRecoveryKey { // as v0.4.0 responds
+			http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
+			return
+		}
 		var answer any = ring
 		if r.URL.Path == holtapi.PathKeyMarks {
 			marked.Store(r.URL.Query().Get("exported") == ring.Primary())

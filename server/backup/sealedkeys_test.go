@@ -42,7 +42,8 @@ func TestARecoveryKeyOpensLaterBackups(t *testing.T) {
 	notAuthentic, err := recipient.Seal(foreign)
 	testkit.Must(t, err)
 
-	const clusterDir, name = "0123456789abcdef", "s1/holt-20200101T000000Z.snapshot"
+	const clusterDir = "0123456789abcdef"
+	const name = "s1/holt-20200101T000000Z.snapshot"
 	store := s3test.New(t).Config
 	for _, address := range []string{t.TempDir(), "s3://bucket/holt"} {
 		root, err := location.Open(store, address)

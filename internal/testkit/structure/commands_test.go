@@ -11,8 +11,9 @@ var serverPackagesOfCommands = map[string][]string{
 	"server/console/port": {"cli/server.go"},
 
 	// These commands read and write backup files, also without a cluster.
-	"server/backup":    {"cli/drill", "cli/drill.go", "cli/serverrestore.go", "cli/snapshot.go"},
-	"server/backup/s3": {"cli/drill.go", "cli/s3.go", "cli/serverrestore.go", "cli/snapshot.go", "cli/snapshotimages.go"},
+	"server/backup": {"cli/drill", "cli/drill.go", "cli/keysfile.go", "cli/locationrestore.go", "cli/serverrestore.go", "cli/snapshot.go",
+		"cli/snapshotimages.go"},
+	"server/backup/s3": {"cli/drill.go", "cli/keysfile.go", "cli/s3.go", "cli/serverrestore.go", "cli/snapshot.go", "cli/snapshotimages.go"},
 	// These commands restore, recover or check a cluster while none of its servers runs.
 	"server/backup/recovery":        {"cli/drill", "cli/drill.go", "cli/locationpoints.go", "cli/locationrestore.go", "cli/recover.go", "cli/serverrestore.go"},
 	"server/backup/amend/totalloss": {"cli/locationpoints.go", "cli/locationrestore.go"},
