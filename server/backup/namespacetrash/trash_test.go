@@ -153,7 +153,7 @@ func TestANewLeaderNeitherReplacesNorSavesAgain(t *testing.T) {
 
 func TestAFailedSaveIsRepeatedWithTheWholeNamespace(t *testing.T) {
 	inWorld(t, func(w *world) {
-		fullUntil := time.Now().Add(time.Minute)
+		fullUntil := time.Now().Add(retryDelay)
 		w.Refuse = func(ops []fsm.Op) error {
 			if ops[0].Namespace == kinds.TrashEntries && time.Now().Before(fullUntil) {
 				return errors.New("the disk is full")
