@@ -31,20 +31,22 @@ func TestWhatCountsAsAPipe(t *testing.T) {
 	}
 }
 
-func TestAPipeIsRejectedIfNoShellHasPipefail(t *testing.T) {
+func TestAFailureInAPipeIsNoticedWithoutBash(t *testing.T) {
 	shell, err := exec.LookPath("sh")
 	testkit.Must(t, err)
-	if exec.Command(shell, "-c", "set -o pipefail").Run() == nil {
-		t.Skip("this machine's sh has pipefail")
-	}
+	hasPipefail := exec.Command(shell, "-c", "set -o pipefail").Run() == nil
 	bin := t.TempDir()
 	testkit.Must(t, os.Symlink(shell, filepath.Join(bin, "sh")))
 	f := newFixture(t, t.TempDir())
 	f.startShim()
 	testkit.Must(t, f.Restic.Check(t.Context())) // it remembers where restic is
 	t.Setenv("PATH", bin)
-	f.setCommand("echo rows | read -r line; echo rows")
-	wantFailure(t, f.tryBackUp("data"), volumebackup.CauseUnprotected, "pod db", "pipefail")
+	f.setCommand("false | echo rows")
+	if hasPipefail {
+		wantFailure(t, f.tryBackUp("data"), volumebackup.CauseCostly, "pod db", "exit code 1")
+	} else {
+		wantFailure(t, f.tryBackUp("data"), volumebackup.CauseUnprotected, "pod db", "pipefail")
+	}
 	f.setCommand("false || echo 'a|b'")
 	f.mustBackUp("data")
 }

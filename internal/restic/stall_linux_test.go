@@ -11,9 +11,6 @@ import (
 )
 
 func TestOnlyAProcessThatNeitherWorksNorWaitsHasStalled(t *testing.T) {
-	if _, isKnown := bytesReadBy(int64(os.Getpid())); !isKnown {
-		t.Skip("this kernel does not count what a process reads")
-	}
 	for name, c := range map[string]struct {
 		args    []string
 		pending int64

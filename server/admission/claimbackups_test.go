@@ -13,7 +13,8 @@ import (
 
 func TestOnlyTheLeaderWritesAClaimsBackupAnnotations(t *testing.T) {
 	type annotations = map[string]string
-	const status, restored = volumebackup.StatusAnnotation, volumebackup.RestoredAnnotation
+	const status = volumebackup.StatusAnnotation
+	const restored = volumebackup.RestoredAnnotation
 	for name, c := range map[string]struct {
 		verb            string
 		old, sent, want annotations

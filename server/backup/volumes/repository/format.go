@@ -25,7 +25,9 @@ import (
 
 const (
 	// The lowest cost that restic accepts for scrypt.
-	scryptN, scryptR, scryptP = 2, 1, 1
+	scryptN = 2
+	scryptR = 1
+	scryptP = 1
 	// maxScryptMemory bounds N*r and maxScryptWork bounds N*r*p, so that a damaged file cannot exhaust a server. restic stays
 	// below a quarter of the memory, which is 256 MiB.
 	maxScryptMemory = 1 << 21
