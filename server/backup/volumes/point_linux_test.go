@@ -115,6 +115,7 @@ func TestANamespaceWithoutClaimsGetsPointsOnlyForChanges(t *testing.T) {
 		}
 	}
 	w.cluster.Create(&corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}})
+	w.cluster.Put(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "kubernetes"}})
 	expectPoints(0)
 	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: "password"}}
 	w.cluster.Create(secret)
@@ -179,6 +180,16 @@ func TestOnlyANamespaceThatContinuesAnotherGetsItsPoints(t *testing.T) {
 	testkit.Must(t, err)
 	if len(w.contents().Points) > 0 || slices.Contains(w.contents().RepositoryNames(), point.Repository) || w.groups() != "a" {
 		t.Errorf("there are still the points %v and the repositories %v", w.contents().Points, w.contents().RepositoryNames())
+	}
+}
+
+func TestNoPointDisplacesABackupThatWasJustTakenByHand(t *testing.T) {
+	w := newWorldWithPoints(t)
+	w.addClaim("a", "n1", nil)
+	w.mustBackUp("a")
+	w.pass()
+	if got := w.groups(); got != "a" || len(w.points()) > 0 {
+		t.Errorf("got the backups %q and the points %+v", got, w.points())
 	}
 }
 

@@ -99,6 +99,7 @@ func (t *term) planNamespace(v fsm.View, contents *catalog.Contents, namespace *
 	for _, claim := range base.Claims {
 		planned[claim.UID] = claim
 	}
+	soon := volumebackup.FirstDelay(interval)
 	var hasVolumes, isOutdated bool
 	for claim := range claimsIn(v, namespace.Name) {
 		candidate, included := includedTarget(v, claim)
@@ -112,9 +113,16 @@ func (t *term) planNamespace(v fsm.View, contents *catalog.Contents, namespace *
 		if isDue {
 			alone = append(alone, candidate)
 		}
-		isNew := (!isListed || inBase.Skipped) && (isDue || len(contents.Of(candidate.pv.Name)) > 0)
+		// A point backs up all claims. Right after a user has saved or restored one, that would displace the newest backups, which
+		// the user may be about to restore.
+		settled := now.Add(-soon)
 		restored := volumebackup.LastRestore(claim).Finished
-		isOutdated = isOutdated || isNew || hasBase && restored.After(base.Taken) && !restored.After(now)
+		if restored.After(settled) {
+			continue
+		}
+		last, hasBackup := contents.LastGood(candidate.pv.Name)
+		isNew := (!isListed || inBase.Skipped) && (isDue || hasBackup && last.Backup.Taken.Before(settled))
+		isOutdated = isOutdated || isNew || hasBase && restored.After(base.Taken)
 	}
 	if !features.Known(v, features.RecoveryPoints) || namespace.DeletionTimestamp != nil || volumebackup.IsSystemNamespace(namespace.Name) {
 		return never, alone
@@ -124,7 +132,6 @@ func (t *term) planNamespace(v fsm.View, contents *catalog.Contents, namespace *
 	if remembered := t.points[namespace.UID]; remembered != nil {
 		state = *remembered
 	}
-	soon := volumebackup.FirstDelay(interval)
 	switch {
 	case !hasBase && isOutdated, base.Taken.After(now.Add(clockStep)): // in the second case, the clock was set back
 	case !hasBase && hasVolumes:

@@ -4,16 +4,25 @@ import (
 	"cmp"
 	"slices"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/holtapi"
+)
+
+// The objects that every namespace gets, and those that the namespace default gets besides.
+var (
+	initialObjects    = []string{"v1/ServiceAccount/default", "v1/ConfigMap/kube-root-ca.crt"}
+	apiServiceObjects = []string{"v1/Service/kubernetes", "v1/Endpoints/kubernetes", "discovery.k8s.io/v1/EndpointSlice/kubernetes"}
 )
 
 // IsBlank reports whether a namespace has only the objects that every namespace gets.
 func IsBlank(saved holtapi.SavedNamespace) bool {
 	for _, object := range saved.Objects {
 		id := object.GetAPIVersion() + "/" + object.GetKind() + "/" + object.GetName()
-		if id != "v1/ServiceAccount/default" && id != "v1/ConfigMap/kube-root-ca.crt" {
+		isAPIService := saved.Namespace.Name == metav1.NamespaceDefault && slices.Contains(apiServiceObjects, id)
+		if !isAPIService && !slices.Contains(initialObjects, id) {
 			return false
 		}
 	}
