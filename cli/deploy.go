@@ -17,9 +17,9 @@ const defaultDeployTimeout = 10 * time.Minute
 
 type deployOptions struct {
 	deploy.Options
-	source              deploy.Source
-	cluster             clusterFlags
-	yes, print, discard bool
+	source                        deploy.Source
+	cluster                       clusterFlags
+	yes, print, discard, noBackup bool
 }
 
 func newDeploy() *cobra.Command {
@@ -41,6 +41,9 @@ A Compose project remembers its -f, --env-file, --profile and --host-path, so la
 
 Objects that you have removed from the files are deleted from the cluster, except for PersistentVolumeClaims,
 volumes, Namespaces and CustomResourceDefinitions.
+
+If the cluster has a backup location, the command takes a recovery point before a migration, or before a new image
+opens a volume. It does not start a service on an empty volume while the data of a deleted one is in the trash.
 
 To look after the project afterwards, use holt project.`,
 		Example: `  # Deploy the current directory.
@@ -76,6 +79,8 @@ func (o *deployOptions) addFlags(cmd *cobra.Command) {
 	o.addDiscardFlag(cmd)
 	f.BoolVar(&o.DryRun, "dry-run", false, "show the plan without building or changing anything")
 	f.BoolVar(&o.NoGuard, "no-guard", false, "accept the release without a trial, even if it makes the project's sites worse")
+	noBackupFlag(cmd, &o.noBackup, "do not take a recovery point before a migration, or before a new image opens a volume")
+	f.BoolVar(&o.EmptyVolumes, "empty-volumes", false, "start on empty volumes, even if the data of deleted PVCs with the same names is in the trash")
 	f.BoolVar(&o.source.Switch, "switch-files", false,
 		"forget the Compose files, env files, profiles and host paths that the project remembers, and use only those given now")
 	o.addDetailsFlag(cmd)
@@ -231,5 +236,6 @@ func (o *deployOptions) run(cmd *cobra.Command) error {
 	if !o.yes {
 		o.Confirm = func() error { return askYes(cmd, "Type yes to deploy: ") }
 	}
+	o.Safeguard = safeguard(cmd, o.noBackup)
 	return deploy.Run(cmd.Context(), project, o.Options)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/holtapi"
+	"github.com/holt-project/holt/internal/terminal"
 )
 
 func newVolumeBackup() *cobra.Command {
@@ -125,9 +126,10 @@ func selectionFlags(cmd *cobra.Command, s *volume.Selection) {
 
 func newVolumeRestore() *cobra.Command {
 	var o volume.Restore
-	var inPlace, yes bool
+	var inPlace, yes, noBackup, all bool
+	var from string
 	cmd := &cobra.Command{
-		Use:   "restore CLAIM",
+		Use:   "restore (CLAIM | --all --from NODE)",
 		Short: "Restore a volume from a backup",
 		Long: `Restore a volume from a backup.
 
@@ -137,10 +139,19 @@ is complete.
 
 With --in-place, the backup replaces the data of CLAIM, which no pod may be using. The old data stays until the
 restored data has been verified, so there must be room for both. The old data of a local volume then goes to
-the trash.`,
+the trash. Before that, the command takes a recovery point of the namespace, unless the data is gone.
+
+When a node is lost for good, delete its Node, and pass --all --from NODE. That restores the claims of all
+namespaces whose only data was on that node, each from its newest backup.`,
 		Example: `  holt volume restore data -n shop --at 06:00 --to data-old
-  holt volume restore data -n shop --in-place`,
-		Args: arguments("CLAIM"),
+  holt volume restore data -n shop --in-place
+  holt volume restore --all --from agent-2`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if all {
+				return arguments()(cmd, args)
+			}
+			return arguments("CLAIM")(cmd, args)
+		},
 	}
 	selectionFlags(cmd, &o.Selection)
 	f := cmd.Flags()
@@ -150,9 +161,22 @@ the trash.`,
 	completeFlag(cmd, "node", nodeNames)
 	f.BoolVar(&inPlace, "in-place", false, "replace the data of CLAIM, instead of creating a new claim")
 	yesFlag(cmd, &yes, "do not ask before --in-place replaces the data")
+	noBackupFlag(cmd, &noBackup, "do not take a recovery point before --in-place replaces the data")
+	f.BoolVar(&all, "all", false, "restore all volumes of the lost node that --from names")
+	f.StringVar(&from, "from", "", "the lost `node` whose volumes --all restores")
+	cmd.MarkFlagsRequiredTogether("all", "from")
+	for _, other := range []string{"to", "storage-class", "backup", "at"} {
+		cmd.MarkFlagsMutuallyExclusive("all", other)
+	}
 	cmd.MarkFlagsMutuallyExclusive("in-place", "to")
 	cmd.MarkFlagsMutuallyExclusive("in-place", "storage-class")
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, _ []string) (err error) {
+		if all && cmd.Flags().Changed("namespace") {
+			return usageError(cmd, "--all restores the volumes of all namespaces, so it cannot be combined with -n")
+		}
+		if all {
+			return c.RestoreNode(ctx, from, o.Node, confirmation(cmd, c, yes))
+		}
 		o.Namespace = c.namespace
 		o.Claim = c.name
 		if o.To != "" {
@@ -162,6 +186,7 @@ the trash.`,
 		}
 		if inPlace {
 			o.Confirm = func(question string) error { return confirm(cmd, yes, question) }
+			o.Safeguard = safeguard(cmd, noBackup)
 		}
 		name, err := c.Restore(ctx, o)
 		if err != nil {
@@ -170,6 +195,22 @@ the trash.`,
 		c.Note("Restored and verified PVC " + name + ".")
 		return nil
 	})
+}
+
+func noBackupFlag(cmd *cobra.Command, noBackup *bool, usage string) {
+	cmd.Flags().BoolVar(noBackup, "no-backup", false, usage)
+}
+
+// safeguard returns nil if the user wants no recovery point. --yes does not answer its question, because it only agrees to a plan
+// that has a recovery point.
+func safeguard(cmd *cobra.Command, noBackup bool) *volume.Safeguard {
+	if noBackup {
+		return nil
+	}
+	if !terminal.Interactive() {
+		return &volume.Safeguard{}
+	}
+	return &volume.Safeguard{ConfirmWithout: func() error { return askYes(cmd, "Type yes to continue without a recovery point: ") }}
 }
 
 // confirm asks, unless --yes has answered already.

@@ -89,6 +89,9 @@ func (l *fakeLeader) serve(w http.ResponseWriter, r *http.Request) {
 		_ = out.End(cause)
 	case r.URL.Path == holtapi.PathTakeRecoveryPoint && l.updates["all"].Done:
 		answer(l.updates["all"])
+	case r.URL.Path == holtapi.PathTakeRecoveryPoint:
+		l.operations = append(l.operations, "point")
+		answer(l.updates["point"])
 	case strings.HasPrefix(r.URL.Path, holtapi.VolumeBackupsPrefix):
 		operation := strings.TrimSpace(base + " " + claimName)
 		l.operations = append(l.operations, operation)
@@ -219,11 +222,18 @@ func TestARestoreInPlaceAsksFirst(t *testing.T) {
 	if len(l.operations) > 0 {
 		t.Fatalf("%q have run without consent", l.operations)
 	}
+	l.updates["point"] = holtapi.BackupUpdate{Error: "the bucket is full"}
+	wantVolumeOutput(t, "restore data --in-place --yes", false, "the bucket is full", "pass --no-backup")
+	if len(l.operations) != 1 {
+		t.Fatalf("%q have run although the recovery point has failed", l.operations)
+	}
+	wantVolumeOutput(t, "restore data --in-place --yes --no-backup", false, "either all of its old data or all of the backup")
+	l.updates["point"] = holtapi.BackupUpdate{Done: true, Point: &holtapi.RecoveryPoint{ID: "p1", Complete: true}}
 	wantVolumeOutput(t, "restore data --in-place --yes", false, "it is not known whether the operation has finished",
-		"either all of its old data or all of the backup")
+		"either all of its old data or all of the backup", "Took the recovery point p1", "pass --backup b9")
 	l.updates["restore data"] = holtapi.BackupUpdate{Done: true}
 	wantVolumeOutput(t, "restore data --in-place --yes", true, "Restored and verified PVC data.")
-	wantVolumeOutput(t, "restore data --in-place --yes --backup b7", true, "may bring back the replaced data")
+	wantVolumeOutput(t, "restore data --in-place --yes --no-backup --backup b7", true, "may bring back the replaced data")
 	l.updates["forget"] = holtapi.BackupUpdate{Done: true, Claims: l.listed}
 	wantVolumeOutput(t, "forget pvc-1 --yes", true, "Deleted 2 backups of volume pvc-1.")
 }

@@ -43,6 +43,7 @@ import (
 	"github.com/holt-project/holt/server/console/live"
 	"github.com/holt-project/holt/server/controllers/rolloutguard"
 	"github.com/holt-project/holt/server/controllers/sleepwake"
+	"github.com/holt-project/holt/server/diagnosis/claimdata"
 	"github.com/holt-project/holt/server/diagnosis/detail"
 	"github.com/holt-project/holt/server/diagnosis/explain"
 	"github.com/holt-project/holt/server/diagnosis/status"
@@ -119,6 +120,7 @@ func newHandlers(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Fe
 		holtapi.PathDiagnosis:         {Serve: explain.NewDiagnoses(m.state(), diagnoses, users.authz).Serve},
 		holtapi.PathImageSettings:     {Serve: imagesettings.New(m.store.View, users.authz, c.agents).Serve},
 		holtapi.PathSiteCheck:         {Serve: sitecheck.New(m.store.View, users.authz, c.collector).Serve},
+		holtapi.PathClaimData:         {Serve: claimdata.New(m.state(), users.authz, c.agents).Serve},
 		live.Path:                     {Serve: hub.Serve},
 		detail.Path:                   {Serve: details.Serve},
 		detail.UsedByPath:             {Serve: details.ServeUsedBy},

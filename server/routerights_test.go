@@ -104,6 +104,7 @@ var serverRoutes = []routeRow{
 	{"/holt/v1/plan", users, "POST /holt/v1/plan"},
 	{"/holt/v1/image-settings", editors, ""},
 	{"/holt/v1/site-check", editors, "GET /holt/v1/site-check?namespace=default&requests=0"},
+	{"/holt/v1/claim-data", editors, "GET /holt/v1/claim-data?namespace=default"},
 
 	{"/holt/v1/status", noRole, ""},
 	{"/holt/v1/history/metrics/copy", noRole, ""},

@@ -108,6 +108,7 @@ func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
 	}
 	if cfg.VolumeData != nil {
 		mux.Handle("POST "+volumedata.RoutePrefix+"{kind}/{name}/{operation}", writingErrors(cfg.VolumeData, log))
+		mux.Handle("GET "+volumedata.ReportRoute, writingErrors(cfg.VolumeData, log))
 	}
 	if cfg.Backups != nil {
 		mux.Handle("POST "+volumebackup.BackupPath, writingErrors(cfg.Backups, log))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/imagebuild"
+	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/terminal"
@@ -52,6 +54,10 @@ type Options struct {
 	Update bool
 	// NoGuard accepts the release without trials, and without checking the sites.
 	NoGuard bool
+	// EmptyVolumes allows new PVCs in place of deleted ones whose data is in the trash.
+	EmptyVolumes bool
+	// Safeguard, unless nil, takes a recovery point before a step that may change data for good.
+	Safeguard *volume.Safeguard
 	// Timeout limits each wait. Patience is how long an object may keep showing an error before the deploy fails.
 	Timeout, Patience time.Duration
 	// Diagnose returns what holt why reports about an object.
@@ -125,6 +131,10 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 	if proceed, err := d.confirm(); !proceed {
 		return err
 	}
+	undoCommands, err := d.takeRecoveryPoints(ctx, p)
+	if err != nil {
+		return err
+	}
 	e := d.newExecutor(&p.plan, "deploy again")
 	if p.rollback != nil {
 		e.next = "roll back again"
@@ -143,7 +153,7 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 	checkVolumes := func(ctx context.Context) error { return d.checkPlannedVolumes(ctx, p.objects(), p.plannedVolumes) }
 	retire := func(ctx context.Context) error { return e.retire(ctx, p, scope) }
 	finish := func(ctx context.Context) error { return d.saveRelease(ctx, p, len(e.held) == 0) }
-	err := e.applyNamespaces(ctx)
+	err = e.applyNamespaces(ctx)
 	if err == nil {
 		// Pruning comes last, so that a failed deploy leaves the objects of the old version in place.
 		err = d.whileLocked(ctx, &p.plan, begin, push, saveBaseline, rollOut, checkVolumes, retire, e.prune, finish)
@@ -158,6 +168,11 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 			d.say("The guarded services are on release %d, and your files are unchanged.", d.history.Releases[0].Number)
 		} else if hasBegun && p.rollback == nil && len(d.history.Releases) > 0 && len(d.history.Unfinished) > 0 {
 			d.say("To bring the whole project back to its last good deploy, run: %s", d.projectCommand("rollback"))
+		}
+		if slices.ContainsFunc(e.reached, func(s *step) bool { return s.endangersData(p.live) }) {
+			for _, command := range undoCommands {
+				d.say("To bring the data back too, as it was before this deploy, run: %s", command)
+			}
 		}
 		return err
 	}

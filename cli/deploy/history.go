@@ -56,6 +56,8 @@ type history struct {
 	// GoodCopies has the copies with the last good values of Secrets, and of ConfigMaps that no release has. v0.4.0 does not know
 	// the copies, and voids them by dropping this field.
 	GoodCopies map[string]copyReference `json:"goodCopies,omitempty"`
+	// RemovedClaims names the PVCs whose data holt project remove --volumes has given up, as NAMESPACE/NAME, until they exist again.
+	RemovedClaims []string `json:"removedClaims,omitempty"`
 	// Baseline is that of the first deploy that has neither succeeded nor been taken back.
 	Baseline *baseline `json:"baseline,omitempty"`
 
@@ -244,6 +246,7 @@ func (h *history) dropBaseline(b *baseline) {
 func (h *history) finish(p *planner, live state) *release {
 	h.RollingBackTo = 0
 	h.GoodCopies = nil
+	h.forgetRemovedClaims(live)
 	h.dropBaseline(h.baselineFor(p.selection))
 	h.Unfinished = slices.DeleteFunc(h.Unfinished, p.selection.has)
 	if p.selection != nil && len(h.Releases) == 0 { // it knows too little about the project

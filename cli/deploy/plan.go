@@ -163,6 +163,8 @@ type planner struct {
 	// followsUnfinished is set if an earlier deploy had not succeeded when the plan was made, and followsAbandoned if that has not
 	// been taken back either.
 	followsUnfinished, followsAbandoned bool
+	// backsUp has the namespaces that get a recovery point before anything changes.
+	backsUp []string
 }
 
 func (p *planner) draft() error {

@@ -45,7 +45,11 @@ func (d *Deployed) makePlan(ctx context.Context, v *version) (*planner, error) {
 	}
 	hasConflicts := p.dropPrunedConflicts(report.Objects)
 	p.notes = append(p.notes, d.unknownNodes(ctx, v.objects())...)
+	dataErr := d.planForData(ctx, p)
 	d.printPlan(&p.plan, v.isCompose, &report)
+	if dataErr != nil {
+		return nil, dataErr
+	}
 
 	// A pod that stays pending in the plan fails only a dry run. In the real cluster it may still get a node, because
 	// Jobs finish and drivers create volumes there.

@@ -26,7 +26,11 @@ func (d *Deployed) Remove(ctx context.Context, withVolumes bool) error {
 	if proceed, err := d.confirm(); !proceed {
 		return err
 	}
-	if err := d.whileLocked(ctx, p, d.newExecutor(p, "remove the project again").runStages); err != nil {
+	var noteRemovedClaims func(context.Context) error
+	if withVolumes {
+		noteRemovedClaims = func(ctx context.Context) error { return d.noteRemovedClaims(ctx, p, live) }
+	}
+	if err := d.whileLocked(ctx, p, d.newExecutor(p, "remove the project again").runStages, noteRemovedClaims); err != nil {
 		return err
 	}
 	if p.keepsData() {

@@ -213,6 +213,9 @@ func (a *adopter) choose() ([]volumedata.Found, error) {
 			a.Node, a.Volume, nodesOf(unused))
 	case len(candidates) == 0 && hasData:
 		return nil, fmt.Errorf("node %s reports no data for volume %s; to use the data that the volume has, omit --node", a.Node, a.Volume)
+	case len(candidates) == 0 && len(a.disks.Silent()) > 0:
+		return nil, fmt.Errorf("no node reports data for volume %s, but it may be on %s, whose report is missing or incomplete; "+
+			"start any node that is off, and see holt volume list", a.Volume, describeNodes(a.disks.Silent()))
 	case len(candidates) == 0:
 		return nil, fmt.Errorf("no node reports data for volume %s; see holt volume list, and start any node that is off\n"+
 			"If the data was in the trash, it may have been erased: kubectl get events -A --field-selector reason=VolumeTrashErased", a.Volume)

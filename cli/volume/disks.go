@@ -1,17 +1,25 @@
 package volume
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 )
+
+// reportTimeout limits the wait for an agent's whole report.
+const reportTimeout = 10 * time.Second
 
 // survey has the cluster's nodes, and what they report about their disks.
 type survey struct {
@@ -26,9 +34,63 @@ func (c Cluster) survey(ctx context.Context) (survey, error) {
 	}
 	byName := map[string]*corev1.Node{}
 	for _, node := range all {
-		byName[node.Name] = &node
+		byName[node.Name] = c.withWholeReport(ctx, &node)
 	}
 	return survey{Disks: volumedata.NewDisks(maps.Values(byName)), nodes: byName}, nil
+}
+
+// withWholeReport asks a node's agent for what its report omits. If the agent does not answer, the report stays truncated, and says so.
+func (c Cluster) withWholeReport(ctx context.Context, node *corev1.Node) *corev1.Node {
+	if !volumedata.IsTruncated(node) {
+		return node
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	var answer json.RawMessage
+	path := client.Path(nodes, "", node.Name, "proxy") + volumedata.ReportRoute
+	if err := c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: path}, &answer); err != nil {
+		return node
+	}
+	return volumedata.WithReport(node, answer)
+}
+
+// surroundings returns what the ranking of a claim's data needs besides the reports. If the namespaces cannot be listed, they all
+// count as existing.
+func (c Cluster) surroundings(ctx context.Context, all []stored, claims claimIndex) volumedata.Surroundings {
+	byName := map[string]volumedata.Volume{}
+	byClaim := map[nodestats.ClaimRef][]volumedata.Volume{}
+	for _, v := range all {
+		byName[v.name] = v.records()
+		if v.pv != nil && v.pv.Spec.ClaimRef != nil {
+			key := nodestats.ClaimRef{Namespace: v.pv.Spec.ClaimRef.Namespace, Name: v.pv.Spec.ClaimRef.Name}
+			byClaim[key] = append(byClaim[key], v.records())
+		}
+	}
+	s := volumedata.Surroundings{Now: time.Now()}
+	s.Claim = func(namespace, name string) *corev1.PersistentVolumeClaim {
+		return claims[nodestats.ClaimRef{Namespace: namespace, Name: name}]
+	}
+	s.Volume = func(name string) volumedata.Volume { return cmp.Or(byName[name], volumedata.Volume{Name: name}) }
+	s.VolumesOf = func(namespace, name string) []volumedata.Volume {
+		return byClaim[nodestats.ClaimRef{Namespace: namespace, Name: name}]
+	}
+	s.Backup = func(namespace, name string) volumedata.Backup { return volumebackup.NewestOf(s.Claim(namespace, name)) }
+
+	existing, err := list[corev1.Namespace](ctx, c.API, namespaces, "", "")
+	if err != nil {
+		return s
+	}
+	created := map[string]time.Time{}
+	for _, namespace := range existing {
+		if namespace.DeletionTimestamp == nil {
+			created[namespace.Name] = namespace.CreationTimestamp.Time
+		}
+	}
+	s.Namespace = func(name string) (time.Time, bool) {
+		at, exists := created[name]
+		return at, exists
+	}
+	return s
 }
 
 // lookUp returns the records with a name, which may be none at all. It fails for a volume that Holt does not store.
@@ -53,8 +115,12 @@ func (c Cluster) lookUp(ctx context.Context, name string) (stored, error) {
 
 // ask asks an agent to apply one of volumedata's operations to data that it has reported.
 func (c Cluster) ask(ctx context.Context, f volumedata.Found, operation string) error {
+	return c.askWithQuery(ctx, f, operation, "")
+}
+
+func (c Cluster) askWithQuery(ctx context.Context, f volumedata.Found, operation, query string) error {
 	path := client.Path(nodes, "", f.Node, "proxy") + volumedata.RoutePrefix + string(f.Kind) + "/" + f.Volume + "/" + operation
-	if err := c.API.Do(ctx, client.Request{Method: http.MethodPost, Path: path}, nil); err != nil {
+	if err := c.API.Do(ctx, client.Request{Method: http.MethodPost, Path: path, Query: query}, nil); err != nil {
 		return fmt.Errorf("volume %s on node %s: %w", f.Volume, f.Node, explainAgentError(f.Node, err))
 	}
 	return nil

@@ -31,6 +31,10 @@ type Import struct {
 	Archive   io.Reader
 	// Bytes is the size of the archive, or zero.
 	Bytes int64
+
+	// fallbackNode and annotations are for the claim that replaces one whose data is gone.
+	fallbackNode string
+	annotations  map[string]string
 }
 
 // Import fills a claim from an archive. A new volume and a Block volume stay marked as incomplete until an import succeeds.

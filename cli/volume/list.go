@@ -67,8 +67,9 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 		return nil, err
 	}
 	claims := c.claimsByName(ctx)
+	disks.Disks = disks.In(c.surroundings(ctx, all, claims))
 
-	rows, ranking := unusedRows(disks, all, claims)
+	rows, ranking := unusedRows(disks, all)
 	mountedOn := map[string]bool{}
 	for _, v := range all {
 		if v.snapshot() {
@@ -168,7 +169,7 @@ func (c Cluster) noteIncompleteReports(disks survey) {
 	for _, node := range disks.Nodes() {
 		report, _ := disks.Report(node)
 		if report.Omitted > 0 {
-			c.notef("Node %s has %d more unused volumes than it can report. They appear once you have removed some.", node, report.Omitted)
+			c.notef("Node %s has %d more unused volumes than its Node can list. To see them, start or upgrade its agent.", node, report.Omitted)
 		}
 		if report.Problem != "" {
 			c.notef("Node %s cannot check all of its disk: %s", node, report.Problem)
@@ -209,11 +210,6 @@ func (r *Row) showRetained(f volumedata.Found, ranking volumedata.Ranking) {
 		r.Note += "; " + history
 	}
 	r.showRank(f, ranking)
-}
-
-// replaceIfTaken completes the row's holt volume adopt if the claim in that command has another volume.
-func (r *Row) replaceIfTaken(claim *corev1.PersistentVolumeClaim) {
-	r.Command = volumedata.ReplaceIfTaken(r.Command, r.Volume, claim)
 }
 
 // showImport reports an unfinished import or restore into the row's claim, which may be nil. The row gets no command,
@@ -279,8 +275,7 @@ func (v stored) row(disks survey, claims claimIndex) Row {
 		}
 		if (unfinished || row.Claim == "") && !disks.Lost(v.records()) {
 			row.Next = "finish attaching it to PVC " + ref.Namespace + "/" + ref.Name
-			row.Command = adopt
-			row.replaceIfTaken(claims.of(ref))
+			row.Command = volumedata.ReplaceIfTaken(adopt, v.name, claims.of(ref))
 		}
 		return row
 	}
@@ -317,13 +312,13 @@ func (v stored) row(disks survey, claims claimIndex) Row {
 		row.Next = attach + "; meanwhile, " + row.Next
 		row.Command = adopt
 	}
-	row.replaceIfTaken(former)
+	row.Next, row.Command = disks.Offer(v.records().AsFound(), row.Next, row.Command)
 	return row
 }
 
 // unusedRows returns a row for each directory and disk image that the records do not use. The ranking also covers the
 // retained volumes.
-func unusedRows(disks survey, all []stored, claims claimIndex) ([]Row, volumedata.Ranking) {
+func unusedRows(disks survey, all []stored) ([]Row, volumedata.Ranking) {
 	byName := map[string]stored{}
 	var records []volumedata.Volume
 	for _, v := range all {
@@ -345,9 +340,6 @@ func unusedRows(disks survey, all []stored, claims claimIndex) ([]Row, volumedat
 				row.UsedBytes = new(uint64(f.Used))
 			}
 			row.setVerdict(disks.Judge(v.records(), f))
-			if v.claim() == nil && !v.snapshot() {
-				row.replaceIfTaken(claims[row.formerKey()])
-			}
 			rows = append(rows, row)
 			unused = append(unused, f)
 		}

@@ -101,7 +101,7 @@ func (c Cluster) reportLeftovers(ctx context.Context, node string) error {
 		return errDataStays(node, needed)
 	}
 	c.notef("Node %s has no volume left.", node)
-	rows, _ := unusedRows(disks, all, claimIndex{})
+	rows, _ := unusedRows(disks, all)
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.isOn(node) }) {
 		c.notef("It still has unclaimed or trashed data, which is lost if you erase the machine. See: holt volume list --node %s", node)
 	}

@@ -2,24 +2,19 @@ package volume
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 )
 
 // A command can be killed after it has deleted a claim, and before it has created it again. So it first saves the next claim
 // in an annotation of the namespace, where a repeated command finds it. The old volume cannot hold it, because that may be
 // deleted along with the claim.
-
-// nextClaimAnnotation returns the key for a claim, whose name may be too long for a key.
-func nextClaimAnnotation(name string) string {
-	hash := sha256.Sum256([]byte(name))
-	return fmt.Sprintf("volumes.holt.dev/next-claim-%x", hash[:8])
-}
 
 // saveNextClaim saves the claim without its owners. If they were deleted before the command is repeated, the garbage collector
 // would delete the new claim and its volume.
@@ -30,7 +25,7 @@ func (c Cluster) saveNextClaim(ctx context.Context, next *corev1.PersistentVolum
 	if err != nil {
 		return err
 	}
-	err = c.annotateNamespace(ctx, next.Namespace, nextClaimAnnotation(next.Name), string(text))
+	err = c.annotateNamespace(ctx, next.Namespace, volumedata.NextClaimAnnotation(next.Name), string(text))
 	if apierrors.IsForbidden(err) {
 		c.notef("If this command is killed, you will have to create PVC %s from its manifest, because it cannot be saved: %v", next.Name, err)
 		return nil
@@ -51,7 +46,7 @@ func (c Cluster) nextClaim(ctx context.Context, namespace, name string) (*corev1
 	if err != nil {
 		return nil, err
 	}
-	key := nextClaimAnnotation(name)
+	key := volumedata.NextClaimAnnotation(name)
 	text := holder.Annotations[key]
 	if text == "" {
 		return nil, nil
@@ -71,7 +66,7 @@ func (c Cluster) forgetNextClaim(ctx context.Context, namespace, name string) er
 	if next == nil {
 		return err
 	}
-	err = c.annotateNamespace(ctx, namespace, nextClaimAnnotation(name), nil)
+	err = c.annotateNamespace(ctx, namespace, volumedata.NextClaimAnnotation(name), nil)
 	if err != nil && !apierrors.IsForbidden(err) {
 		return fmt.Errorf("remove the saved PVC %s from its namespace: %w", name, err)
 	}

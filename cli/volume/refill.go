@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -13,11 +16,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
 	"github.com/holt-project/holt/internal/contract/volumes/selectednode"
 	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -83,6 +88,7 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 	if records.Exists() && disks.Ready(v.node()) {
 		o.Node = cmp.Or(o.Node, v.node())
 	}
+	o.Node = cmp.Or(o.Node, o.fallbackNode)
 	if o.Node == "" {
 		return nil, fmt.Errorf("the data of PVC %s is gone, and its node is not available; choose the node for a new volume with --node", claim.Name)
 	}
@@ -92,7 +98,7 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 	if err := c.checkReplaceable(ctx, claim); err != nil {
 		return nil, err
 	}
-	if err := c.checkNoStatefulSet(ctx, claim); err != nil {
+	if err := c.checkNoStatefulSet(ctx, claim); err != nil && !c.statefulSetsKeepMarks(ctx, claim.Namespace) {
 		return nil, err
 	}
 	rights := append(rightsToFill(claim, o.Node), rightOnClaim("delete", claim), rightOnClaim("create", claim))
@@ -105,6 +111,7 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 		c.notef("There is other data for the PVC on %s, which may be newer. It stays there; see holt volume list.", nodesOf(unused))
 	}
 	next := successor(claim)
+	maps.Copy(next.Annotations, o.annotations)
 	next.Annotations[transfer.IncompleteAnnotation] = "true"
 	next.Annotations[selectednode.Annotation] = o.Node // or a waiting pod would have the scheduler choose one
 	if err := c.replaceClaim(ctx, claim, next); err != nil {
@@ -151,6 +158,17 @@ func (c Cluster) checkNoStatefulSet(ctx context.Context, claim *corev1.Persisten
 		}
 	}
 	return err
+}
+
+// statefulSetsKeepMarks reports whether a StatefulSet would create a claim with the annotations that saveNextClaim has saved.
+func (c Cluster) statefulSetsKeepMarks(ctx context.Context, namespace string) bool {
+	var data holtapi.ClaimData
+	query := url.Values{holtapi.ParamNamespace: {namespace}}
+	err := c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathClaimData, Query: query.Encode()}, &data)
+	if err != nil || !data.RecoveryPoints { // the servers have learned both together
+		return false
+	}
+	return c.checkRights(ctx, []right{{Verb: "patch", Resource: namespaces.Resource, Namespace: namespace, Name: namespace}}) == nil
 }
 
 // hasDamagedImage reports whether a lost volume still has a file on some node, for example one that is too short.

@@ -37,6 +37,8 @@ type Restore struct {
 	Node string
 	// Confirm is called before an existing claim is changed. If it is nil, the restore goes into a new claim.
 	Confirm func(question string) error
+	// Safeguard, unless nil, takes a recovery point before the claim's data is replaced.
+	Safeguard *Safeguard
 }
 
 // Restore restores a claim, and returns the name of the claim that has the data.
@@ -63,10 +65,11 @@ func (c Cluster) Restore(ctx context.Context, o Restore) (string, error) {
 		name := cmp.Or(o.To, defaultTarget(listed, backup))
 		return name, c.restoreIntoNewClaim(ctx, o, name, backup)
 	}
-	if err := c.restoreInPlace(ctx, o, backup); err != nil {
+	point, err := c.restoreInPlace(ctx, o, backup)
+	if err != nil {
 		return "", err
 	}
-	if backup.ID != listed.Backups[0].ID {
+	if point != "" || backup.ID != listed.Backups[0].ID {
 		c.notef("Until the PVC has been backed up again, a recovery of the cluster may bring back the replaced data. "+
 			"To be sure, run: holt volume backup %s -n %s", o.Claim, o.Namespace)
 	}
@@ -278,32 +281,70 @@ func (c Cluster) showRestore(claim *corev1.PersistentVolumeClaim) error {
 	return nil
 }
 
-// restoreInPlace gives the claim a new volume if its data is gone, as an import does.
-func (c Cluster) restoreInPlace(ctx context.Context, o Restore, backup holtapi.VolumeBackup) error {
+// restoreInPlace gives the claim a new volume if its data is gone, as an import does. It returns the ID of the recovery point
+// that it has taken, if any.
+func (c Cluster) restoreInPlace(ctx context.Context, o Restore, backup holtapi.VolumeBackup) (point string, err error) {
 	claim, err := c.claimToFill(ctx, o.Namespace, o.Claim)
 	if apierrors.IsNotFound(err) {
-		return fmt.Errorf("PVC %s does not exist; to create it from the backup, leave out --in-place", o.Claim)
+		return "", fmt.Errorf("PVC %s does not exist; to create it from the backup, leave out --in-place", o.Claim)
 	}
 	if err != nil {
-		return err
+		return "", err
 	}
-	if claim.Annotations[transfer.IncompleteAnnotation] == "" { // otherwise its pods are only waiting
+	isIncomplete := claim.Annotations[transfer.IncompleteAnnotation] != ""
+	if !isIncomplete { // otherwise its pods are only waiting
 		if err := c.checkUnused(ctx, o.Namespace, o.Claim); err != nil {
-			return err
+			return "", err
 		}
+	}
+	takesPoint := o.Safeguard != nil && !isIncomplete && c.mayHaveData(ctx, claim)
+	if takesPoint {
+		c.notef("A recovery point of the namespace %s is taken first, so that you can undo this.", o.Namespace)
 	}
 	question := fmt.Sprintf("This replaces all data in PVC %s/%s, including everything that was written after %s.\nType yes to continue: ",
 		o.Namespace, o.Claim, formatTime(backup.Taken))
 	if err := o.Confirm(question); err != nil {
+		return "", err
+	}
+	if takesPoint {
+		point, err = o.Safeguard.Take(ctx, c, o.Namespace, "before a restore of PVC "+o.Claim)
+		if err != nil {
+			return "", err
+		}
+	}
+	err = c.replaceData(ctx, o, claim, backup)
+	if err != nil && point != "" {
+		return point, fmt.Errorf("%w\nThe newest backup is now that of the recovery point, so pass --backup %s when you try again", err, backup.ID)
+	}
+	return point, err
+}
+
+// mayHaveData reports false only if the claim is known to have no data that a backup could save.
+func (c Cluster) mayHaveData(ctx context.Context, claim *corev1.PersistentVolumeClaim) bool {
+	if claim.Status.Phase != corev1.ClaimBound {
+		return false
+	}
+	v, lookUpErr := c.lookUp(ctx, claim.Spec.VolumeName)
+	disks, surveyErr := c.survey(ctx)
+	if lookUpErr != nil || surveyErr != nil { // a namespace's admin may read neither
+		return true
+	}
+	return v.records().Exists() && !disks.Lost(v.records())
+}
+
+func (c Cluster) replaceData(ctx context.Context, o Restore, old *corev1.PersistentVolumeClaim, backup holtapi.VolumeBackup) error {
+	// A new claim has the request from the start, so the restore continues even if this command is killed.
+	refill := Import{Node: o.Node, Overwrite: true, fallbackNode: backup.Node, annotations: requestFor(backup).Annotations()}
+	claim, err := c.replaceIfLost(ctx, old, &refill)
+	if err != nil {
 		return err
 	}
-	refill := Import{Node: o.Node, Overwrite: true}
-	oldUID := claim.UID
-	if claim, err = c.replaceIfLost(ctx, claim, &refill); err != nil {
-		return err
+	isReplaced := claim.UID != old.UID
+	if isReplaced && (volumebackup.IsRestoring(claim) || checkRestored(claim, backup) == nil) {
+		return c.awaitRestore(ctx, claim, backup)
 	}
 	// A claim that has just been replaced may be bound already, although its node has not created the volume yet.
-	if claim.UID != oldUID || claim.Status.Phase == corev1.ClaimPending {
+	if isReplaced || claim.Status.Phase == corev1.ClaimPending {
 		return c.restoreIntoEmptyClaim(ctx, o, claim, backup)
 	}
 	query := backupQuery(o.Namespace, backup)

@@ -41,7 +41,8 @@ func (c Cluster) Trash(ctx context.Context) (Trash, error) {
 	if err != nil {
 		return Trash{}, err
 	}
-	rows, _ := unusedRows(disks, all, c.claimsByName(ctx))
+	disks.Disks = disks.In(c.surroundings(ctx, all, c.claimsByName(ctx)))
+	rows, _ := unusedRows(disks, all)
 	c.noteIncompleteReports(disks)
 	trash := Trash{On: keep > 0, Volumes: slices.DeleteFunc(rows, func(r Row) bool { return r.Expires.IsZero() })}
 	if trash.On {
@@ -132,13 +133,17 @@ func (c Cluster) EmptyTrash(ctx context.Context, name, node string, confirm Conf
 // erase asks the nodes to erase data in their trash. It continues after a failure, and returns all errors.
 func (c Cluster) erase(ctx context.Context, disks survey, doomed []volumedata.Found) error {
 	var errs []error
-	for _, f := range doomed {
+	for i, f := range doomed {
+		query := ""
+		if i+1 < len(doomed) && doomed[i+1].Node == f.Node {
+			query = volumedata.ParamMore
+		}
 		if ctx.Err() != nil {
 			return errors.New("interrupted; run the command again to erase the rest")
 		}
 		if !disks.Ready(f.Node) {
 			errs = append(errs, fmt.Errorf("volume %s stays, because node %s is not Ready", f.Volume, f.Node))
-		} else if err := c.ask(ctx, f, volumedata.Erase); err != nil {
+		} else if err := c.askWithQuery(ctx, f, volumedata.Erase, query); err != nil {
 			errs = append(errs, err)
 		}
 	}

@@ -328,7 +328,7 @@ func (s *subject) killDuringRestoreInPlace(t *testing.T, backup recordedBackup, 
 	s.changeFiles(t)
 	old := s.content
 	s.stopPod(t)
-	args := []string{"restore", s.claim, "--backup", backup.ID, "--in-place", "--yes"}
+	args := []string{"restore", s.claim, "--backup", backup.ID, "--in-place", "--no-backup", "--yes"}
 	trap := r.proxy.setTrap(t, step)
 	restore := r.startCommand(t, args...)
 	awaitStep(t, trap, restore)

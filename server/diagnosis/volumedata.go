@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
+	"github.com/holt-project/holt/server/diagnosis/protection"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -27,7 +28,7 @@ const (
 // Disks returns the disk reports of all nodes. It parses them on first use.
 func (x *Examiner) Disks() volumedata.Disks {
 	if x.disks == nil {
-		x.disks = new(volumeutil.Disks(x.View))
+		x.disks = new(volumeutil.Disks(x.View).In(protection.Surroundings(x.View, x.Now)))
 	}
 	return *x.disks
 }
@@ -40,7 +41,6 @@ func (x *Examiner) UnusedData() []volumeutil.UnusedData {
 		for i, data := range all {
 			rank := ranking.Of(data.Found)
 			all[i].Verdict.Reason, all[i].Verdict.Next = rank.Explain(data.Verdict.Reason, data.Verdict.Next)
-			all[i].Verdict.Command = x.replaceIfTaken(data.Verdict.Command, data.Found)
 		}
 		x.unused = &all
 		x.ranking = ranking
@@ -73,10 +73,21 @@ func (x *Examiner) replaceIfTaken(command string, data volumedata.Found) string 
 	return volumedata.ReplaceIfTaken(command, data.Volume, volumeutil.Claim(x.View, data.Namespace, data.Claim))
 }
 
+// disksOfCaller hides the data of earlier namespaces unless the caller may list Nodes, whose reports show it anyway. The result is
+// not cached, because the console examines an object for several callers.
+func (v visit) disksOfCaller() volumedata.Disks {
+	around := protection.Surroundings(v.View, v.Now)
+	around.HidesEarlier = !v.may(nodes, "", "")
+	return v.Disks().In(around)
+}
+
 // health judges a volume, which must exist. A node's own problem may mention the volumes of other namespaces, so only a
 // caller who may list Nodes gets its text.
 func (v visit) health(volume volumedata.Volume) volumedata.Verdict {
 	verdict := v.Disks().Health(volume)
+	if verdict.Health == copies.Unavailable { // only then does the verdict mention other data
+		verdict = v.disksOfCaller().Health(volume)
+	}
 	if verdict.Health == volumedata.Unknown && !verdict.ResolvesItself && !v.may(nodes, "", "") {
 		verdict.Reason = "its node cannot check its disk"
 	}
@@ -190,7 +201,7 @@ func (v visit) diskReport(n *corev1.Node) {
 	}
 	if report.Omitted > 0 {
 		v.warn(fmt.Sprintf("has unused data of %d more volumes than its report can list", report.Omitted),
-			"adopt the listed data, or discard what you no longer need, so that the rest fits", listVolumes)
+			"list all of it, and discard or erase what you no longer need, because a restore of the cluster sees only the report", listVolumes)
 	}
 }
 

@@ -94,6 +94,8 @@ var All = Table{
 
 	// holt deploy measures a project's sites before and after a rollout.
 	{Method: "GET", Path: "/holt/v1/site-check", Callers: Users, Kind: Stream},
+	// It also asks whether the data of the PVCs that it would create is in the trash.
+	{Method: "GET", Path: "/holt/v1/claim-data", Callers: Users, Kind: Stream},
 
 	// Images. The registry authorizes each repository itself.
 	{Path: "/v2/", Callers: UsersAndNodes, Kind: Feed},

@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,10 +15,13 @@ import (
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 )
 
-// Serve answers a POST with the path values kind, name and operation, which is one of volumedata's. It returns an error only
-// before it has answered.
-func (i *Inventory) Serve(_ http.ResponseWriter, r *http.Request) error {
+// Serve answers a POST with the path values kind, name and operation, which is one of volumedata's. It answers a GET with the
+// whole report. It returns an error only before it has answered.
+func (i *Inventory) Serve(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
+	if r.Method == http.MethodGet {
+		return i.serveReport(ctx, w)
+	}
 	k := key{transfer.Kind(r.PathValue("kind")), r.PathValue("name")}
 	found := i.scan()
 	if !slices.Contains(found.keys(), k) {
@@ -42,13 +46,23 @@ func (i *Inventory) Serve(_ http.ResponseWriter, r *http.Request) error {
 	default:
 		err = apierrors.NewBadRequest("no such operation on unused data: " + r.URL.Path)
 	}
-	if err != nil {
+	if err != nil || r.URL.Query().Has(volumedata.ParamMore) {
 		return err
 	}
 	// Report before answering, so that the user's next command sees the result. If this fails, Update tries again.
 	if err := i.publishFresh(ctx, ""); err != nil {
 		i.Log.Warn("cannot report the node's volumes; will retry", "error", err)
 	}
+	return nil
+}
+
+func (i *Inventory) serveReport(ctx context.Context, w http.ResponseWriter) error {
+	records, err := i.Reader.Records(ctx)
+	if err != nil {
+		return fmt.Errorf("node %s cannot read its volumes: %w", i.Node, err)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(i.compare(i.scan(), records)) // it fails only if the client has gone
 	return nil
 }
 

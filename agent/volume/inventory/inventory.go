@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -59,6 +60,9 @@ type Inventory struct {
 
 	publishing sync.Mutex // held while a report is computed and written, so that an older one cannot overtake it
 	makingRoom sync.Mutex // held while trash is erased for its space, so that two callers do not both erase for one shortage
+
+	reportRequests   atomic.Int64 // counts the calls of publishFresh
+	answeredRequests int64        // how many of them the last written report covers; guarded by publishing
 
 	mu      sync.Mutex         // held while a tag is read, changed and written
 	trashed map[key]*trashItem // the data that has a mark; guarded by mu

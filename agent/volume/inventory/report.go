@@ -104,11 +104,17 @@ func (i *Inventory) publishBeforeRelease(ctx context.Context) {
 	}
 }
 
-// publishFresh writes the report without relying on a cache, unless it is equal to published.
+// publishFresh writes the report without relying on a cache, unless it is equal to published. Callers that have waited for
+// their turn together share one report.
 func (i *Inventory) publishFresh(ctx context.Context, published string) error {
+	request := i.reportRequests.Add(1)
 	i.publishing.Lock()
 	defer i.publishing.Unlock()
-	if i.followsRestore() { // the new report removes the only sign of the restore, so this has to come first
+	if request <= i.answeredRequests {
+		return nil
+	}
+	waiting := i.reportRequests.Load() // their changes come before the scan below
+	if i.followsRestore() {            // the new report removes the only sign of the restore, so this has to come first
 		if err := i.keepRestored(ctx); err != nil {
 			return err
 		}
@@ -121,7 +127,11 @@ func (i *Inventory) publishFresh(ctx context.Context, published string) error {
 	if text == published {
 		return nil
 	}
-	return i.Writer.Report(ctx, text)
+	if err := i.Writer.Report(ctx, text); err != nil {
+		return err
+	}
+	i.answeredRequests = waiting
+	return nil
 }
 
 // followsRestore reports whether a restore has replaced the Node's report. A Node that is newer than the backup has lost it.

@@ -35,7 +35,11 @@ func (a advice) adopts() bool { return a.args[1] == "adopt" }
 
 // adviceOf returns the advice of a row, unless that leaves something open that the run cannot decide.
 func adviceOf(row judge.Row, all []judge.Row) (a advice, ok bool) {
-	words := strings.Fields(row.Command)
+	command := row.Command
+	if strings.HasPrefix(command, "holt namespace restore ") { // the next step also says how to adopt the volume alone
+		_, command, _ = strings.Cut(row.Next, " and run ")
+	}
+	words := strings.Fields(command)
 	if len(words) < 5 || words[0] != "holt" || words[1] != "volume" {
 		return a, false
 	}

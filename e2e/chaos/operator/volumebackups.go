@@ -196,7 +196,7 @@ func (r *run) restoreInPlace(ctx context.Context) {
 	if !ok {
 		return
 	}
-	command := backup.restoreCommand("--in-place", "--yes")
+	command := backup.restoreCommand("--in-place", "--no-backup", "--yes")
 	r.maybeDisturb(ctx, old.Host, command...)
 	if _, ok := r.awaitTokens(ctx, c, old, backup.data); !ok {
 		return

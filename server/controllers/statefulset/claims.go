@@ -11,7 +11,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/server/controllers"
+	"github.com/holt-project/holt/server/objects/features"
 )
 
 const (
@@ -75,6 +77,7 @@ func (s storage) createClaims(pod *corev1.Pod) {
 		c := t.DeepCopy()
 		c.ObjectMeta = metav1.ObjectMeta{Name: s.claimName(t, pod), Namespace: s.sts.Namespace,
 			Labels: map[string]string{}, Annotations: c.Annotations, Finalizers: c.Finalizers}
+		s.markIfBeingFilled(c)
 		maps.Copy(c.Labels, t.Labels)
 		maps.Copy(c.Labels, s.sts.Spec.Selector.MatchLabels)
 		c.Status = corev1.PersistentVolumeClaimStatus{}
@@ -82,6 +85,17 @@ func (s storage) createClaims(pod *corev1.Pod) {
 		s.plan.Create(claims, c)
 		s.plan.Report(resource, s.sts, corev1.EventTypeNormal, "SuccessfulCreate",
 			"create Claim "+c.Name+" Pod "+pod.Name+" in StatefulSet "+s.sts.Name+" success")
+	}
+}
+
+// markIfBeingFilled keeps pods away from a new claim that holt volume has deleted in order to fill it with a backup.
+func (s storage) markIfBeingFilled(c *corev1.PersistentVolumeClaim) {
+	namespace, exists := s.view.Get(fsm.Key{Resource: "namespaces", Name: c.Namespace})
+	if !exists || !features.Known(s.view, features.RecoveryPoints) {
+		return
+	}
+	for key, value := range volumedata.AnnotationsToFill(namespace.Value.(*corev1.Namespace), c.Name) {
+		metav1.SetMetaDataAnnotation(&c.ObjectMeta, key, value)
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/deletedclaim"
+	"github.com/holt-project/holt/server/objects/features"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -26,8 +28,23 @@ func NewClaims() controllers.Controller {
 			if claim != nil && claim.DeletionTimestamp == nil && claim.Status.Phase == corev1.ClaimBound {
 				return reportUse(v, claim, now)
 			}
-			return release(v, key, admission.ClaimProtection, func(fsm.Value) bool { return protected(v, claim) })
+			p := release(v, key, admission.ClaimProtection, func(fsm.Value) bool { return protected(v, claim) })
+			if len(p.Changes) > 0 {
+				noteDeletion(&p, v, claim, now)
+			}
+			return p
 		},
+	}
+}
+
+// noteDeletion leaves the note from which the alert about a deleted claim with backups is made. It comes after the removal of the
+// finalizer, so that a failure cannot hold the deletion up.
+func noteDeletion(p *controllers.Plan, v fsm.View, claim *corev1.PersistentVolumeClaim, now time.Time) {
+	if !features.Known(v, features.RecoveryPoints) {
+		return
+	}
+	if note := deletedclaim.NewNote(v, claim, now); note != nil {
+		p.Create(deletedclaim.Resource, note)
 	}
 }
 

@@ -69,7 +69,7 @@ func (in Input) checks() []check {
 	return slices.Concat(
 		[]check{separately(checkServers), checkNodes, checkPodRanges, checkEncryption, checkWebhooks, checkAPIServices, checkNamespaces},
 		ofObjects,
-		[]check{countTrash, checkKeptHosts, checkCertificates, separately(checkBackups), checkVolumeBackups, checkKeys})
+		[]check{countTrash, checkLostNodes, checkKeptHosts, checkCertificates, separately(checkBackups), checkVolumeBackups, checkKeys})
 }
 
 // Build makes the report.

@@ -169,6 +169,7 @@ func (s *Service) checkProblems(ctx context.Context, makeReport Report) {
 		return
 	}
 	observation := observationOf(report)
+	observation.Problems = append(observation.Problems, deletedClaims(before, observation.Time)...)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

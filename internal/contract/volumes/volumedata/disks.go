@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
@@ -51,6 +52,14 @@ func (v Volume) Spec() copies.Spec {
 	return copies.Spec{Copies: []copies.Copy{only}}
 }
 
+// nodes returns the nodes of the copies that the records list. The volume must exist.
+func (v Volume) nodes() (names []string) {
+	for _, c := range v.Spec().Copies {
+		names = append(names, c.Node)
+	}
+	return names
+}
+
 // Found is data that a node has reported.
 type Found struct {
 	Node string
@@ -62,12 +71,14 @@ type Disks struct {
 	reports map[string]Report
 	ready   map[string]bool
 	byName  map[string][]Found
-	missing map[place]bool
-	stops   map[place]overflow.Stop
+	byClaim map[types.NamespacedName][]Found
+	missing map[onNode]bool
+	stops   map[onNode]overflow.Stop
+	around  Surroundings
 }
 
-// place is a volume's name on one node.
-type place struct{ node, volume string }
+// onNode is a volume's name on one node.
+type onNode struct{ node, volume string }
 
 // NewDisks reads the reports of the nodes.
 func NewDisks(nodes iter.Seq[*corev1.Node]) Disks {
@@ -75,13 +86,14 @@ func NewDisks(nodes iter.Seq[*corev1.Node]) Disks {
 		reports: map[string]Report{},
 		ready:   map[string]bool{},
 		byName:  map[string][]Found{},
-		missing: map[place]bool{},
-		stops:   map[place]overflow.Stop{},
+		byClaim: map[types.NamespacedName][]Found{},
+		missing: map[onNode]bool{},
+		stops:   map[onNode]overflow.Stop{},
 	}
 	for node := range nodes {
 		d.ready[node.Name] = podrules.NodeReady(node)
 		for volume, stop := range overflow.StopsOf(node) {
-			d.stops[place{node.Name, volume}] = stop
+			d.stops[onNode{node.Name, volume}] = stop
 		}
 		report, reported := ReportOf(node)
 		if !reported {
@@ -89,14 +101,18 @@ func NewDisks(nodes iter.Seq[*corev1.Node]) Disks {
 		}
 		d.reports[node.Name] = report
 		for _, name := range report.Missing {
-			d.missing[place{node.Name, name}] = true
+			d.missing[onNode{node.Name, name}] = true
 		}
 		for _, data := range report.Data {
 			d.byName[data.Volume] = append(d.byName[data.Volume], Found{Node: node.Name, Data: data})
 		}
 	}
-	for _, found := range d.byName {
-		slices.SortFunc(found, func(a, b Found) int { return cmp.Compare(a.Node, b.Node) })
+	for _, name := range d.Names() {
+		slices.SortFunc(d.byName[name], func(a, b Found) int { return cmp.Compare(a.Node, b.Node) })
+		for _, f := range d.byName[name] {
+			claim := types.NamespacedName{Namespace: f.Namespace, Name: f.Claim}
+			d.byClaim[claim] = append(d.byClaim[claim], f)
+		}
 	}
 	return d
 }
@@ -123,7 +139,7 @@ func (d Disks) Nodes() []string { return slices.Sorted(maps.Keys(d.reports)) }
 func (d Disks) Names() []string { return slices.Sorted(maps.Keys(d.byName)) }
 
 // Missing reports whether a node says that it lacks the data which a record expects there.
-func (d Disks) Missing(node, volume string) bool { return d.missing[place{node, volume}] }
+func (d Disks) Missing(node, volume string) bool { return d.missing[onNode{node, volume}] }
 
 // Actual returns the volume's copies, and marks those as Failed whose nodes report them as missing. The volume must exist.
 func (d Disks) Actual(v Volume) copies.Spec {
@@ -156,23 +172,13 @@ func (d Disks) lacksCopies(v Volume) bool {
 	return !slices.ContainsFunc(spec.Copies, mayHaveData)
 }
 
-// formerData returns the data outside the trash that has another name than the volume, but is labeled with its claim. The
-// claim has used that data at some time. The result is ordered by name and node.
-func (d Disks) formerData(v Volume) (all []Found) {
+// placesOf ranks the places where the data of a volume's claim may be, as if the nodes in without were gone.
+func (d Disks) placesOf(v Volume, without []string) Places {
 	ref := v.Claim()
-	if ref == nil || ref.Name == "" || LabelOf(v.PV).Ephemeral {
+	if ref == nil || LabelOf(v.PV).Ephemeral {
 		return nil
 	}
-	for _, name := range d.Names() {
-		for _, f := range d.byName[name] {
-			sameClaim := f.Namespace == ref.Namespace && f.Claim == ref.Name
-			isSnapshot := f.Image != nil && f.Image.Snapshot
-			if sameClaim && name != v.Name && !isSnapshot && !f.InTrash() {
-				all = append(all, f)
-			}
-		}
-	}
-	return all
+	return d.locate(types.NamespacedName{Namespace: ref.Namespace, Name: ref.Name}, v, without)
 }
 
 // Unused returns the data with the volume's name that its records do not use, ordered by node. It leaves out the copies that

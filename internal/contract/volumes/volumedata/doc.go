@@ -18,9 +18,11 @@
 //	disks.go    the join of reports and records
 //	health.go   a volume's health, and the commands that repair it
 //	unused.go   the verdict on unused data, and the command that adopts it
+//	places.go   the ranking of all places where a claim's data may be: live, retained, trashed or backed up
 //	recency.go  which unused data of one claim was in use last
 //
-// misplaced.go has the mark with which a restore keeps pods away from an outdated copy.
+// misplaced.go has the mark with which a restore keeps pods away from an outdated copy, and nextclaim.go the claim that a command
+// is about to create again.
 //
 // Invariants:
 //

@@ -67,11 +67,7 @@ func (d Disks) Health(v Volume) Verdict {
 		verdict.ResolvesItself = true
 	case d.Lost(v):
 		verdict.Reason += "; no node reports any data for it"
-		former := d.formerData(v)
-		step, command := d.lastResort(v, former)
-		if len(former) > 0 {
-			verdict.Reason += ", but its PVC has also used volume " + former[0].Volume + ", which is on node " + former[0].Node
-		}
+		step, command := d.lastResort(v, nil)
 		verdict.Next = "if a disk is not mounted or a node is off, bring it back; otherwise " + step
 		verdict.Command = command
 		verdict.ResolvesItself = false
@@ -87,7 +83,7 @@ func (d Disks) HealthForPods(v Volume, claim *corev1.PersistentVolumeClaim) Verd
 		return verdict
 	}
 	node := localvolume.NodeOf(v.PV)
-	stop, isStopped := d.stops[place{node, v.Name}]
+	stop, isStopped := d.stops[onNode{node, v.Name}]
 	if !isStopped || stop.IsResumedBy(claim) {
 		return verdict
 	}
@@ -97,25 +93,15 @@ func (d Disks) HealthForPods(v Volume, claim *corev1.PersistentVolumeClaim) Verd
 	return verdict
 }
 
-// warnOfFormerData returns the beginning of a next step if the volume's claim has other data too, and otherwise "".
+// warnOfFormerData returns the beginning of a next step if the volume's claim has unclaimed data too, and otherwise "".
 func (d Disks) warnOfFormerData(v Volume) string {
-	former := d.formerData(v)
-	if len(former) == 0 {
-		return ""
+	for _, p := range d.placesOf(v, nil) {
+		if p.Kind == Retained && !p.isExact {
+			return fmt.Sprintf("the PVC has also used %s, which may be newer, so compare them in holt volume list; "+
+				"if you need the data of this volume, ", p.Description)
+		}
 	}
-	return fmt.Sprintf("the PVC has also used volume %s on node %s, which may be newer, so compare them in holt volume list; "+
-		"if you need the data of this volume, ", former[0].Volume, former[0].Node)
-}
-
-// adoptFormer says how to give a claim the data that it has used under another volume's name. The command is empty if the
-// operator has to choose among several volumes or copies.
-func adoptFormer(former []Found) (step, command string) {
-	first := former[0]
-	isPair := len(former) == 2 && former[1].Volume == first.Volume && first.IsReplica() && former[1].IsReplica()
-	if len(former) > 1 && !isPair {
-		return "choose among the PVC's Unclaimed data in holt volume list, and adopt it with --replace", ""
-	}
-	return "stop the PVC's pods, and adopt that volume", AdoptCommand(Volume{Name: first.Volume}, former) + " --replace"
+	return ""
 }
 
 // giveUp describes the last resort for a volume that still waits for its nodes. Those Nodes have to be deleted first, because
@@ -127,8 +113,7 @@ func (d Disks) giveUp(v Volume) string {
 			down = append(down, c.Node)
 		}
 	}
-	surviving := slices.DeleteFunc(d.formerData(v), func(f Found) bool { return slices.Contains(down, f.Node) })
-	step, command := d.lastResort(v, surviving)
+	step, command := d.lastResort(v, down)
 	if command != "" {
 		step += ": " + command
 	}
@@ -142,13 +127,14 @@ func (d Disks) giveUp(v Volume) string {
 	return fmt.Sprintf("make sure that %s off, run kubectl delete node %s, and then %s", machines, strings.Join(down, " "), step)
 }
 
-// lastResort says what to do with a volume whose data is gone for good. former is the other data that its claim could
-// use. The command may be empty.
-func (d Disks) lastResort(v Volume, former []Found) (step, command string) {
+// lastResort says what to do with a volume whose data is gone for good, along with the nodes in without. The command may
+// be empty.
+func (d Disks) lastResort(v Volume, without []string) (step, command string) {
 	ref := v.Claim()
+	best, hasFallback := d.placesOf(v, without).Fallback()
 	switch {
-	case len(former) > 0:
-		return adoptFormer(former)
+	case hasFallback && (!best.Rejected || best.Kind == Retained):
+		return "fall back on " + best.Description + ": " + best.Step, best.Command
 	case v.snapshot():
 		return "delete its VolumeSnapshot, and take a new one", ""
 	case ref == nil:

@@ -2,6 +2,7 @@ package volumedata
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/plaintext"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 const (
@@ -112,6 +114,25 @@ func ReportOf(node *corev1.Node) (report Report, reported bool) {
 	report.Omitted = max(report.Omitted, 0)
 	report.Problem = plaintext.ShortLine(report.Problem, maxProblemLength)
 	return report, true
+}
+
+// IsTruncated reports whether a node's agent has to be asked for the rest of its report.
+func IsTruncated(node *corev1.Node) bool {
+	report, _ := ReportOf(node)
+	return report.Omitted > 0 && report.Restored.IsZero() && podrules.NodeReady(node)
+}
+
+// WithReport returns a copy of a node that has the answer to ReportRoute in place of its own report. It returns the node itself if
+// the answer is malformed.
+func WithReport(node *corev1.Node, answer []byte) *corev1.Node {
+	completed := node.DeepCopy()
+	completed.Annotations = map[string]string{}
+	maps.Copy(completed.Annotations, node.Annotations)
+	completed.Annotations[ReportAnnotation] = string(answer)
+	if _, isValid := ReportOf(completed); !isValid {
+		return node
+	}
+	return completed
 }
 
 // Encode returns the value of ReportAnnotation. If the report is too large, it leaves out entries from the end of Data, and

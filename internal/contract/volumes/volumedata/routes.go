@@ -5,6 +5,12 @@ import "strings"
 // RoutePrefix begins an agent's routes for the data in its Report. Each takes a POST to RoutePrefix + KIND/VOLUME/OPERATION.
 const RoutePrefix = "/volume-data/"
 
+// ReportRoute of an agent answers GET with its whole Report, which omits nothing. Agents of v0.4.0 do not have it.
+const ReportRoute = RoutePrefix + "report"
+
+// ParamMore tells an agent that another operation follows, so it need not publish its report before it answers.
+const ParamMore = "more"
+
 // The operations.
 const (
 	// Keep takes the data out of the trash, so that it cannot expire while a record is being created for it.

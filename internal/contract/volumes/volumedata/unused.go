@@ -53,6 +53,9 @@ func (d Disks) Judge(v Volume, f Found) Verdict {
 		}
 		verdict.Next = "use this copy instead, or compare the two and, if you are sure that this one is outdated, remove it with " + discard
 	}
+	if v.Claim() == nil && !v.snapshot() {
+		verdict.Next, verdict.Command = d.Offer(f, verdict.Next, verdict.Command)
+	}
 	history := f.History()
 	if history != "" {
 		verdict.Reason += "; " + history
@@ -76,7 +79,7 @@ func (d Disks) confirmed(v Volume) bool {
 // volume has no claim, it uses the one in their label. The command leaves the choice among several candidates to the operator.
 func AdoptCommand(v Volume, candidates []Found) string {
 	command := adoptInto(v, candidates[0])
-	if len(candidates) == 1 && !candidates[0].IsReplica() {
+	if len(candidates) == 1 && !candidates[0].IsReplica() && candidates[0].Node != "" {
 		command += " --node " + candidates[0].Node
 	}
 	return command

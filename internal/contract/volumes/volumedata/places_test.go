@@ -1,0 +1,95 @@
+package volumedata
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+
+func minutesAgo(n int) time.Time { return noon.Add(-time.Duration(n) * time.Minute) }
+
+func deletedAt(volume string, at time.Time) Data {
+	data := directory(volume)
+	data.Deleted = at
+	data.Expires = at.Add(DefaultKeep)
+	return data
+}
+
+// shop returns an hour-old namespace whose claim db has the volume v on node a, with a backup from this time.
+func shop(backedUp time.Time, others ...Volume) Surroundings {
+	claim := &corev1.PersistentVolumeClaim{Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "v"}}
+	return Surroundings{
+		Now:   noon,
+		Claim: func(string, string) *corev1.PersistentVolumeClaim { return claim },
+		Volume: func(name string) Volume {
+			if name == "v" {
+				return localOn("a")
+			}
+			return Volume{Name: name}
+		},
+		VolumesOf: func(string, string) []Volume { return others },
+		Namespace: func(string) (time.Time, bool) { return minutesAgo(60), true },
+		Backup:    func(string, string) Backup { return Backup{Taken: backedUp} },
+	}
+}
+
+func TestAnOutageDoesNotLeadToAVolumeThatTheClaimGaveUp(t *testing.T) {
+	empty := localOn("b")
+	empty.Name = "empty"
+	empty.PV.Status.Phase = corev1.VolumeReleased
+	around := shop(minutesAgo(9), empty)
+	const adopt = "holt volume adopt empty db -n shop"
+	const restore = "holt volume restore db -n shop --in-place"
+
+	healthy := disksOf(Report{}, Report{}).In(around)
+	if _, command := healthy.Offer(empty.AsFound(), "attach it", adopt); command != adopt+" --replace" {
+		t.Errorf("while the claim works, the command is %q", command)
+	}
+	down := disksOf(Report{}, Report{}).In(around)
+	down.ready["a"] = false
+	lost := disksOf(missing, Report{}).In(around)
+	for want, disks := range map[string]Disks{"its own volume v": down, "its backup (taken 9m ago)": lost} {
+		if next, command := disks.Offer(empty.AsFound(), "attach it", adopt); command != "" || !strings.Contains(next, want) {
+			t.Errorf("got %q and %q, want %q and no command", next, command, want)
+		}
+	}
+	if got := down.Health(localOn("a")); got.Command != "" || !strings.HasSuffix(got.Next, restore) {
+		t.Errorf("while the node is down: %+v", got)
+	}
+	if got := lost.Health(localOn("a")); got.Command != restore || !strings.Contains(got.Next, "9m ago") {
+		t.Errorf("once the data is lost: %+v", got)
+	}
+}
+
+func TestWhereTheDataOfADeletedClaimIs(t *testing.T) {
+	discarded := deletedAt("discarded", minutesAgo(1))
+	discarded.Discarded = true
+	earlier := deletedAt("earlier", minutesAgo(61))
+	all := []Data{discarded, earlier, deletedAt("old", minutesAgo(30)), deletedAt("recent", minutesAgo(5))}
+	for name, c := range map[string]struct {
+		data                      []Data
+		isTenant, namespaceIsGone bool
+		volumes, command          string
+	}{
+		"an administrator":        {all, false, false, "recent old earlier discarded", "holt volume adopt recent db -n shop --node a"},
+		"a tenant":                {all, true, false, "recent old discarded", "holt volume adopt recent db -n shop --node a"},
+		"only earlier data":       {[]Data{earlier}, true, false, "", ""},
+		"a deleted namespace":     {all[2:], false, true, "recent old", "holt namespace restore shop"},
+		"a tenant of that former": {all, true, true, "", ""},
+	} {
+		around := Surroundings{Now: noon, HidesEarlier: c.isTenant,
+			Namespace: func(string) (time.Time, bool) { return minutesAgo(60), !c.namespaceIsGone }}
+		places := disksOf(Report{Data: c.data}).In(around).Locate("shop", "db")
+		var volumes []string
+		for _, p := range places {
+			volumes = append(volumes, p.Volume)
+		}
+		if best, _ := places.Fallback(); strings.Join(volumes, " ") != c.volumes || best.Command != c.command {
+			t.Errorf("%s: got %q and %q", name, volumes, best.Command)
+		}
+	}
+}

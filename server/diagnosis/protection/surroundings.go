@@ -1,0 +1,39 @@
+package protection
+
+import (
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/server/objects/volumeutil"
+)
+
+// Surroundings returns what the ranking of a claim's data needs from a view, as an administrator sees it.
+func Surroundings(v fsm.View, now time.Time) volumedata.Surroundings {
+	return volumedata.Surroundings{
+		Now: now,
+		Claim: func(namespace, name string) *corev1.PersistentVolumeClaim {
+			return volumeutil.Claim(v, namespace, name)
+		},
+		Volume: func(name string) volumedata.Volume { return volumeutil.RecordsNamed(v, name) },
+		VolumesOf: func(namespace, name string) (all []volumedata.Volume) {
+			for o := range v.ByIndex(volumeutil.Volumes, "claim", namespace+"/"+name) {
+				all = append(all, volumeutil.RecordsOf(v, o.Value.(*corev1.PersistentVolume)))
+			}
+			return all
+		},
+		Namespace: func(name string) (time.Time, bool) {
+			o, exists := v.Get(fsm.Key{Resource: "namespaces", Name: name})
+			if !exists || o.Value.GetDeletionTimestamp() != nil {
+				return time.Time{}, false
+			}
+			return o.Value.GetCreationTimestamp().Time, true
+		},
+		Backup: func(namespace, name string) volumedata.Backup {
+			return volumebackup.NewestOf(volumeutil.Claim(v, namespace, name))
+		},
+	}
+}
