@@ -83,7 +83,7 @@ func TestARestoreShowsItsEffects(t *testing.T) {
 	checkRestoreOutput(t, "state.holt --yes --context one", true, adopt+" --context one", "Server s1 has the previous state in /backups/before",
 		"holt snapshot restore before --from-server s1 --context one --role-bindings --yes")
 	checkRestoreOutput(t, "state.holt --yes --no-backup", true)
-	if got := fmt.Sprint(*restores); got != "[noBackup=false&since=7 noBackup=true&since=7]" {
+	if got := fmt.Sprint(*restores); got != "[noBackup=false&since=7&roleBindings=false noBackup=true&since=7&roleBindings=false]" {
 		t.Errorf("the queries are %s", got)
 	}
 }
