@@ -18,6 +18,8 @@ import (
 
 func TestADeletedClaimWithBackupsIsAProblemUntilItHasDataAgain(t *testing.T) {
 	c := ct.New(t)
+	c.Now = time.Now().Truncate(time.Second)
+	c.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: metav1.NamespaceSystem}})
 	c.Put(features.List(features.RecoveryPoints))
 	newClaim := func(name string, annotations map[string]string) {
 		size := corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}
