@@ -71,6 +71,10 @@ func (s *Server) openLocked(ctx context.Context) (Credentials, error) {
 		s.Log.Info("created a new cluster, because the data directory was empty and --join is not set",
 			"cluster", creds.Trust().ClusterID(), "dataDir", s.Dir)
 	}
+	if keyring.HasRecoveryKey(s.Keyring) {
+		s.Log.Warn("the key ring file has a recovery key, so whoever steals it can open all later backups; make sure that you have a copy "+
+			"outside the cluster, and then stop the server and delete the field recoveryKeys from this file", "file", s.Keyring)
+	}
 	s.RecordCluster(creds.Trust())
 	return creds, nil
 }

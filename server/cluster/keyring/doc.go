@@ -17,7 +17,8 @@
 //     with the server that made it, the leader lists its own keys instead.
 //   - A key that is neither exported nor sealed stays listed while a backup may need it. A backup store that cannot be
 //     checked counts as needing every key.
-//   - A key is marked as sealed only after the location has it. A ring file never keeps a recovery key's private half.
+//   - A key is marked as sealed only after the location has it.
+//   - A server never adds a recovery key's private half to its ring file, and never removes one that the user has put there.
 //   - The Secret decides which keys the cluster uses. The file decides which keys a server can read. After a crash the
 //     server follows the Secret again.
 //

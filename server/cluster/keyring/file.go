@@ -20,27 +20,32 @@ const File = "keyring.json"
 // ErrNoFile means that the ring file does not exist.
 var ErrNoFile = errors.New("the key ring is missing")
 
-// Load reads the ring file. It fails with ErrNoFile if the file does not exist. The file may be a copy of an export, so Load
-// removes any recovery key from it, which a server must not keep.
+// Load reads the ring file, which may be an export. It fails with ErrNoFile if the file does not exist.
 func Load(path string) (encryption.Ring, error) {
+	file, err := readFile(path)
+	return file.Ring, err
+}
+
+// HasRecoveryKey reports whether the ring file is an export with a recovery key. A server never uses that key, and never removes
+// it either, because the file may be the user's only copy.
+func HasRecoveryKey(path string) bool {
+	file, err := readFile(path)
+	return err == nil && len(file.RecoveryKeys) > 0
+}
+
+func readFile(path string) (recoverykey.Export, error) {
 	var file recoverykey.Export
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return encryption.Ring{}, fmt.Errorf("%w: %s: the data directory cannot be decrypted without it. %s", ErrNoFile, path, Advice(path))
+		return recoverykey.Export{}, fmt.Errorf("%w: %s: the data directory cannot be decrypted without it. %s", ErrNoFile, path, Advice(path))
 	}
 	if err == nil {
 		err = json.Unmarshal(data, &file)
 	}
 	if err != nil {
-		return encryption.Ring{}, fmt.Errorf("read the key ring %s: %w", path, err)
+		return recoverykey.Export{}, fmt.Errorf("read the key ring %s: %w", path, err)
 	}
-	if len(file.RecoveryKeys) == 0 {
-		return file.Ring, nil
-	}
-	if err := save(path, file.Ring); err != nil {
-		return encryption.Ring{}, fmt.Errorf("%s has a recovery key, which a server must not keep; use a file from holt keys unseal instead: %w", path, err)
-	}
-	return file.Ring, nil
+	return file, nil
 }
 
 // WithAdvice adds the next step to an error that says that Raft's files need a key which the ring at path lacks.
@@ -76,9 +81,14 @@ func Found(path string, granted encryption.Ring, now time.Time) (encryption.Ring
 	return ring, save(path, ring)
 }
 
-// save replaces the ring file durably.
+// save replaces the ring in the ring file durably, and keeps the file's recovery keys. It overwrites a file that is damaged.
 func save(path string, ring encryption.Ring) error {
-	data, err := json.Marshal(ring)
+	file, err := readFile(path)
+	if _, isUnreadable := errors.AsType[*fs.PathError](err); isUnreadable {
+		return fmt.Errorf("save the key ring: %w", err)
+	}
+	file.Ring = ring
+	data, err := json.Marshal(file)
 	if err == nil {
 		err = datadir.WriteFile(path, append(data, '\n'))
 	}

@@ -109,7 +109,7 @@ func TestAKeyIsSafeOnceItIsSealedInTheLocation(t *testing.T) {
 	testkit.Must(t, w.manager.Drop(t.Context(), second))
 }
 
-func TestAServerDoesNotKeepTheRecoveryKeyOfAnExport(t *testing.T) {
+func TestAServerNeverDestroysTheRecoveryKeyOfAnExport(t *testing.T) {
 	ring, err := encryption.NewRing(noon)
 	testkit.Must(t, err)
 	key, _ := newRecoveryKey(t, nil)
@@ -117,12 +117,22 @@ func TestAServerDoesNotKeepTheRecoveryKeyOfAnExport(t *testing.T) {
 	testkit.Must(t, err)
 	path := filepath.Join(t.TempDir(), keyring.File)
 	testkit.Must(t, os.WriteFile(path, export, 0o600))
-	for range 2 {
-		if loaded, err := keyring.Load(path); err != nil || !loaded.Equal(ring) {
-			t.Fatalf("got %v, %v", loaded, err)
-		}
+	if loaded, err := keyring.Load(path); err != nil || !loaded.Equal(ring) {
+		t.Fatalf("got %v, %v", loaded, err)
 	}
-	if left, err := os.ReadFile(path); err != nil || bytes.Contains(left, []byte(key.ID)) {
-		t.Errorf("the recovery key is still in the file: %v", err)
+	if left, err := os.ReadFile(path); err != nil || !bytes.Equal(left, export) {
+		t.Errorf("loading has changed the file: %v", err)
+	}
+
+	granted, err := encryption.NewRing(noon)
+	testkit.Must(t, err)
+	both, err := keyring.Found(path, granted, noon)
+	testkit.Must(t, err)
+	data, err := os.ReadFile(path)
+	testkit.Must(t, err)
+	var saved recoverykey.Export
+	testkit.Must(t, json.Unmarshal(data, &saved))
+	if !saved.Ring.Equal(both) || len(saved.RecoveryKeys) != 1 || saved.RecoveryKeys[0].ID != key.ID || !keyring.HasRecoveryKey(path) {
+		t.Errorf("after a change of the ring, the file has %v and %v", saved.Ring, saved.RecoveryKeys)
 	}
 }
