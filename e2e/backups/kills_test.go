@@ -53,10 +53,10 @@ var (
 	onLeader       = []victim{leader, leaderRestic}
 )
 
-// The leader's restic creates the repository for a volume's first backup.
+// The leader creates the repository for a volume's first backup itself, without restic.
 var initSteps = []step{
-	{"init-key", http.MethodPut, "/keys/", onLeader},
-	{"init-config", http.MethodPut, "/config", onLeader},
+	{"init-key", http.MethodPut, "/keys/", []victim{leader}},
+	{"init-config", http.MethodPut, "/config", []victim{leader}},
 }
 
 // The leader stores the snapshot only after the node's restic has exited.
