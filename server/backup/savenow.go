@@ -25,7 +25,14 @@ func (r *saveRequest) finish(err error) {
 // SaveNow saves a backup that begins after the call, and returns once it has been copied to the location. If that attempt
 // fails, it returns the error at once. Concurrent calls share a backup, and the next regular backup stays due at the same
 // time. Run does the work, so without it SaveNow waits until ctx ends.
+//
+// The time in the backup's header is never before the call. It has only whole seconds, so SaveNow first waits for the next one.
+// Otherwise a recovery would prefer a recovery point from earlier in the same second, and undo the deletions in between.
 func (s *Schedule) SaveNow(ctx context.Context) error {
+	now := time.Now()
+	if second := now.Truncate(time.Second); second.Before(now) {
+		sleep.For(ctx, second.Add(time.Second).Sub(now)) // if ctx ends, so does the wait below
+	}
 	request := s.addRequest()
 	select {
 	case <-request.done:

@@ -69,6 +69,18 @@ func TestSaveNowKeepsTheScheduleAndTheOlderBackups(t *testing.T) {
 	})
 }
 
+func TestSaveNowIsNotDatedBeforeTheCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, cluster := copyingToDirectory(t, newCluster(t, "a"), t.TempDir())
+		defer running(t, s)()
+		time.Sleep(time.Minute + 300*time.Millisecond)
+		testkit.Must(t, s.SaveNow(t.Context()))
+		if got := storedTimes(t, cluster); got != "00:01:01 00:00:00" {
+			t.Errorf("the location has %s", got)
+		}
+	})
+}
+
 func TestSaveNowReturnsTheErrorOfItsAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "a")
