@@ -22,8 +22,9 @@
 //   - Records are left out, and never marked for deletion. An agent erases nothing without a record, so the data of an old
 //     node that returns with its disk is listed as Unclaimed.
 //   - Objects keep their UIDs, and none is added except from a point.
-//   - Roles, role bindings, claims and volume snapshots come from the newer of the state and the point. A claim that only an
-//     older point has is added, because that point's workloads need it.
+//   - Roles, role bindings, token Secrets, claims, volume snapshots and the Namespace itself come from the newer of the state and
+//     the point, and so does a ServiceAccount that was created again. A claim or a ServiceAccount that only an older point has
+//     is added, because that point's workloads need it.
 //   - A PersistentVolume, a Service address and a node port each belong to the object that had them last.
 //
 // A claim can still be newer than both the state and the point, and a location of v0.4.0 has no points at all. Match therefore

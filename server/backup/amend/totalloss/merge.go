@@ -19,9 +19,16 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// followsNewest lists the resources that come from the state if that is newer than the point. Access that has been revoked must
+// followsNewest reports whether an object comes from the state if that is newer than the point. Access that has been revoked must
 // not return, and a volume snapshot must match its cluster-wide content.
-var followsNewest = []string{"rolebindings.rbac.authorization.k8s.io", "roles.rbac.authorization.k8s.io", volumeutil.Snapshots}
+func followsNewest(key fsm.Key, value fsm.Value) bool {
+	switch key.Resource {
+	case "rolebindings.rbac.authorization.k8s.io", "roles.rbac.authorization.k8s.io", volumeutil.Snapshots:
+		return true
+	}
+	secret, isSecret := value.(*corev1.Secret)
+	return isSecret && secret.Type == corev1.SecretTypeServiceAccountToken
+}
 
 // Merger combines the state with the objects of recovery points. Call Add and Remove at most once for each namespace, and add
 // the oldest point first, so that a PersistentVolume ends up with the claim that had it last.
@@ -79,18 +86,20 @@ func (m *Merger) Add(point holtapi.SavedNamespace) (undefined []string, err erro
 	namespaceKey := fsm.Key{Resource: namespaces, Name: name}
 	if stored, exists := m.view.Get(namespaceKey); !exists || stored.Value.GetUID() != point.Namespace.UID {
 		m.Remove(name)
-		m.changed[namespaceKey] = point.Namespace.DeepCopy()
 	}
 	stateIsNewer := !point.Taken.After(m.saved)
+	if !stateIsNewer || !m.has(namespaceKey) {
+		m.changed[namespaceKey] = point.Namespace.DeepCopy() // its labels and annotations set limits and security levels
+	}
 	for _, resource := range savednamespace.Resources(m.registry) {
 		for o := range m.view.List(resource, name) {
-			if !isAPIService(o.Key) && !(stateIsNewer && outlivesPoint(o.Key, objects)) {
+			if !isAPIService(o.Key) && !(stateIsNewer && outlivesPoint(o, objects)) {
 				m.remove(o.Key)
 			}
 		}
 	}
 	for key, value := range objects {
-		isSuperseded := stateIsNewer && (slices.Contains(followsNewest, key.Resource) || m.has(key))
+		isSuperseded := stateIsNewer && (followsNewest(key, value) || m.has(key))
 		if !isSuperseded && !isAPIService(key) {
 			m.changed[key] = value
 		}
@@ -127,14 +136,18 @@ func (m *Merger) decode(u *unstructured.Unstructured) (fsm.Key, fsm.Value, error
 
 // outlivesPoint reports whether an object of the state stays, given the objects of an older point. Claims and images do, because
 // they stand for data. The state also knows better which volume a claim has, and whether it has been restored since.
-func outlivesPoint(key fsm.Key, point map[fsm.Key]fsm.Value) bool {
-	switch key.Resource {
+func outlivesPoint(o *fsm.Object, point map[fsm.Key]fsm.Value) bool {
+	older := point[o.Key]
+	switch o.Resource {
+	case "serviceaccounts":
+		// An account is created again to revoke its tokens, which the old UID would make valid again.
+		return older != nil && older.GetUID() != o.Value.GetUID()
 	case volumeutil.Claims:
 		return true
 	case images.TagStore, images.ManifestStore:
-		return point[key] == nil
+		return older == nil
 	}
-	return slices.Contains(followsNewest, key.Resource)
+	return followsNewest(o.Key, o.Value)
 }
 
 // isAPIService reports whether an object belongs to the Service default/kubernetes, which the servers maintain.

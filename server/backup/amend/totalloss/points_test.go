@@ -124,6 +124,34 @@ func TestAPointReplacesTheObjectsOfItsNamespace(t *testing.T) {
 	}
 }
 
+func TestAnOlderPointBringsBackNoRevokedToken(t *testing.T) {
+	token := func(name string) *corev1.Secret {
+		return &corev1.Secret{ObjectMeta: meta("default", name), Type: corev1.SecretTypeServiceAccountToken}
+	}
+	account := func(uid types.UID) *corev1.ServiceAccount {
+		return &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "ci", UID: uid}}
+	}
+	point := pointOf(t, 2, state{account("old"), token("leaked"), &corev1.Secret{ObjectMeta: meta("default", "password")}})
+	c, _ := merge(t, state{account("new"), token("replacement")}, point)
+	if got := names(c); got != "secrets/password secrets/replacement serviceaccounts/ci" {
+		t.Errorf("got %s", got)
+	}
+	if uid := ct.Get[*corev1.ServiceAccount](c, "ci").UID; uid != "new" {
+		t.Errorf("the ServiceAccount has the UID %s", uid)
+	}
+}
+
+func TestTheNamespaceHasItsNewestLabels(t *testing.T) {
+	for at, want := range map[int]string{2: "", 7: "point"} {
+		point := pointOf(t, at, nil)
+		point.Namespace.Labels = map[string]string{"from": "point"}
+		c, _ := merge(t, nil, point)
+		if got := ct.Get[*corev1.Namespace](c, "default").Labels["from"]; got != want {
+			t.Errorf("with a point from hour %d, the label is %q", at, got)
+		}
+	}
+}
+
 func TestAnAdoptedVolumeDoesNotHoldUpItsNewClaim(t *testing.T) {
 	adopter := bound("adopter", "local")
 	adopter.Spec.VolumeName = "pvc-db"
