@@ -28,7 +28,8 @@
 //   - The only objects that are added are present ones: pods, their Nodes, and the Jobs of the backup's CronJobs.
 //   - A running pod keeps its name until it has stopped, so a StatefulSet cannot start it a second time. There are two exceptions,
 //     in which its agent kills it at once: the backup has another namespace, or another pod without a controller, under its name.
-//   - A run of a CronJob that may have happened is skipped. Without the cluster's own later state, that is every run that is due.
+//   - A run of a CronJob that may have happened is skipped. Without the cluster's own later state, that is every run that is due,
+//     unless the CronJob is suspended.
 //   - No subject regains a role binding that the cluster's own later state lacks, unless the options say so. The ServiceAccounts
 //     of a deleted namespace keep their bindings inside it.
 //   - An object that no rule changes keeps its bytes.

@@ -14,13 +14,14 @@ import (
 )
 
 // advanceCronJobs keeps each CronJob from starting a run that it has done since the backup. If the CronJob has not lived on
-// until now, nothing says which runs those are, so it skips all that have become due.
+// until now, nothing says which runs those are, so it skips all that have become due. A suspended CronJob stays as it is,
+// because it starts nothing until someone resumes it.
 func (a *amendment) advanceCronJobs(now time.Time) {
 	for key, cron := range a.backup.cronJobs {
 		switch {
 		case a.present.hasSame(key, cron):
 			cron.Status = *a.present.cronJobs[key].Status.DeepCopy()
-		case isDue(cron, now):
+		case !ptr.Deref(cron.Spec.Suspend, false) && isDue(cron, now):
 			cron.Status.LastScheduleTime = new(metav1.NewTime(now.UTC().Truncate(time.Second)))
 		}
 	}

@@ -117,6 +117,7 @@ func TestNoFinishedWorkIsRepeated(t *testing.T) {
 		{"a run that is still owed", state{cron(36)}, state{cron(36)}, "cron:36"},
 		{"a deleted CronJob", state{cron(36)}, state{}, "cron:0"},
 		{"no cluster", state{cron(36)}, nil, "cron:0"},
+		{"no cluster, and suspended", state{with(cron(36), func(c *batchv1.CronJob) { c.Spec.Suspend = new(true) })}, nil, "cron:36"},
 		{"no cluster, and nothing is due", state{cron(12)}, nil, "cron:12"},
 		{"a run in progress", state{cron(36)}, state{cron(12), run, worker}, "cron:12 job:finished=false,suspended=false worker@a"},
 		{"a run that is gone", state{cron(12), run, worker}, state{cron(12)}, "cron:12"},
