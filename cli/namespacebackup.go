@@ -45,8 +45,8 @@ func newNamespaceBackup() *cobra.Command {
 A recovery point holds the namespace's objects, its pushed images and a backup of each of its volumes. The pods
 keep running, except for a short pause. The servers need --backup-to. NAMESPACE defaults to the context's.
 
-With -A, the command passes over the namespaces that have neither volumes nor new objects, and also backs up
-the cluster's state.`,
+With -A, the command passes over the namespaces that have neither volumes nor new objects. If you are a cluster
+administrator, it always ends with a backup of the cluster's state, so that a recovery has everything.`,
 		Example: `  holt namespace backup shop
   holt namespace backup -A`,
 	}
@@ -77,7 +77,7 @@ func takePoints(ctx context.Context, c volumeCall, name string) ([]holtapi.Recov
 	if err != nil {
 		return nil, err
 	}
-	return []holtapi.RecoveryPoint{point}, volume.WhyIncomplete(point)
+	return []holtapi.RecoveryPoint{point}, errors.Join(volume.WhyIncomplete(point), c.BackUpState(ctx))
 }
 
 func printPoints(cmd *cobra.Command, c volumeCall, points []holtapi.RecoveryPoint, notes []string) error {

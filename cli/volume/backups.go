@@ -67,15 +67,15 @@ func (c Cluster) Backup(ctx context.Context, namespace, claim string) ([]holtapi
 	if err != nil {
 		return nil, err
 	}
-	return taken, c.backUpState(ctx)
+	return taken, c.BackUpState(ctx)
 }
 
 func (c Cluster) backUpClaim(ctx context.Context, namespace, claim string) ([]holtapi.BackedUpClaim, error) {
 	return c.run(ctx, holtapi.PathVolumeBackup, url.Values{holtapi.ParamNamespace: {namespace}, holtapi.ParamClaim: {claim}}, claim)
 }
 
-// backUpState does nothing for a user who is not a cluster administrator. The leader then saves the state by itself if it has to.
-func (c Cluster) backUpState(ctx context.Context) error {
+// BackUpState does nothing for a user who is not a cluster administrator. The leader then saves the state by itself if it has to.
+func (c Cluster) BackUpState(ctx context.Context) error {
 	_, err := c.run(ctx, holtapi.PathVolumeBackupState, nil, "")
 	if apierrors.IsForbidden(err) {
 		return nil

@@ -82,7 +82,7 @@ func (c Cluster) BackupAll(ctx context.Context, namespace string) (taken Taken, 
 		}
 		taken.Claims = append(taken.Claims, more...)
 	}
-	return taken, errors.Join(errs, c.backUpState(ctx))
+	return taken, errors.Join(errs, c.BackUpState(ctx))
 }
 
 // covers reports whether a claim has got a backup, or a point has already reported why it has not.
