@@ -94,7 +94,12 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 			p.Update(pods, untracked(pod))
 		}
 	default:
-		if j := stored.Value.(*batchv1.Job); !managedElsewhere(j) && jobutil.End(&j.Status) == nil {
+		j := stored.Value.(*batchv1.Job)
+		switch {
+		case managedElsewhere(j):
+		case isRestored(j):
+			planRestored(&p, j)
+		case jobutil.End(&j.Status) == nil:
 			planJob(v, &p, j, now)
 		}
 	}

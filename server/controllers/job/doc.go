@@ -11,5 +11,7 @@
 //
 // The backoff is computed from the stored pods that failed since the last success.
 //
+// A Job that comes back with a restored namespace gets its earlier outcome instead of pods; see package restoredjob.
+//
 // The controller holds no state.
 package job
