@@ -120,6 +120,9 @@ func checkTakesPoints(v fsm.View, name string) error {
 		return fmt.Errorf("the namespace %s does not exist; see kubectl get namespaces", name)
 	case namespace.DeletionTimestamp != nil:
 		return fmt.Errorf("the namespace %s is being deleted, so some of its objects may be gone already", name)
+	case isHalfRestored(v, namespace):
+		return fmt.Errorf("the namespace %s is being restored, so some of its objects are missing; "+
+			"if that command was interrupted, run: holt namespace restore %[1]s", name)
 	case volumebackup.IsSystemNamespace(name):
 		return fmt.Errorf("the namespace %s is backed up with the cluster's state, and has no recovery points; run: holt volume backup --all -n %[1]s", name)
 	}

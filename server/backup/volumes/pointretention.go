@@ -91,7 +91,11 @@ func (r retention) keptPoints(contents *catalog.Contents, newestFirst []catalog.
 // expirePoints takes the expired points off the list, and pins the backups of the others in r.
 func (t *term) expirePoints(ctx context.Context, v fsm.View, r retention) error {
 	contents := t.store.Catalog.Contents()
+	needed := pointsBeingRestored(v, contents)
 	for _, point := range r.expiredPoints(contents, ownersIn(v, contents)) {
+		if needed[point.ID] {
+			continue
+		}
 		if err := t.noteExpired(ctx, point.Repository, point.Snapshot); err != nil {
 			return err
 		}

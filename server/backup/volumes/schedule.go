@@ -124,7 +124,8 @@ func (t *term) planNamespace(v fsm.View, contents *catalog.Contents, namespace *
 		isNew := (!isListed || inBase.Skipped) && (isDue || hasBackup && last.Backup.Taken.Before(settled))
 		isOutdated = isOutdated || isNew || hasBase && restored.After(base.Taken)
 	}
-	if !features.Known(v, features.RecoveryPoints) || namespace.DeletionTimestamp != nil || volumebackup.IsSystemNamespace(namespace.Name) {
+	isPartial := namespace.DeletionTimestamp != nil || isHalfRestored(v, namespace)
+	if !features.Known(v, features.RecoveryPoints) || isPartial || volumebackup.IsSystemNamespace(namespace.Name) {
 		return never, alone
 	}
 

@@ -1,0 +1,53 @@
+package restorejournal
+
+import (
+	"encoding/json"
+
+	"k8s.io/apimachinery/pkg/types"
+)
+
+const (
+	// Annotation has a Journal as JSON. An administrator puts it on the Namespace, and other users on the ConfigMap.
+	Annotation = "holt.dev/restore"
+	// ConfigMap is in the namespace that is being restored. Any of its editors can write it.
+	ConfigMap = "holt-restore"
+)
+
+// Stage is what a restore is doing.
+type Stage string
+
+// The stages, in their order.
+const (
+	Backup    Stage = "backup"
+	Volumes   Stage = "volumes"
+	Workloads Stage = "workloads"
+	Ready     Stage = "ready"
+)
+
+// Journal says what is being restored, and how far that has come.
+type Journal struct {
+	ID    string `json:"id"`
+	Stage Stage  `json:"stage"`
+	// From is the namespace that was saved. Either Point or Trashed identifies the source.
+	From    string    `json:"from"`
+	Point   string    `json:"point,omitempty"`
+	Trashed types.UID `json:"trashed,omitempty"`
+	// At is the value of --at, which may be an age and so mean another time when it is repeated.
+	At string `json:"at,omitempty"`
+	// Undo is the point that has the namespace as it was before the restore.
+	Undo string `json:"undo,omitempty"`
+}
+
+// Encode returns the value of Annotation.
+func (j Journal) Encode() string {
+	encoded, _ := json.Marshal(j) // strings always encode
+	return string(encoded)
+}
+
+// Decode returns the journal in an object's annotations. A malformed one counts as missing.
+func Decode(annotations map[string]string) (j Journal, exists bool) {
+	if json.Unmarshal([]byte(annotations[Annotation]), &j) != nil || j.ID == "" || j.Point == "" && j.Trashed == "" {
+		return Journal{}, false
+	}
+	return j, true
+}
