@@ -70,6 +70,7 @@ func TestMistakes(t *testing.T) {
 		{"volume backup data --all", "pass either one claim, --all or -A"},
 		{"volume backup -A -n shop", "[all-namespaces namespace]"},
 		{"volume restore data --in-place --to other", "[in-place to]"},
+		{"namespace restore shop --point 1 --at 06:00", "[at point]"},
 		{"volume restore data --backup 1 --at 06:00", "[at backup]"},
 		{"volume dump data --at someday", "--at"},
 		{"volume forget", "missing argument VOLUME"},

@@ -139,6 +139,7 @@ var withoutJSON = []string{
 	"volume install-snapshots", "volume move", "volume import", "volume promote", "volume adopt", "volume discard",
 	"volume trash on", "volume trash off", "volume trash empty", "volume restore", "volume forget", "namespace forget",
 	"namespace trash empty",
+	"namespace restore",
 	"host kill", "host stop", "host start", "host pause", "host resume", "host cut", "host heal",
 }
 

@@ -13,5 +13,6 @@ func newNamespace() *cobra.Command {
 	}
 	cmd.AddCommand(newNamespaceBackup(), newNamespaceBackups(), newNamespaceForget())
 	cmd.AddCommand(newNamespaceTrash())
+	cmd.AddCommand(newNamespaceRestore())
 	return cmd
 }

@@ -1,0 +1,234 @@
+package namespace
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/base64"
+	"encoding/json"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	kjson "k8s.io/apimachinery/pkg/util/json"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/cli/deploy"
+	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
+)
+
+// maxReleaseBytes bounds what one of Helm's release records expands to.
+const maxReleaseBytes = 64 << 20
+
+var (
+	// namespaceFields are the fields, labels and annotations whose value is the name of a namespace.
+	namespaceFields = []string{"namespace", corev1.LabelMetadataName, "meta.helm.sh/release-namespace"}
+	// privateVolumes are the types of a pod's volumes that reach no storage outside its namespace.
+	privateVolumes = []string{"name", "configMap", "secret", "projected", "downwardAPI", "emptyDir", "image", "persistentVolumeClaim", "ephemeral"}
+)
+
+// copier turns saved objects into those of a copy. Unless the restore is a copy, it leaves names as they are.
+type copier struct {
+	plan     *plan
+	from, to string
+	// projects has the IDs that the projects have in the copy.
+	projects deploy.Projects
+	replacer *strings.Replacer
+	// namespaceLine matches the original's namespace in the YAML of a Helm release.
+	namespaceLine *regexp.Regexp
+}
+
+func newCopier(p *plan) *copier {
+	c := &copier{plan: p, from: p.options.Namespace, to: p.options.target(), projects: deploy.Projects{}}
+	pairs := []string{"holt.local/" + c.from + "/", "holt.local/" + c.to + "/", "." + c.from + ".svc", "." + c.to + ".svc"}
+	original := deploy.ProjectsOf(p.source.saved.Objects)
+	for oldID, newID := range original.IDsIn(c.to) {
+		pairs = append(pairs, oldID, newID)
+		c.projects[newID] = original[oldID]
+	}
+	c.replacer = strings.NewReplacer(pairs...)
+	c.namespaceLine = regexp.MustCompile(`(?m)^([ -]*namespace: +["']?)` + regexp.QuoteMeta(c.from) + `(["']? *)$`)
+	return c
+}
+
+// edit changes an object for the copy. It returns the reason if the object is left out.
+func (c *copier) edit(u object) (omitted string) {
+	switch {
+	case isCustom(kindOf(u)) && !c.plan.options.CustomResources:
+		return "its operator could act on the original's outside services; to copy it, pass --custom-resources"
+	case is(u, siteKinds...):
+		return "a copy shares no host name with the original"
+	case is(u, secretKind) && isIssued(u):
+		return "it has the certificate of the original's host"
+	case is(u, serviceKind):
+		c.editService(u)
+	case is(u, secretKind):
+		if err := c.editSecret(u); err != nil {
+			return "Helm's record of the release cannot be read: " + err.Error()
+		}
+	case is(u, configMapKind):
+		if err := deploy.EditForCopy(u, func(released object) bool { return c.edit(released) == "" }); err != nil {
+			return "the project's saved releases cannot be read: " + err.Error()
+		}
+	}
+	if isCustom(kindOf(u)) {
+		delete(u.Object, "status")
+	}
+	c.editPodSpec(u)
+	for _, template := range mapsAt(u.Object, "spec.volumeClaimTemplates") {
+		unstructured.RemoveNestedField(template, "spec", "volumeName")
+	}
+	name := u.GetName()
+	c.rewrite("", u.Object)
+	u.SetName(name)
+	return ""
+}
+
+func (c *copier) editService(u object) {
+	dropClusterIPs(u)
+	dropNodePorts(u)
+	spec := field[map[string]any](u.Object, "spec")
+	delete(spec, "externalIPs")
+	annotate(u, loadbalancer.AddressesAnnotation, "")
+	if spec["type"] == string(corev1.ServiceTypeLoadBalancer) { // it would compete for the same ports of the nodes
+		spec["type"] = string(corev1.ServiceTypeClusterIP)
+		c.plan.notef("%s becomes a ClusterIP Service, because the original has its ports.", apply.Name(u))
+		for _, name := range []string{"loadBalancerIP", "loadBalancerClass", "loadBalancerSourceRanges", "allocateLoadBalancerNodePorts"} {
+			delete(spec, name)
+		}
+		annotate(u, corev1.AnnotationLoadBalancerSourceRangesKey, "")
+	}
+	if spec["type"] != string(corev1.ServiceTypeNodePort) {
+		delete(spec, "externalTrafficPolicy")
+	}
+}
+
+// editPodSpec takes away the ports and the storage that a workload would share with the original.
+func (c *copier) editPodSpec(u object) {
+	spec := podSpecOf(u)
+	notef := func(format string, args ...any) {
+		if !isControlledBy(u, deploymentKind, statefulSetKind, daemonSetKind, cronJobKind) {
+			c.plan.notef("%s "+format, append([]any{apply.Name(u)}, args...)...)
+		}
+	}
+	if field[bool](spec, "hostNetwork") {
+		delete(spec, "hostNetwork")
+		notef("does not use the node's network in the copy.")
+	}
+	for _, container := range slices.Concat(mapsAt(spec, "initContainers"), mapsAt(spec, "containers")) {
+		for _, port := range mapsAt(container, "ports") {
+			if port["hostPort"] != nil {
+				notef("does not get the host port %v in the copy.", port["hostPort"])
+			}
+			delete(port, "hostPort")
+			delete(port, "hostIP")
+		}
+	}
+	for _, volume := range mapsAt(spec, "volumes") {
+		for kind := range volume {
+			if !slices.Contains(privateVolumes, kind) {
+				delete(volume, kind)
+				volume["emptyDir"] = map[string]any{}
+				notef("gets an empty directory in place of its %s volume %s, which it would share with the original.", kind, volume["name"])
+			}
+		}
+	}
+}
+
+func isHelmRelease(secret object) bool {
+	return field[string](secret.Object, "type") == "helm.sh/release.v1"
+}
+
+// editSecret rewrites the names in a Secret's values, such as the URL of a database.
+func (c *copier) editSecret(u object) error {
+	data := field[map[string]any](u.Object, "data")
+	for name, encoded := range data {
+		text, _ := encoded.(string)
+		value, err := base64.StdEncoding.DecodeString(text)
+		switch {
+		case err != nil: // the API has validated it
+		case isHelmRelease(u) && name == "release":
+			if value, err = c.editHelmRelease(value); err != nil {
+				return err
+			}
+			data[name] = base64.StdEncoding.EncodeToString(value)
+		case utf8.Valid(value):
+			data[name] = base64.StdEncoding.EncodeToString([]byte(c.replacer.Replace(string(value))))
+		}
+	}
+	return nil
+}
+
+// editHelmRelease moves a release record, which is JSON that has been compressed and then encoded as base64. Helm would otherwise upgrade
+// or uninstall the objects of the original.
+func (c *copier) editHelmRelease(record []byte) ([]byte, error) {
+	reader, err := gzip.NewReader(base64.NewDecoder(base64.StdEncoding, bytes.NewReader(record)))
+	if err != nil {
+		return nil, err
+	}
+	plain, err := io.ReadAll(io.LimitReader(reader, maxReleaseBytes))
+	if err != nil {
+		return nil, err
+	}
+	var release map[string]any
+	if err := kjson.Unmarshal(plain, &release); err != nil {
+		return nil, err
+	}
+	for _, part := range append(mapsAt(release, "hooks"), release) {
+		if manifest, exists := part["manifest"].(string); exists {
+			part["manifest"] = c.confineManifest(manifest)
+		}
+	}
+	c.rewrite("", release)
+	var packed bytes.Buffer
+	writer := gzip.NewWriter(&packed)
+	if err := json.NewEncoder(writer).Encode(release); err != nil {
+		return nil, err
+	}
+	_ = writer.Close() // writing to a buffer cannot fail
+	return base64.StdEncoding.AppendEncode(nil, packed.Bytes()), nil
+}
+
+// confineManifest moves the objects of a release into the copy. It drops those that are outside the namespace, such as a ClusterRole,
+// because they stay the original's, and uninstalling the copy would delete them.
+func (c *copier) confineManifest(manifest string) string {
+	const separator = "\n---\n"
+	isOutside := func(document string) bool {
+		u := &unstructured.Unstructured{}
+		if yaml.Unmarshal([]byte(document), &u.Object) != nil || u.GetKind() == "" {
+			return false
+		}
+		_, isNamespaced := c.plan.survey.resources[u.GroupVersionKind()]
+		return !isNamespaced || u.GetNamespace() != "" && u.GetNamespace() != c.from
+	}
+	documents := slices.DeleteFunc(strings.Split(manifest, separator), isOutside)
+	return c.namespaceLine.ReplaceAllString(strings.Join(documents, separator), "${1}"+c.to+"${2}")
+}
+
+// rewrite replaces the references to the original in decoded JSON. It changes maps and lists in place.
+func (c *copier) rewrite(name string, value any) any {
+	switch value := value.(type) {
+	case string:
+		return c.rewriteField(name, value)
+	case map[string]any:
+		for name, part := range value {
+			value[name] = c.rewrite(name, part)
+		}
+	case []any:
+		for i, part := range value {
+			value[i] = c.rewrite(name, part)
+		}
+	}
+	return value
+}
+
+func (c *copier) rewriteField(name, value string) string {
+	if value == c.from && slices.Contains(namespaceFields, name) {
+		return c.to
+	}
+	return c.replacer.Replace(value)
+}
