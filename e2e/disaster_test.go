@@ -13,7 +13,7 @@ import (
 // TestExpiredCertificates covers the cluster that was off for years, and TestFullDiskOfTheOnlyServer the full disk.
 
 const (
-	deletedSection    = "The PVC or its namespace was deleted"
+	deletedSection    = "The PVC was deleted"
 	tlsSection        = "The tls directory is gone"
 	joinServerSection = "Join the other servers again"
 )

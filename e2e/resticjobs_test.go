@@ -67,7 +67,7 @@ func TestResticJobsPage(t *testing.T) {
 	minio := os.Getenv("HOLT_MINIO")
 	sideBySide(t, long)
 	c := ownClusterOf(t, withRestic(t, minio), harness.Size{Servers: 1, Agents: 2})
-	page := openPage(t, c, "operate/restic-jobs.md")
+	page := openPage(t, c, "reference/restic-jobs.md")
 	apply := func(manifest string) {
 		file := filepath.Join(t.TempDir(), "manifest.yaml")
 		local := strings.NewReplacer("restic/restic:0.14.0", resticImage, "https://s3.example.com", "http://s3:9000")

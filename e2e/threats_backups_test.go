@@ -18,7 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit"
 )
 
-// reachBackups checks what "Keys and security" in docs/operate/volume-backups.md says about a node.
+// reachBackups checks what "Keys and security" in docs/reference/backups.md says about a node.
 func (c *threatCluster) reachBackups(t *testing.T, node party) {
 	own := c.backedUpVolume(t, "near", c.agent.Name)
 	other := c.backedUpVolume(t, "far", c.server.Name)

@@ -55,7 +55,8 @@ spec:` + postgresPod + `
       volumes: [{name: data, persistentVolumeClaim: {claimName: data-old}}]
 `
 
-// TestVolumeBackupsPage runs each shell block of docs/operate/volume-backups.md against PostgreSQL and MinIO.
+// TestVolumeBackupsPage runs each shell block of docs/operate/backups.md, and those of other pages that read a volume's backup,
+// against PostgreSQL and MinIO.
 func TestVolumeBackupsPage(t *testing.T) {
 	sideBySide(t, long)
 	p := openBackupsPage(t)
@@ -102,13 +103,23 @@ type backupsPage struct {
 // openBackupsPage starts a cluster whose server has the flags of the page's holt install.
 func openBackupsPage(t *testing.T) *backupsPage {
 	bucket := newBackupBucket(t)
-	install := readPage(t, "operate/volume-backups.md").block("Turn backups on", "sh", 0)
+	install := readPage(t, "operate/backups.md").block("Turn backups on", "sh", 0)
 	size := harness.Size{Servers: 1, Agents: 1, AgentFlags: roomyAgents, ServerFlags: bucket.flagsOf(t, install)}
 	c := ownClusterOf(t, withPostgresClients(t), size)
-	p := &backupsPage{volumeUser{openPage(t, c, "operate/volume-backups.md"), c}, bucket, map[string]bool{"Turn backups on 0": true}}
+	p := &backupsPage{volumeUser{openPage(t, c, "operate/backups.md"), c}, bucket, map[string]bool{"Turn backups on 0": true}}
+	p.addBlock("operate/disaster-recovery.md", "Into a new PVC")
+	p.addBlock("operate/disaster-recovery.md", "In place")
+	p.addBlock("reference/backups.md", "Get a file back without Holt")
 	p.text = bucket.localize(p.text)
 	p.run("export " + strings.Join(bucket.Env(), " "))
 	return p
+}
+
+// addBlock appends a section's first shell block from another page.
+func (p *backupsPage) addBlock(file, heading string) {
+	p.t.Helper()
+	commands := readPage(p.t, file).block(heading, "sh", 0)
+	p.text += "\n## " + heading + "\n```sh\n" + commands + "```\n"
 }
 
 // withPostgresClients replaces the images with one of PostgreSQL that has psql and pg_dumpall too.
@@ -170,7 +181,7 @@ func (p *backupsPage) readWithStockRestic(volume string) {
 	}
 	p.text = strings.NewReplacer("VOLUME=pvc-6f1c2a9e", "VOLUME="+volume, "/CLUSTER/", "/"+clusters[0]+"/").Replace(p.text)
 	version := strings.TrimSpace(p.sql("db-0", "SELECT pg_read_file('PG_VERSION')"))
-	out := p.follow("Get a file back without Holt", 0, "claim=data-db-0", "1 snapshots")
+	out := p.follow("Get a file back without Holt", 0, "claim=data-db-0", " snapshots")
 	if !strings.HasSuffix(out, "\n"+version) {
 		p.t.Errorf("the output does not end with the content of PG_VERSION, which is %q", version)
 	}

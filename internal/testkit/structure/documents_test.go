@@ -130,7 +130,7 @@ var releasePhrases = map[string][]string{
 	"docs/operate/history.md":         {"Changes that v0.3.0 recorded"},
 	"docs/operate/registry.md":        {"files from Holt v0.3.0"},
 	"docs/operate/troubleshooting.md": {"a shim of v0.3.0"},
-	"docs/operate/volume-backups.md":  {"started by v0.3.0"},
+	"docs/operate/backups.md":         {"started by v0.3.0"},
 	"docs/workloads/compose.md":       {"If v0.4.0 has deployed", "container that v0.3.0 deployed"},
 	"docs/reference/compose-keys.md":  {"you or v0.3.0 created"},
 }
