@@ -226,9 +226,12 @@ func (s *subject) killDuringPrune(t *testing.T, step step, who victim) {
 	s.stopPod(t)
 }
 
+// isPruning reports whether a write to the repository of the only included claim comes from a prune. While the node's restic is
+// backing that claim up, the leader can only be pruning another repository, such as that of the namespace's objects.
 func isPruning(r *rig) bool {
 	running, _ := r.restics() // after an error, the trap waits for the next request
-	return slices.ContainsFunc(running, resticProcess.isPrune)
+	isOnNode := func(p resticProcess) bool { return p.host == r.node }
+	return slices.ContainsFunc(running, resticProcess.isPrune) && !slices.ContainsFunc(running, isOnNode)
 }
 
 // awaitPruned waits until a later prune has finished the work of the killed one, and records the only backup that is left.
