@@ -297,7 +297,7 @@ func (c Cluster) restoreInPlace(ctx context.Context, o Restore, backup holtapi.V
 			return "", err
 		}
 	}
-	takesPoint := o.Safeguard != nil && !isIncomplete && c.mayHaveData(ctx, claim)
+	takesPoint := o.Safeguard != nil && !isIncomplete && !volumebackup.IsSystemNamespace(o.Namespace) && c.mayHaveData(ctx, claim)
 	if takesPoint {
 		c.notef("A recovery point of the namespace %s is taken first, so that you can undo this.", o.Namespace)
 	}

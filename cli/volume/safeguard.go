@@ -7,6 +7,8 @@ import (
 	"net/http"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 )
 
 // Safeguard takes a recovery point before a command changes data for good.
@@ -17,6 +19,10 @@ type Safeguard struct {
 
 // Take returns the ID of a new recovery point. It returns "" if the command may continue without one.
 func (s *Safeguard) Take(ctx context.Context, c Cluster, namespace, reason string) (string, error) {
+	if volumebackup.IsSystemNamespace(namespace) {
+		c.notef("No recovery point was taken, because the namespace %s cannot have any.", namespace)
+		return "", nil
+	}
 	point, err := c.TakePoint(ctx, namespace, reason)
 	if err == nil {
 		err = WhyIncomplete(point)
@@ -33,7 +39,7 @@ func (s *Safeguard) Take(ctx context.Context, c Cluster, namespace, reason strin
 		return point.ID, nil
 	case ctx.Err() != nil:
 		return "", errors.New("interrupted; nothing was changed")
-	case apierrors.IsNotFound(err):
+	case apierrors.IsNotFound(err), apierrors.IsForbidden(err) && c.mayTakePoint(ctx, namespace):
 		c.Note("No recovery point was taken, because some servers are too old for that.")
 		return "", nil
 	case status != nil && status.ErrStatus.Code == http.StatusPreconditionFailed:
@@ -45,4 +51,9 @@ func (s *Safeguard) Take(ctx context.Context, c Cluster, namespace, reason strin
 	}
 	c.notef("The recovery point of the namespace %s has failed: %v", namespace, err)
 	return "", s.ConfirmWithout()
+}
+
+// mayTakePoint tells a missing right from an older server, which answers a namespace's users with 403 for a route that it lacks.
+func (c Cluster) mayTakePoint(ctx context.Context, namespace string) bool {
+	return c.checkRights(ctx, []right{{Verb: "update", Resource: "persistentvolumeclaims", Namespace: namespace}}) == nil
 }
