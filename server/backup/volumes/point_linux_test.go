@@ -46,6 +46,18 @@ func (w *world) editNamespace(edit func(*corev1.Namespace)) {
 	w.cluster.Put(namespace)
 }
 
+func TestAFailedPointWithoutVolumesIsInTheSettings(t *testing.T) {
+	w := newWorldWithPoints(t)
+	for _, outcome := range []error{errors.New("an image is missing"), nil} {
+		finish := w.beginPoint(namespaceIn(w.State.View(), "default"))
+		finish(t.Context(), outcome)
+		got := w.pointProblem(w.State.View())
+		if strings.Contains(got, "default has failed: an image is missing") != (outcome != nil) {
+			t.Errorf("after the outcome %v, the problem is %q", outcome, got)
+		}
+	}
+}
+
 func TestAFailingVolumeIsRepeatedAloneAndCompletesItsPoint(t *testing.T) {
 	w := newWorldWithPoints(t)
 	w.addClaim("a", "n1", nil)

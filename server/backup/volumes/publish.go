@@ -111,6 +111,7 @@ func (t *term) settings(v fsm.View, now time.Time) volumebackup.Settings {
 		err = fmt.Errorf("the list of backups has damaged files (%d in all), so some backups may be missing from it; repair or delete "+
 			"those files. The first is %w", len(unreadable), unreadable[0])
 	}
+	settings.PointProblem = t.pointProblem(v)
 	settings.Problem = t.locationProblem()
 	if err != nil {
 		settings.Problem = plaintext.Clip(err.Error(), maxProblem, "...")

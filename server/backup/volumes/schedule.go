@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -308,4 +309,41 @@ func (t *term) describeSchedule(v fsm.View, claim *corev1.PersistentVolumeClaim,
 	} else if err != nil {
 		status.Warning = err.Error()
 	}
+}
+
+// pointProblem describes the failing points of the namespaces that have no claim for describeSchedule to report them in.
+func (t *term) pointProblem(v fsm.View) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	messages := map[string]string{}
+	for uid, state := range t.points {
+		hasOwnProblem := state.failure.message != "" && state.failure.locationProblem == ""
+		if !hasOwnProblem || namespaceUID(v, state.namespace) != uid {
+			continue
+		}
+		namespace := namespaceIn(v, state.namespace)
+		interval, _ := t.intervalOf(v, namespace)
+		isRetried := interval > 0 && namespace.DeletionTimestamp == nil
+		if isRetried && !hasIncludedClaim(v, state.namespace) {
+			messages[state.namespace] = state.failure.message
+		}
+	}
+	if len(messages) == 0 {
+		return ""
+	}
+	first := slices.Min(slices.Collect(maps.Keys(messages)))
+	others := ""
+	if len(messages) > 1 {
+		others = fmt.Sprintf(" (and of %d more)", len(messages)-1)
+	}
+	return fmt.Sprintf("the last recovery point of the namespace %s%s has failed: %s", first, others, messages[first])
+}
+
+func hasIncludedClaim(v fsm.View, namespace string) bool {
+	for claim := range claimsIn(v, namespace) {
+		if _, included := includedTarget(v, claim); included {
+			return true
+		}
+	}
+	return false
 }

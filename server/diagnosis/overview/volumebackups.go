@@ -70,6 +70,9 @@ func checkVolumeBackups(r *Result, in Input) {
 		}
 		r.add(holtapi.SeverityWarning, "", volumeBackupsObject, reason, listVolumeBackups+" -A")
 	}
+	if problem := cluster.Settings.PointProblem; problem != "" {
+		r.add(holtapi.SeverityWarning, "", volumeBackupsObject, problem, "holt namespace backups -A")
+	}
 	for _, concern := range concerns {
 		if cluster.Settings.Problem != "" && concern.Reason == cluster.Settings.Problem {
 			continue

@@ -37,6 +37,7 @@ func Read(v fsm.View) Cluster {
 	settings := volumebackup.SettingsOf(o.Value.(*corev1.ConfigMap))
 	settings.Location = plaintext.ShortLine(settings.Location, holtapi.MaxDiagnosisText)
 	settings.Problem = plaintext.ShortLine(settings.Problem, volumebackup.MaxText)
+	settings.PointProblem = plaintext.ShortLine(settings.PointProblem, volumebackup.MaxText)
 	settings.KeysProblem = keyring.BackupProblem(v)
 	return Cluster{Enabled: true, Settings: settings, view: v}
 }
@@ -45,6 +46,9 @@ func Read(v fsm.View) Cluster {
 func (c Cluster) VisibleTo(may func(verb string, key fsm.Key) bool) Cluster {
 	if c.Settings.Problem != "" && may != nil && !may("get", settingsKey) {
 		c.Settings.Problem = hiddenProblem
+	}
+	if c.Settings.PointProblem != "" && may != nil && !may("get", settingsKey) {
+		c.Settings.PointProblem = "" // it is about another namespace
 	}
 	return c
 }

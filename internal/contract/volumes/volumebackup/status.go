@@ -29,6 +29,8 @@ type Settings struct {
 	Missing bool `json:"missing,omitempty"`
 	// Problem says what is wrong with the backups as a whole, and gives the next step.
 	Problem string `json:"problem,omitempty"`
+	// PointProblem says why the recovery points of a namespace are failing, if that has no PVC whose status could say so.
+	PointProblem string `json:"pointProblem,omitempty"`
 	// KeysProblem gives the next step if the keys of the backups exist only on the servers. It is not stored, because the reader
 	// derives it from the list of keys.
 	KeysProblem string `json:"-"`
