@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -16,6 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // reportTimeout limits the wait for an agent's whole report.
@@ -75,6 +77,20 @@ func (c Cluster) surroundings(ctx context.Context, all []stored, claims claimInd
 		return byClaim[nodestats.ClaimRef{Namespace: namespace, Name: name}]
 	}
 	s.Backup = func(namespace, name string) volumedata.Backup { return volumebackup.NewestOf(s.Claim(namespace, name)) }
+
+	trash := sync.OnceValue(func() (newestFirst []holtapi.TrashedNamespace) {
+		// If the server is too old, or the user may not see this trash, holt namespace restore could not use it either.
+		_ = c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathNamespaceTrash}, &newestFirst)
+		return newestFirst
+	})
+	s.Trashed = func(name string) ([]string, bool) {
+		for _, namespace := range trash() {
+			if namespace.Name == name {
+				return namespace.Volumes, true
+			}
+		}
+		return nil, false
+	}
 
 	existing, err := list[corev1.Namespace](ctx, c.API, namespaces, "", "")
 	if err != nil {

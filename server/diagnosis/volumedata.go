@@ -73,11 +73,11 @@ func (x *Examiner) replaceIfTaken(command string, data volumedata.Found) string 
 	return volumedata.ReplaceIfTaken(command, data.Volume, volumeutil.Claim(x.View, data.Namespace, data.Claim))
 }
 
-// disksOfCaller hides the data of earlier namespaces unless the caller may list Nodes, whose reports show it anyway. The result is
-// not cached, because the console examines an object for several callers.
+// disksOfCaller hides the data of earlier namespaces unless the caller may list Nodes and PersistentVolumes, which show it anyway.
+// The result is not cached, because the console examines an object for several callers.
 func (v visit) disksOfCaller() volumedata.Disks {
 	around := protection.Surroundings(v.View, v.Now)
-	around.HidesEarlier = !v.may(nodes, "", "")
+	around.HidesEarlier = !v.may(nodes, "", "") || !v.may(volumeutil.Volumes, "", "")
 	return v.Disks().In(around)
 }
 

@@ -77,7 +77,9 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 		return
 	}
 	view := h.state.Store.View()
-	admin.WriteJSON(w, http.StatusOK, Describe(view, h.disks(ctx, view), namespace, may.List("nodes", ""), time.Now()))
+	// The answer tells such a user nothing that the nodes' reports and the PersistentVolumes do not.
+	isAdministrator := may.List("nodes", "") && may.List(volumeutil.Volumes, "")
+	admin.WriteJSON(w, http.StatusOK, Describe(view, h.disks(ctx, view), namespace, isAdministrator, time.Now()))
 }
 
 // Describe returns the answer for a namespace.
@@ -103,10 +105,15 @@ func Describe(view fsm.View, disks volumedata.Disks, namespace string, isAdminis
 			continue
 		}
 		places := slices.DeleteFunc(disks.Locate(namespace, name), isGivenUp)
-		if len(places) > 0 {
-			answer.Deleted = append(answer.Deleted, holtapi.DeletedClaim{Name: name, InTrash: slices.ContainsFunc(places, expires),
-				Place: places[0].Description, Command: places[0].Command, NeedsAdministrator: !isAdministrator})
+		if len(places) == 0 {
+			continue
 		}
+		best := places[0]
+		if best.NeedsNamespace {
+			best.Description += "; create the namespace again first"
+		}
+		answer.Deleted = append(answer.Deleted, holtapi.DeletedClaim{Name: name, InTrash: slices.ContainsFunc(places, expires),
+			Place: best.Description, Command: best.Command, NeedsAdministrator: !isAdministrator})
 	}
 	return answer
 }

@@ -23,6 +23,8 @@ type Surroundings struct {
 	VolumesOf func(namespace, name string) []Volume
 	// Namespace returns when a namespace was created. exists is false once its deletion has begun.
 	Namespace func(name string) (created time.Time, exists bool)
+	// Trashed returns the volumes of the newest namespace with this name in the trash of namespaces, if there is one.
+	Trashed func(name string) (volumes []string, exists bool)
 	// Backup returns the claim's newest good backup, or the zero Backup.
 	Backup func(namespace, name string) Backup
 	// HidesEarlier leaves out the data of earlier namespaces with the same name, which only administrators may learn of.
@@ -64,6 +66,15 @@ func (s Surroundings) namespace(name string) (created time.Time, exists bool) {
 	return s.Namespace(name)
 }
 
+// comesWithNamespace reports whether holt namespace restore brings a volume back. The empty volume stands for a backup.
+func (s Surroundings) comesWithNamespace(namespace, volume string) bool {
+	if s.Trashed == nil {
+		return false
+	}
+	volumes, exists := s.Trashed(namespace)
+	return exists && (volume == "" || slices.Contains(volumes, volume))
+}
+
 // PlaceKind says what keeps the data in a Place.
 type PlaceKind string
 
@@ -95,11 +106,15 @@ type Place struct {
 	// Step says how to give the claim this data, and Command does that. Command is empty for Live data, and if the operator has
 	// to choose among several places.
 	Step, Command string
+	// NeedsNamespace says that Command works only after the namespace has been created again.
+	NeedsNamespace bool
 
 	// found has the data, which is several replicas or one copy. It has no node for a volume that has records.
 	found []Found
 	// isExact is set unless the data may have lost its claim before Time.
 	isExact bool
+	// began is when a record began to use the data, or zero if that is unknown.
+	began time.Time
 }
 
 // Places has the places where a claim's data may be, with the best first.
@@ -143,7 +158,8 @@ func (d Disks) locate(claim types.NamespacedName, own Volume, without []string) 
 	created, namespaceExists := d.around.namespace(claim.Namespace)
 	for _, p := range d.placesOnDisks(claim, own.Name, without) {
 		p.Earlier = !namespaceExists || p.predates(created)
-		if !p.Earlier || !d.around.HidesEarlier {
+		mayBeEarlier := p.Earlier || p.mayPredate(created)
+		if !mayBeEarlier || !d.around.HidesEarlier {
 			all = append(all, p)
 		}
 	}
@@ -169,13 +185,18 @@ func (d Disks) locate(claim types.NamespacedName, own Volume, without []string) 
 		p.Description = d.describe(*p)
 		switch {
 		case p.Kind == Live:
-		case !namespaceExists && !p.Rejected:
+		case !namespaceExists && !p.Rejected && d.around.comesWithNamespace(claim.Namespace, p.Volume):
 			p.Step = "restore the deleted namespace"
 			p.Command = "holt namespace restore " + claim.Namespace
+			continue
 		case p.Kind == BackedUp:
 			p.Step, p.Command = restoreStep(claim, backup, isTaken)
 		default:
 			p.Step, p.Command = d.adoptStep(claim, *p, own.Name != "")
+		}
+		if !namespaceExists && p.Kind != Live {
+			p.NeedsNamespace = true
+			p.Step = "create the namespace again, and " + p.Step
 		}
 	}
 	all.leaveOpenIfUndecided()
@@ -227,6 +248,7 @@ func (d Disks) hasLost(claim types.NamespacedName, v Volume) bool {
 func placeOf(f Found) Place {
 	p := Place{Kind: Retained, Volume: f.Volume, found: []Found{f}, Rejected: f.WasDiscarded() || f.Incomplete || f.Outdated}
 	p.Time, p.isExact = f.UnusedSince()
+	p.began = f.Claimed
 	if f.InTrash() {
 		p.Kind = InTrash
 	}
@@ -236,6 +258,9 @@ func placeOf(f Found) Place {
 func (d Disks) placeOfVolume(v Volume) Place {
 	p := placeOf(v.AsFound())
 	p.isExact = true
+	if p.began.IsZero() {
+		p.began = v.PV.CreationTimestamp.Time
+	}
 	if since := v.PV.Status.LastPhaseTransitionTime; since != nil && v.Claim() == nil {
 		p.Time = since.Time
 	}
@@ -252,6 +277,17 @@ func (p Place) predates(created time.Time) bool {
 		return p.found[0].Claimed.Before(created)
 	}
 	return !p.Time.IsZero() && !p.Time.After(created)
+}
+
+// mayPredate reports whether the times leave it open if the data is from an earlier namespace. A label has no UID that could tell.
+func (p Place) mayPredate(created time.Time) bool {
+	// releaseDelay is how long after its namespace is gone a volume may still be released or deleted.
+	const releaseDelay = time.Minute
+	beganBefore := p.began.Before(created)
+	if !p.isExact || p.Time.IsZero() {
+		return beganBefore // an unknown beginning counts too
+	}
+	return beganBefore && !p.began.IsZero() && p.Time.Before(created.Add(releaseDelay))
 }
 
 // group is the place's number in the comment of Locate.
@@ -365,6 +401,9 @@ func (d Disks) Offer(f Found, next, command string) (offeredNext, offeredCommand
 	command = ReplaceIfTaken(command, f.Volume, claim)
 	_, namespaceExists := d.around.namespace(f.Namespace)
 	if !namespaceExists && f.InTrash() && !placeOf(f).Rejected {
+		if !d.around.comesWithNamespace(f.Namespace, f.Volume) {
+			return "if you still need it, run kubectl create namespace " + f.Namespace + ", and adopt it", command
+		}
 		return "restore its namespace if you still need it; for this volume alone, create the namespace and run " + command,
 			"holt namespace restore " + f.Namespace
 	}

@@ -65,9 +65,27 @@ func TestAnOutageDoesNotLeadToAVolumeThatTheClaimGaveUp(t *testing.T) {
 	}
 }
 
+func TestTrashWithoutItsNamespaceIsAdopted(t *testing.T) {
+	const adopt = "holt volume adopt old db -n shop --node a"
+	found := Found{Node: "a", Data: deletedAt("old", minutesAgo(5))}
+	around := Surroundings{Namespace: func(string) (time.Time, bool) { return time.Time{}, false }}
+	if next, command := disksOf().In(around).Offer(found, "", adopt); command != adopt || !strings.Contains(next, "create namespace shop") {
+		t.Errorf("got %q and %q", next, command)
+	}
+	around.Trashed = func(string) ([]string, bool) { return []string{"old"}, true }
+	if _, command := disksOf().In(around).Offer(found, "", adopt); command != "holt namespace restore shop" {
+		t.Errorf("with the namespace in the trash, got %q", command)
+	}
+}
+
 func TestWhereTheDataOfADeletedClaimIs(t *testing.T) {
 	discarded := deletedAt("discarded", minutesAgo(1))
 	discarded.Discarded = true
+	discarded.Claimed = minutesAgo(50)
+	ofUnknownAge := discarded
+	ofUnknownAge.Claimed = time.Time{}
+	deletedLate := deletedAt("late", minutesAgo(60).Add(2*time.Second))
+	deletedLate.Claimed = minutesAgo(90)
 	earlier := deletedAt("earlier", minutesAgo(61))
 	all := []Data{discarded, earlier, deletedAt("old", minutesAgo(30)), deletedAt("recent", minutesAgo(5))}
 	for name, c := range map[string]struct {
@@ -75,13 +93,16 @@ func TestWhereTheDataOfADeletedClaimIs(t *testing.T) {
 		isTenant, namespaceIsGone bool
 		volumes, command          string
 	}{
-		"an administrator":        {all, false, false, "recent old earlier discarded", "holt volume adopt recent db -n shop --node a"},
-		"a tenant":                {all, true, false, "recent old discarded", "holt volume adopt recent db -n shop --node a"},
-		"only earlier data":       {[]Data{earlier}, true, false, "", ""},
-		"a deleted namespace":     {all[2:], false, true, "recent old", "holt namespace restore shop"},
-		"a tenant of that former": {all, true, true, "", ""},
+		"an administrator":             {all, false, false, "recent old earlier discarded", "holt volume adopt recent db -n shop --node a"},
+		"a tenant":                     {all, true, false, "recent old discarded", "holt volume adopt recent db -n shop --node a"},
+		"only earlier data":            {[]Data{earlier}, true, false, "", ""},
+		"perhaps earlier data":         {[]Data{ofUnknownAge, deletedLate}, true, false, "", ""},
+		"not in the namespace's trash": {all[2:3], false, true, "old", "holt volume adopt old db -n shop --node a"},
+		"a deleted namespace":          {all[2:], false, true, "recent old", "holt namespace restore shop"},
+		"a tenant of that former":      {all, true, true, "", ""},
 	} {
 		around := Surroundings{Now: noon, HidesEarlier: c.isTenant,
+			Trashed:   func(string) ([]string, bool) { return []string{"recent"}, true },
 			Namespace: func(string) (time.Time, bool) { return minutesAgo(60), !c.namespaceIsGone }}
 		places := disksOf(Report{Data: c.data}).In(around).Locate("shop", "db")
 		var volumes []string
