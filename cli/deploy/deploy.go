@@ -160,7 +160,8 @@ func (d *Deployed) carryOut(ctx context.Context, p *planner, push func(context.C
 	}
 	_, isRejection := errors.AsType[rejection](err)
 	if err != nil && ctx.Err() != nil && !isRejection && !errors.Is(err, errUnchecked) {
-		return errors.New("the rollouts continue despite the interruption: run the command again to finish them")
+		return fmt.Errorf("the rollouts continue despite the interruption, and the sites are unchecked: run the command again to finish them, "+
+			"or go back with: %s", d.projectCommand("rollback"))
 	}
 	if err != nil {
 		othersMayBeNewer := p.followsAbandoned && p.selection != nil
