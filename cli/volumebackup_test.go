@@ -155,6 +155,15 @@ func TestABackupIsSelected(t *testing.T) {
 	wantVolumeOutput(t, "dump data", false, "the output is incomplete: the leader reports: the bucket is unreachable")
 }
 
+func TestARepeatedRestoreDoesNotUndoTheFirst(t *testing.T) {
+	replaced := backupAt(9)
+	replaced.BeforeRestore = true
+	useLeader(t, listedClaim("data", volumebackup.Protected, replaced, backupAt(7)), listedClaim("new", volumebackup.Protected, replaced))
+	wantVolumeOutput(t, "restore data", true, "Backup b7 was taken", "pass --backup b9")
+	wantVolumeOutput(t, "restore new", false, "only backups from before a restore", "pass --backup b9")
+	wantVolumeOutput(t, "restore new --backup b9", true, "Backup b9 was taken")
+}
+
 func TestARestoreCreatesAClaim(t *testing.T) {
 	earlier := backupAt(7)
 	earlier.Volume = "pvc-0"

@@ -181,7 +181,8 @@ func (p *backupsPage) readWithStockRestic(volume string) {
 	}
 	p.text = strings.NewReplacer("VOLUME=pvc-6f1c2a9e", "VOLUME="+volume, "/CLUSTER/", "/"+clusters[0]+"/").Replace(p.text)
 	version := strings.TrimSpace(p.sql("db-0", "SELECT pg_read_file('PG_VERSION')"))
-	out := p.follow("Get a file back without Holt", 0, "claim=data-db-0", " snapshots")
+	oldest := strings.TrimSpace(p.run("holt volume backups data-db-0 -n shop -o json | jq -r '.[0].backups[-1].snapshot[:8]'"))
+	out := p.follow("Get a file back without Holt", 0, "claim=data-db-0", "\n"+oldest+" ")
 	if !strings.HasSuffix(out, "\n"+version) {
 		p.t.Errorf("the output does not end with the content of PG_VERSION, which is %q", version)
 	}

@@ -145,7 +145,7 @@ func (r *restorer) backUpPresent(ctx context.Context) error {
 	if err := r.advance(ctx, restorejournal.Backup); err != nil {
 		return err
 	}
-	r.journal.Undo, err = r.takePoint(ctx, r.target(), reasonRestore)
+	r.journal.Undo, err = r.takePoint(ctx, r.target(), holtapi.ReasonRestore)
 	if err != nil {
 		return err
 	}

@@ -217,7 +217,7 @@ func TestChoosingTheSource(t *testing.T) {
 	all := offers{
 		points: []holtapi.RecoveryPoint{
 			{ID: "incomplete", Taken: hour(6)},
-			{ID: "undo", Taken: hour(5), Complete: true, Reason: reasonRestore},
+			{ID: "undo", Taken: hour(5), Complete: true, Reason: holtapi.ReasonRestore},
 			{ID: "own", Taken: hour(4), Complete: true},
 			{ID: "earlier", Taken: hour(1), Complete: true, Foreign: true, NamespaceUID: "old"},
 		},

@@ -22,8 +22,7 @@ const (
 	// restoredFromAnnotation of a Namespace has the UID of the one that it was restored or copied from.
 	restoredFromAnnotation = "holt.dev/restored-from"
 
-	reasonRestore = "before a restore"
-	reasonCopy    = "for a copy"
+	reasonCopy = "for a copy"
 	// trashTimeout is how long the trash may take to list a namespace that has just been deleted.
 	trashTimeout = 2 * time.Second
 )
@@ -263,7 +262,7 @@ func (all offers) newestPoint(at time.Time, foreign bool) *holtapi.RecoveryPoint
 		isTooLate := !at.IsZero() && p.Taken.Truncate(time.Second).After(at)
 		switch {
 		case !p.Complete || p.Foreign != foreign || isTooLate:
-		case p.Reason != reasonRestore || !at.IsZero():
+		case p.Reason != holtapi.ReasonRestore || !at.IsZero():
 			return p
 		case fallback == nil:
 			fallback = p

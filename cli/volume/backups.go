@@ -103,6 +103,7 @@ func (c Cluster) choose(ctx context.Context, namespace, name string, s Selection
 	list := fmt.Sprintf("holt volume backups %s -n %s", name, namespace)
 	hasSkipped := false
 	hasForeign := false
+	hasReplaced := false
 	for _, backup := range claim.Backups {
 		// The list shows whole seconds, and a time that is copied from it must select that backup.
 		isTooLate := !s.At.IsZero() && backup.Taken.Truncate(time.Second).After(s.At)
@@ -118,6 +119,9 @@ func (c Cluster) choose(ctx context.Context, namespace, name string, s Selection
 		case backup.Damaged:
 			hasSkipped = true
 			c.notef("Skipping the backup from %s, which may be damaged. To try it anyway, pass --backup %s.", formatTime(backup.Taken), backup.ID)
+		case backup.BeforeRestore && s.At.IsZero():
+			hasReplaced = true
+			c.notef("Skipping the backup from %s, which was taken before a restore. To use it anyway, pass --backup %s.", formatTime(backup.Taken), backup.ID)
 		default:
 			return claim, backup, nil
 		}
@@ -128,6 +132,8 @@ func (c Cluster) choose(ctx context.Context, namespace, name string, s Selection
 		problem = "has no backups"
 	case s.ID != "":
 		problem = fmt.Sprintf("has no backup %q", s.ID)
+	case hasReplaced:
+		problem = "has only backups from before a restore"
 	case hasSkipped:
 		problem = "has no matching backup that is intact"
 	case hasForeign:

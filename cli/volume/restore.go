@@ -307,16 +307,12 @@ func (c Cluster) restoreInPlace(ctx context.Context, o Restore, backup holtapi.V
 		return "", err
 	}
 	if takesPoint {
-		point, err = o.Safeguard.Take(ctx, c, o.Namespace, "before a restore of PVC "+o.Claim)
+		point, err = o.Safeguard.Take(ctx, c, o.Namespace, holtapi.ReasonRestore)
 		if err != nil {
 			return "", err
 		}
 	}
-	err = c.replaceData(ctx, o, claim, backup)
-	if err != nil && point != "" {
-		return point, fmt.Errorf("%w\nThe newest backup is now that of the recovery point, so pass --backup %s when you try again", err, backup.ID)
-	}
-	return point, err
+	return point, c.replaceData(ctx, o, claim, backup)
 }
 
 // mayHaveData reports false only if the claim is known to have no data that a backup could save.

@@ -49,6 +49,10 @@ const (
 	ParamIfChanged = "ifChanged"
 )
 
+// ReasonRestore is the reason of a point that saves what a restore is about to replace. No command selects such a point or its backups
+// by default, because a repeated restore would then undo the first.
+const ReasonRestore = "before a restore"
+
 // SavedNamespace has the objects of one namespace at one instant.
 type SavedNamespace struct {
 	Taken     time.Time        `json:"taken"`

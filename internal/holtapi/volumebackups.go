@@ -63,6 +63,8 @@ type VolumeBackup struct {
 	// Verified is when the backup was last read back and found intact.
 	Verified time.Time `json:"verified,omitzero"`
 	Damaged  bool      `json:"damaged,omitempty"`
+	// BeforeRestore says that the backup belongs to a point with ReasonRestore.
+	BeforeRestore bool `json:"beforeRestore,omitempty"`
 	// Dump says that the backup is the output of a command.
 	Dump bool `json:"dump,omitempty"`
 	// Repository and Snapshot identify the backup for restic.

@@ -28,11 +28,18 @@ type listing struct {
 	claims   map[types.NamespacedName]*holtapi.BackedUpClaim
 	// anyNode is a node for the restores whose own node is gone. It may be empty.
 	anyNode string
+	// beforeRestore has the IDs of the backups that were taken before a restore.
+	beforeRestore map[string]bool
 }
 
 func (t *term) newListing(r request) *listing {
 	l := &listing{term: t, request: r, view: t.State.View(), contents: t.store.Catalog.Contents(),
-		claims: map[types.NamespacedName]*holtapi.BackedUpClaim{}}
+		claims: map[types.NamespacedName]*holtapi.BackedUpClaim{}, beforeRestore: map[string]bool{}}
+	for _, point := range l.contents.Points {
+		for _, claim := range point.Claims {
+			l.beforeRestore[claim.Backup] = point.Reason == holtapi.ReasonRestore
+		}
+	}
 	for o := range l.view.List("nodes", "") {
 		if node := o.Value.(*corev1.Node); volumeutil.AcceptsAnyPod(node) {
 			l.anyNode = node.Name
@@ -120,6 +127,7 @@ func (l *listing) describe(backup catalog.Backup, volume catalog.Volume, into ty
 		Spec:       volume.Spec,
 		Node:       l.anyNode,
 	}
+	listed.BeforeRestore = l.beforeRestore[backup.ID]
 	if !listed.Damaged && backup.Sequence <= record.VerifiedSequence {
 		listed.Verified = record.Verified
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -192,6 +193,19 @@ func TestOnlyANamespaceThatContinuesAnotherGetsItsPoints(t *testing.T) {
 	testkit.Must(t, err)
 	if len(w.contents().Points) > 0 || slices.Contains(w.contents().RepositoryNames(), point.Repository) || w.groups() != "a" {
 		t.Errorf("there are still the points %v and the repositories %v", w.contents().Points, w.contents().RepositoryNames())
+	}
+}
+
+func TestTheBackupsBeforeARestoreAreMarked(t *testing.T) {
+	w := newWorldWithPoints(t)
+	w.addClaim("a", "n1", nil)
+	for _, reason := range []string{"", holtapi.ReasonRestore} {
+		_, err := w.ask(tenant, holtapi.PathTakeRecoveryPoint, "reason="+url.QueryEscape(reason))
+		testkit.Must(t, err)
+	}
+	backups := askFor[[]holtapi.BackedUpClaim](w, tenant, holtapi.PathVolumeBackups, "")[0].Backups
+	if len(backups) != 2 || !backups[0].BeforeRestore || backups[1].BeforeRestore {
+		t.Errorf("got %+v, want only the newer of two to be marked", backups)
 	}
 }
 
