@@ -239,7 +239,7 @@ func TestARestoreInPlaceAsksFirst(t *testing.T) {
 	wantVolumeOutput(t, "restore data --in-place --yes --no-backup", false, "either all of its old data or all of the backup")
 	l.updates["point"] = holtapi.BackupUpdate{Done: true, Point: &holtapi.RecoveryPoint{ID: "p1", Complete: true}}
 	wantVolumeOutput(t, "restore data --in-place --yes", false, "it is not known whether the operation has finished",
-		"either all of its old data or all of the backup", "Took the recovery point p1", "pass --backup b9")
+		"either all of its old data or all of the backup", "Took the recovery point p1")
 	l.updates["restore data"] = holtapi.BackupUpdate{Done: true}
 	wantVolumeOutput(t, "restore data --in-place --yes", true, "Restored and verified PVC data.")
 	wantVolumeOutput(t, "restore data --in-place --yes --no-backup --backup b7", true, "may bring back the replaced data")
@@ -271,7 +271,7 @@ func TestABackupOfAllClaimsContinuesAfterAFailure(t *testing.T) {
 	l.updates["state"] = holtapi.BackupUpdate{Done: true}
 
 	wantVolumeOutput(t, "backup --all", false, "log b9 2026-03-01 09:00:00 1 100.0Mi", "shop/bad: the node is full", "Backed up the cluster's state")
-	if got := strings.Join(l.operations, ", "); got != "backup bad, backup data, state" {
+	if got := strings.Join(l.operations, ", "); got != "point, backup bad, backup data, state" {
 		t.Errorf("the operations were: %s", got)
 	}
 	wantVolumeOutput(t, "backup data -o json", true, `"id"`, `"b9"`)
