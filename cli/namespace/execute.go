@@ -83,7 +83,8 @@ func (r *restorer) runStages(ctx context.Context) error {
 	}
 	var err error
 	if !r.journal.hasFilledVolumes() {
-		err = runAll(ctx, r.restoreImages, r.continueBackups, r.stopWriters, r.restoreConfiguration, r.fillClaims, r.advanceTo(restorejournal.Workloads))
+		err = runAll(ctx, r.restoreImages, r.continueBackups, r.advanceTo(restorejournal.Volumes),
+			r.stopWriters, r.restoreConfiguration, r.fillClaims, r.advanceTo(restorejournal.Workloads))
 	}
 	if err == nil && r.journal.Stage == restorejournal.Workloads {
 		err = runAll(ctx, r.finishClaims, r.startWorkloads, r.link, r.advanceTo(restorejournal.Ready))
@@ -92,7 +93,7 @@ func (r *restorer) runStages(ctx context.Context) error {
 		return nil
 	}
 	err = fmt.Errorf("%w\nThe restore has not finished. To resume it, run the same command again", err)
-	if r.journal.Undo != "" {
+	if r.journal.Undo != "" && r.journal.Stage != restorejournal.Backup {
 		return fmt.Errorf("%w. To go back to the state before it, run: holt namespace restore %s --point %s --no-backup", err, r.target(), r.journal.Undo)
 	}
 	return err
@@ -128,10 +129,11 @@ func (r *restorer) checkPlanIsCurrent(ctx context.Context) error {
 	return nil
 }
 
-// backUpPresent writes the journal first. Otherwise a repeated command could take the new point for its source.
+// backUpPresent writes the journal first. Otherwise a repeated command could take the new point for its source. The stage stays
+// Backup until the pods are about to stop, so that a repeated command also saves what they have written since.
 func (r *restorer) backUpPresent(ctx context.Context) error {
 	if r.NoBackup {
-		return r.advance(ctx, restorejournal.Volumes)
+		return nil
 	}
 	replaced, err := r.readJournal(ctx, r.namespace)
 	if err != nil {
@@ -154,7 +156,7 @@ func (r *restorer) backUpPresent(ctx context.Context) error {
 			return errors.Join(err, r.removeJournal(ctx))
 		}
 	}
-	return r.advance(ctx, restorejournal.Volumes)
+	return nil
 }
 
 func (r *restorer) restoreImages(ctx context.Context) error {
@@ -207,7 +209,12 @@ func (r *restorer) restoreConfiguration(ctx context.Context) error {
 	if err := r.putAll(ctx, isFirst); err != nil {
 		return err
 	}
-	if err := r.putAll(ctx, func(s *step) bool { return !isFirst(s) && !startsLate(s) }); err != nil {
+	if err := r.putAll(ctx, func(s *step) bool { return !isFirst(s) && !startsLate(s) && !isCustom(kindOf(s.desired)) }); err != nil {
+		return err
+	}
+	// A webhook that runs in the namespace has been stopped, so startWorkloads writes what it would have to admit.
+	err = r.putAll(ctx, func(s *step) bool { return !startsLate(s) && isCustom(kindOf(s.desired)) })
+	if err != nil && !apierrors.IsInternalError(err) {
 		return err
 	}
 	// Until now, an operator outside the namespace may have created workloads from the newer custom resources.
@@ -233,7 +240,7 @@ func (r *restorer) startWorkloads(ctx context.Context) error {
 		}
 	}
 	for _, isOwned := range []bool{true, false} {
-		err := r.putAll(ctx, func(s *step) bool {
+		err := r.putOnceAdmitted(ctx, func(s *step) bool {
 			hasOwner := len(s.saved.GetOwnerReferences()) > 0
 			return s.stored == nil && isCustom(kindOf(s.desired)) && hasOwner == isOwned
 		})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -20,6 +21,8 @@ const (
 	journalName = restorejournal.ConfigMap
 	// runAnnotation of a claim has the ID of the restore that has begun to fill it.
 	runAnnotation = "holt.dev/restore-run"
+	// resumeWindow is how long a restore is resumed if it has left nothing half done. After that, the user means a new restore.
+	resumeWindow = 15 * time.Minute
 )
 
 // journal lets a repeated command resume a restore.
@@ -32,6 +35,16 @@ type journal struct {
 // hasFilledVolumes reports whether pods may be using the restored data. j may be nil.
 func (j *journal) hasFilledVolumes() bool {
 	return j != nil && (j.Stage == restorejournal.Workloads || j.Stage == restorejournal.Ready)
+}
+
+// isResumedBy reports whether a command continues the restore. An administrator does not trust a journal that the namespace's editors
+// can write, because it could skip the backup.
+func (j *journal) isResumedBy(isAdmin bool, now time.Time) bool {
+	if j == nil || isAdmin && !j.isTrusted {
+		return false
+	}
+	isHalfDone := j.Stage == restorejournal.Volumes || j.Stage == restorejournal.Workloads
+	return isHalfDone || now.Sub(j.Reached).Abs() < resumeWindow
 }
 
 // decodeJournal returns nil unless the annotations have a valid journal.
@@ -50,18 +63,20 @@ func journalMap(namespace string) object {
 	return u
 }
 
-// readJournal returns the journal of an unfinished restore into the namespace, or nil.
+// readJournal returns the journal of a restore into the namespace that this command may resume, or nil.
 func (r *restorer) readJournal(ctx context.Context, namespace *corev1.Namespace) (*journal, error) {
 	if j := decodeJournal(namespace.Annotations); j != nil {
 		j.isTrusted = true
-		return j, nil
+		if j.isResumedBy(r.isAdmin, time.Now()) {
+			return j, nil
+		}
 	}
 	stored, err := r.applier.Get(ctx, journalMap(namespace.Name))
 	if stored == nil {
 		return nil, err
 	}
 	j := decodeJournal(stored.GetAnnotations())
-	if j == nil || j.From != namespace.Name || j.Trashed != "" {
+	if !j.isResumedBy(r.isAdmin, time.Now()) || j.From != namespace.Name || j.Trashed != "" {
 		return nil, nil
 	}
 	return j, nil
@@ -70,6 +85,7 @@ func (r *restorer) readJournal(ctx context.Context, namespace *corev1.Namespace)
 // advance records that the restore has reached a stage.
 func (r *restorer) advance(ctx context.Context, next restorejournal.Stage) (err error) {
 	r.journal.Stage = next
+	r.journal.Reached = time.Now().UTC()
 	if r.isAdmin {
 		err = r.annotateNamespace(ctx, r.journal.Encode())
 	} else {

@@ -63,7 +63,7 @@ func (r *restorer) tryWrites(ctx context.Context) error {
 		}
 		// A quota counts an object twice in this trial, and an invalid update is done by creating the object again.
 		isRejected := apierrors.IsForbidden(err) && !strings.Contains(err.Error(), "exceeded quota") || apierrors.IsBadRequest(err) ||
-			apierrors.IsInvalid(err) && isWorkload(s.desired)
+			apierrors.IsInvalid(err) && (isWorkload(s.desired) || !mayCreateAgain(s.desired))
 		if isRejected {
 			return fmt.Errorf("nothing was changed, because %s cannot be restored: %w", apply.Name(s.desired), err)
 		}
@@ -89,6 +89,17 @@ func (r *restorer) putAll(ctx context.Context, selects func(*step) bool) error {
 	})
 }
 
+// putOnceAdmitted is like putAll, but waits for a webhook whose pods have just been created.
+func (r *restorer) putOnceAdmitted(ctx context.Context, selects func(*step) bool) error {
+	return r.await(ctx, func() (string, error) {
+		err := r.putAll(ctx, selects)
+		if apierrors.IsInternalError(err) {
+			return err.Error(), nil
+		}
+		return "", err
+	})
+}
+
 // put makes one attempt to write an object.
 func (r *restorer) put(ctx context.Context, s *step) (object, error) {
 	live, err := r.applier.Get(ctx, s.desired)
@@ -105,7 +116,7 @@ func (r *restorer) put(ctx context.Context, s *step) (object, error) {
 		return live, nil
 	}
 	stored, err := r.send(ctx, http.MethodPut, asUpdate(s, live), false)
-	if !apierrors.IsInvalid(err) || is(live, statefulSetKind) {
+	if !apierrors.IsInvalid(err) || !mayCreateAgain(live) {
 		return stored, err
 	}
 	// An immutable field may differ. The old object goes only if the new one is acceptable.
@@ -114,6 +125,12 @@ func (r *restorer) put(ctx context.Context, s *step) (object, error) {
 		return nil, err
 	}
 	return r.createAgain(ctx, s, live)
+}
+
+// mayCreateAgain reports whether an object that cannot be updated may be deleted instead. The operator of a custom resource could
+// delete its data along with it.
+func mayCreateAgain(u object) bool {
+	return !is(u, statefulSetKind) && !isCustom(kindOf(u))
 }
 
 func (r *restorer) createAgain(ctx context.Context, s *step, live object) (object, error) {

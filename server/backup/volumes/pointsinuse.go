@@ -32,6 +32,9 @@ func usersJournal(v fsm.View, namespace string) (j restorejournal.Journal) {
 	if stored, exists := v.Get(fsm.Key{Resource: "configmaps", Namespace: namespace, Name: restorejournal.ConfigMap}); exists {
 		j, _ = restorejournal.Decode(stored.Value.GetAnnotations())
 	}
+	if j.From != namespace { // no command would finish it
+		return restorejournal.Journal{}
+	}
 	return j
 }
 

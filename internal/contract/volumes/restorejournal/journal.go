@@ -2,6 +2,7 @@ package restorejournal
 
 import (
 	"encoding/json"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 )
@@ -28,6 +29,8 @@ const (
 type Journal struct {
 	ID    string `json:"id"`
 	Stage Stage  `json:"stage"`
+	// Reached is when the stage began, by the command's clock.
+	Reached time.Time `json:"reached,omitzero"`
 	// From is the namespace that was saved. Either Point or Trashed identifies the source.
 	From    string    `json:"from"`
 	Point   string    `json:"point,omitempty"`
@@ -40,7 +43,7 @@ type Journal struct {
 
 // Encode returns the value of Annotation.
 func (j Journal) Encode() string {
-	encoded, _ := json.Marshal(j) // strings always encode
+	encoded, _ := json.Marshal(j) // strings and the present time always encode
 	return string(encoded)
 }
 
