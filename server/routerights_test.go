@@ -192,6 +192,7 @@ var agentRoutes = []routeRow{
 	{"/podlogs/", clusterAdmin, "POST /podlogs/find"},
 	{"/podlogs/", clusterAdmin, "POST /podlogs/read"},
 	{"POST /volume-data/{kind}/{name}/{operation}", clusterAdmin, ""},
+	{"GET /volume-data/report", clusterAdmin, ""},
 	{"POST /images/settings", clusterAdmin, ""},
 	{"POST /stats/activity", clusterAdmin, ""},
 	{"POST /stats/check", clusterAdmin, ""},
