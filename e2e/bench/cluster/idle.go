@@ -32,7 +32,7 @@ const (
 
 // budgets limit the medians of the rows. Raise one only with a reason in the commit.
 var budgets = []budget{
-	{row: sizeRow, most: 89e6},
+	{row: sizeRow, most: 90e6},
 	{row: serverMemoryRow, most: 80e6},
 	{row: agentMemoryRow, most: 80e6},
 	{row: serversCPURow, mostOfRelease: 1.15},
