@@ -179,6 +179,18 @@ func (m *Manager) find(name string) (*volume, *copies.VolumeCopies) {
 	return nil, nil
 }
 
+// Busy reports whether any volume is being worked on. That can outlast Run, which does not wait for a device that hangs.
+func (m *Manager) Busy() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, v := range m.volumes {
+		if len(v.turn) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // Run runs the workers and keeps the Node's offer up to date until ctx is canceled. It leaves mounts and loop devices in
 // place.
 func (m *Manager) Run(ctx context.Context) {

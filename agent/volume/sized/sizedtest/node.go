@@ -79,6 +79,8 @@ func (n *Node) Start(server bool) {
 	n.stop = func() {
 		cancel()
 		group.Wait()
+		// A real agent's last step ends with its process. Here it would go on, and undo what the test does next.
+		testkit.Await(n.t, "the stopped agent has finished its last step", func() bool { return !m.Busy() })
 	}
 }
 
@@ -90,8 +92,7 @@ func (n *Node) Stop() {
 	n.watcher = nil
 }
 
-// Reboot stops the agent and removes its mounts and devices. It retries, because a stopped agent may still be finishing its
-// last step.
+// Reboot stops the agent and removes its mounts and devices. It retries, because a mount or a device may still be busy.
 func (n *Node) Reboot() {
 	n.Stop()
 	testkit.Await(n.t, "the node has no mounts and no loop devices", func() bool {
