@@ -55,6 +55,11 @@ e2e-deploy: build images kubectl restic minio test-packages postgresql bin/nginx
 	$(call install,podman buildah crun python3-pip python3-pg8000)
 	HOLT_GUESTBOOK_ENGINE=$(ENGINE) $(E2E) -v -run '^TestDeploy' ./e2e
 
+e2e-undo: ENGINE = podman
+e2e-undo: build bin/holt-$(NEWEST) images kubectl restic helm operator test-packages postgresql ## namespaces come back after a deletion, after a bad migration and as a copy
+	$(call install,podman buildah crun python3-pip python3-pg8000)
+	HOLT_GUESTBOOK_ENGINE=$(ENGINE) $(E2E) -v -run '^TestUndo' ./e2e
+
 e2e-agents: AGENTS = 100
 e2e-agents: build images kubectl test-packages ## AGENTS=100 real agents: pods talk, a killed host is noticed, no other is lost in FOR=10m
 	HOLT_AGENTS=$(AGENTS) HOLT_AGENTS_FOR=$(FOR) $(E2E) -v -run '^TestManyAgents$$' ./e2e
