@@ -9,8 +9,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/volumes/selectednode"
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // lostClaim is a claim whose data was on a lost node.
@@ -43,7 +45,11 @@ func (c Cluster) RestoreNode(ctx context.Context, node, target string, confirm C
 	if err != nil {
 		return err
 	}
-	if len(lost) == 0 {
+	interrupted, err := c.interruptedRestores(ctx)
+	if err != nil {
+		return err
+	}
+	if len(lost)+len(interrupted) == 0 {
 		c.notef("No PVC has its only data on node %s. If restores are still running, holt volume backups -A shows them.", node)
 		return nil
 	}
@@ -67,7 +73,7 @@ func (c Cluster) RestoreNode(ctx context.Context, node, target string, confirm C
 		restore.Confirm = func(string) error { return nil }
 		restores = append(restores, restore)
 	}
-	if len(restores) == 0 {
+	if len(restores)+len(interrupted) == 0 {
 		return errors.Join(errs...)
 	}
 	spread(restores, targets)
@@ -75,11 +81,22 @@ func (c Cluster) RestoreNode(ctx context.Context, node, target string, confirm C
 	for i, claim := range restorable {
 		plan += fmt.Sprintf("\n  %s on node %s, from %s", claim, restores[i].Node, claim.source)
 	}
+	for _, next := range interrupted {
+		plan += fmt.Sprintf("\n  %s/%s on node %s, which an interrupted restore has deleted", next.Namespace, next.Name,
+			next.Annotations[selectednode.Annotation])
+	}
 	for _, err := range errs {
 		plan += "\n" + err.Error()
 	}
 	if err := confirm(plan); err != nil {
 		return err
+	}
+	for _, next := range interrupted {
+		if err := c.resumeRestore(ctx, next); err != nil {
+			errs = append(errs, fmt.Errorf("PVC %s/%s: %w", next.Namespace, next.Name, err))
+			continue
+		}
+		c.notef("Restored and verified PVC %s/%s.", next.Namespace, next.Name)
 	}
 	for i, restore := range restores {
 		if ctx.Err() != nil {
@@ -96,6 +113,56 @@ func (c Cluster) RestoreNode(ctx context.Context, node, target string, confirm C
 		c.notef("Restored and verified PVC %s.", restorable[i])
 	}
 	return errors.Join(errs...)
+}
+
+// interruptedRestores returns the claims that a killed restore has deleted and not created again. Nothing else leads to them, because
+// their volumes have been deleted along with them. It forgets the saved claims that exist again, or a later deletion would be undone.
+func (c Cluster) interruptedRestores(ctx context.Context) (interrupted []*corev1.PersistentVolumeClaim, err error) {
+	all, err := list[corev1.Namespace](ctx, c.API, namespaces, "", "")
+	if err != nil {
+		return nil, err
+	}
+	for _, namespace := range all {
+		for _, next := range volumedata.NextClaims(&namespace) {
+			if namespace.DeletionTimestamp != nil || !volumebackup.IsRestoring(next) {
+				continue
+			}
+			live, err := c.findClaim(ctx, next.Namespace, next.Name)
+			if err != nil {
+				return nil, err
+			}
+			request, _ := volumebackup.RestoreOf(next)
+			switch {
+			case live == nil || live.DeletionTimestamp != nil:
+				interrupted = append(interrupted, next)
+			case volumebackup.IsRestoring(live) || volumebackup.LastRestore(live).Backup == request.Backup:
+				if err := c.forgetNextClaim(ctx, next.Namespace, next.Name); err != nil {
+					return nil, err
+				}
+			}
+		}
+	}
+	return interrupted, nil
+}
+
+// resumeRestore creates a claim that an interrupted restore has saved, and waits for its data.
+func (c Cluster) resumeRestore(ctx context.Context, next *corev1.PersistentVolumeClaim) error {
+	err := await(ctx, stepTimeout, func(ctx context.Context) error {
+		old, err := c.findClaim(ctx, next.Namespace, next.Name)
+		if old != nil && old.DeletionTimestamp != nil {
+			return fmt.Errorf("its deletion has not finished; see holt why -n %s pvc/%s", next.Namespace, next.Name)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	claim, err := c.claimToFill(ctx, next.Namespace, next.Name)
+	if err != nil {
+		return err
+	}
+	request, _ := volumebackup.RestoreOf(next)
+	return c.awaitRestore(ctx, claim, holtapi.VolumeBackup{ID: request.Backup, Volume: request.Volume})
 }
 
 // awaitPodsGone waits until the cluster has removed a claim's pods from a deleted Node, which takes a while.

@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 )
@@ -13,6 +15,18 @@ import (
 func NextClaimAnnotation(name string) string {
 	hash := sha256.Sum256([]byte(name))
 	return fmt.Sprintf("volumes.holt.dev/next-claim-%x", hash[:8])
+}
+
+// NextClaims returns the claims that a Namespace holds, in the order of their keys.
+func NextClaims(namespace *corev1.Namespace) (claims []*corev1.PersistentVolumeClaim) {
+	for _, key := range slices.Sorted(maps.Keys(namespace.Annotations)) {
+		next := &corev1.PersistentVolumeClaim{}
+		if json.Unmarshal([]byte(namespace.Annotations[key]), next) == nil && key == NextClaimAnnotation(next.Name) {
+			next.Namespace = namespace.Name
+			claims = append(claims, next)
+		}
+	}
+	return claims
 }
 
 // AnnotationsToFill returns the annotations of a claim that a command is about to create and fill, or nil. If a StatefulSet creates
