@@ -11,5 +11,10 @@
 //	Ledger.Acknowledge   a pod that started without its claim's data
 //	Ledger.Violations    the tokens against a View of the disks, holt volume list, the backups and a service account's token
 //
+// It also compares a Namespace with an earlier one:
+//
+//	Namespace.RestoredFrom     the tokens and objects after a restore against those that were saved
+//	Namespace.UnchangedSince   a neighbor, or the original of a copy, against itself before the operation
+//
 // All depend only on what the run has recorded. Each returns one sentence for each violation, with the evidence.
 package judge

@@ -105,6 +105,12 @@ func (l *Ledger) EmptyTrash(v View) {
 	l.forget(v, func(c Copy) bool { return v.trashed(c) && l.givenUp[c.place()] })
 }
 
+// EraseVolumes is EmptyTrash for some of the volumes.
+func (l *Ledger) EraseVolumes(volumes []string, v View) {
+	v.Disks = slices.DeleteFunc(slices.Clone(v.Disks), func(c Copy) bool { return !slices.Contains(volumes, c.Volume) })
+	l.EmptyTrash(v)
+}
+
 // forget drops each token that is in a destroyed copy and in no other listed one. A copy that is not listed does not keep
 // the token owed, because it can be what a finished move has yet to remove.
 func (l *Ledger) forget(v View, destroyed func(Copy) bool) {

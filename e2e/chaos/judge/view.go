@@ -19,6 +19,8 @@ const (
 	StartedEmpty     Kind = "started empty"
 	UnreadableBackup Kind = "unreadable backup"
 	WrongRestore     Kind = "wrong restore"
+	Touched          Kind = "touched"
+	NotErased        Kind = "not erased"
 	DeadToken        Kind = "dead token"
 	BadAdvice        Kind = "bad advice"
 	Stuck            Kind = "stuck"

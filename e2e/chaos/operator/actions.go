@@ -42,6 +42,15 @@ var actions = []action{
 	{"restore volume in place", 2, withVolumeBackups((*run).restoreInPlace)},
 	{"restore lost volume", 1, withVolumeBackups((*run).restoreLostVolume)},
 
+	// Operations on a whole namespace or node, with a kill at each stage.
+	{"take point", 1, withApp((*run).takePointAndVerify)},
+	{"go back to point", 1, withApp((*run).goBackAndUndo)},
+	{"restore namespace from trash", 1, withApp((*run).restoreFromTrash)},
+	{"restore namespace from point", 1, withApp((*run).restoreFromPoint)},
+	{"copy namespace", 1, withApp((*run).copyNamespace)},
+	{"empty namespace trash", 1, withApp((*run).eraseNamespace)},
+	{"restore lost node", 1, withApp((*run).restoreLostNode)},
+
 	// Sequences in which a record ends up older than the data. Chance alone would take hours to find them.
 	{"restore after move", 2, (*run).restoreAfterMove},
 	{"restore during move", 2, (*run).restoreDuringMove},

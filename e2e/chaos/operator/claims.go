@@ -239,15 +239,20 @@ func (r *run) write(ctx context.Context, c claim, node string) bool {
 	r.stopPod(ctx, c)
 	_, healthy := usable(r.look(ctx), c)
 	neverUsed := pvc.Spec.VolumeName == "" && !slices.Contains(r.started, c)
-	mustStart := healthy || neverUsed
+	r.started = append(r.started, c)
+	r.startPod(ctx, c, *pvc.Spec.StorageClassName, node)
+	_, ok := r.writeThroughPod(ctx, c, healthy || neverUsed)
+	return ok
+}
+
+// writeThroughPod waits for the PVC's pod, writes a token through it, and reports whether that was acknowledged. With mustStart, a
+// failure is a violation.
+func (r *run) writeThroughPod(ctx context.Context, c claim, mustStart bool) (token string, ok bool) {
 	limit := shortWait
 	if mustStart {
 		limit = timeout
 	}
-	r.started = append(r.started, c)
-	r.startPod(ctx, c, *pvc.Spec.StorageClassName, node)
-
-	token := r.newName(tokenPrefix)
+	token = r.newName(tokenPrefix)
 	var pod corev1.Pod
 	err := await(ctx, limit, "the pod of "+c.String()+" writes "+token, func(ctx context.Context) error {
 		pod = corev1.Pod{}
@@ -265,13 +270,14 @@ func (r *run) write(ctx context.Context, c claim, node string) bool {
 		if mustStart {
 			r.record(ctx, judge.Violation{Kind: judge.Stuck, Subject: c.String(), Evidence: err.Error()})
 		}
-		return false
+		return "", false
 	}
+	var pvc corev1.PersistentVolumeClaim
 	if !r.get(ctx, harness.Claims, c.namespace, c.name, &pvc) || !r.must(r.syncToken(&pod, pvc.Spec.VolumeName, token)) {
-		return false
+		return "", false
 	}
 	r.acknowledge(ctx, &pvc, pod.Spec.NodeName, token)
-	return true
+	return token, true
 }
 
 // acknowledge enters a token into the ledger. The disks are read until they show it, because a disk image that is copied

@@ -92,22 +92,65 @@ func (r *run) interrupt(ctx context.Context, args ...string) (finished bool) {
 	return err == nil
 }
 
-// during calls f while a command runs, and then waits for the command, which may fail.
-func (r *run) during(ctx context.Context, args []string, f func(command *os.Process)) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var out strings.Builder
+// background is a command that runs while the run does something else.
+type background struct {
+	// process is nil if the command could not be started.
+	process *os.Process
+	// done is closed when the command has exited. Only then may out and err be read.
+	done chan struct{}
+	out  strings.Builder
+	err  error
+}
+
+// start starts a command, which is killed after the limit. The run stops if it cannot.
+func (r *run) start(ctx context.Context, limit time.Duration, args ...string) *background {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	b := &background{done: make(chan struct{})}
 	cmd := r.command(ctx, args...)
-	cmd.Stdout = &out
-	cmd.Stderr = &out
+	cmd.Stdout = &b.out
+	cmd.Stderr = &b.out
 	r.say("holt %s &", strings.Join(args, " "))
-	if !r.must(cmd.Start()) {
-		return
+	r.must(cmd.Start())
+	b.process = cmd.Process
+	go func() {
+		defer cancel()
+		b.err = cmd.Wait()
+		close(b.done)
+	}()
+	return b
+}
+
+// signal does nothing unless the command is running.
+func (b *background) signal(signal os.Signal) {
+	if b.process != nil {
+		_ = b.process.Signal(signal) // it fails only if the command has exited
 	}
-	f(cmd.Process)
-	if err := cmd.Wait(); err != nil {
-		r.say("    %v: %s", err, strings.TrimSpace(out.String()))
+}
+
+func (b *background) hasExited() bool {
+	select {
+	case <-b.done:
+		return true
+	default:
+		return false
 	}
+}
+
+// wait returns all that a command has printed.
+func (r *run) wait(b *background) (string, error) {
+	<-b.done
+	out := strings.TrimSpace(b.out.String())
+	if b.err != nil {
+		r.say("    %v: %s", b.err, out)
+	}
+	return out, b.err
+}
+
+// during calls f while a command runs, and then waits for the command.
+func (r *run) during(ctx context.Context, args []string, f func(command *background)) {
+	command := r.start(ctx, timeout, args...)
+	f(command)
+	_, _ = r.wait(command) // it may fail
 }
 
 // rows runs holt volume list.

@@ -7,6 +7,9 @@
 //	claims.go     PVCs, their pods, and the writing of tokens
 //	volumes.go    moves, imports, clones, deletions and the trash
 //	backups.go    backups and restores of the state, and keys; volumebackups.go has those of volumes
+//	namespaces.go recovery points, the restores and the trash of namespaces, and the restore of a lost node
+//	apps.go       the namespace that those act on, and its neighbor
+//	kills.go      a kill at each stage of a command
 //	advice.go     the commands that holt volume list advises
 //	machines.go   killed processes, lost disks and replaced machines
 //	disks.go      what the hosts' disks hold, read without Holt

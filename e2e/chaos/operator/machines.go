@@ -40,6 +40,9 @@ func (r *run) machineOf(node string) *machine {
 	return nil
 }
 
+// plainMachine returns the machine that runs no server.
+func (r *run) plainMachine() *machine { return r.machines[len(r.machines)-1] }
+
 func (r *run) anyNode() string { return pick(r, r.machines).node }
 
 func (r *run) nodeOtherThan(node string) string {
@@ -99,7 +102,7 @@ func (r *run) killDuringMove(ctx context.Context) {
 		return
 	}
 	victim := pick(r, []string{source.Host, r.machineOf(target).host, r.leader(ctx)})
-	r.during(ctx, moveCommand(c, target), func(*os.Process) {
+	r.during(ctx, moveCommand(c, target), func(*background) {
 		harness.Sleep(ctx, r.moment())
 		r.killAndRestart(ctx, victim)
 	})
@@ -150,13 +153,21 @@ func (r *run) loseVolumes(ctx context.Context, m *machine) {
 
 // replaceMachine lets the plain agent join under a new name, with either its old disk or an empty one.
 func (r *run) replaceMachine(ctx context.Context) {
-	m := r.machines[len(r.machines)-1]
+	m := r.plainMachine()
 	c := r.newClaim(ctx, r.anyClass(), nil)
 	r.write(ctx, c, m.node)
 	volume := r.volumeOf(ctx, c)
+	if r.replace(ctx, m, r.oneIn(3)) {
+		r.check(ctx)
+		r.repair(ctx, c, volume)
+	}
+}
+
+// replace deletes a machine's Node, and reports whether the machine has joined again under a new name.
+func (r *run) replace(ctx context.Context, m *machine, losesDisk bool) bool {
 	joinToken := strings.TrimSpace(string(r.mustQuery(ctx, "token", "create")))
 	name := r.newName("machine-")
-	if r.oneIn(3) {
+	if losesDisk {
 		r.say("%s is replaced by %s, which has an empty disk", m.node, name)
 		r.destroyDisk(ctx, m, m.dataDir)
 	} else {
@@ -165,9 +176,8 @@ func (r *run) replaceMachine(ctx context.Context) {
 	}
 	r.remove(ctx, harness.NodesKind, "", m.node)
 	if ctx.Err() != nil || !r.must(r.cluster.Rejoin(ctx, m.host, m.node, name, joinToken)) {
-		return
+		return false
 	}
 	m.node = name
-	r.check(ctx)
-	r.repair(ctx, c, volume)
+	return true
 }

@@ -87,3 +87,16 @@ func TestTheScannerFindsOnlyWholeFilesThatAPodWouldSee(t *testing.T) {
 		t.Errorf("found %v", found)
 	}
 }
+
+func TestTheVictimsTakeTurnsAtEachStage(t *testing.T) {
+	kills := Kills{}
+	moments := []Moment{{"copy", starting}, {"copy", claimFilling}, {"restore", starting}}
+	for range victims {
+		for _, at := range moments {
+			kills.add(at, kills.rarest(at, victims))
+		}
+	}
+	if got := strings.Count(kills.String(), "command 1, leader 1, agent 1"); got != len(moments) {
+		t.Errorf("after three rounds, the kills are:\n%s", kills)
+	}
+}

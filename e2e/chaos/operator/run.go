@@ -51,8 +51,10 @@ type Report struct {
 	Steps map[string]int
 	// Adoptions counts the advised adoptions that succeeded, by the action during which they happened.
 	Adoptions map[string]int
-	// Restores counts the restores of volumes that succeeded, in the same way.
+	// Restores counts the restores of volumes and namespaces that succeeded, in the same way.
 	Restores map[string]int
+	// Kills has the kills during the operations on whole namespaces and nodes.
+	Kills Kills
 	// Tokens is the number of acknowledged writes.
 	Tokens     int
 	Violations []judge.Violation
@@ -75,6 +77,8 @@ type run struct {
 	volumeBackups []volumeBackup
 	// started has the PVCs that have had a pod. Any other one has no data anywhere, so nothing may keep its pod waiting.
 	started []claim
+	// outrun has the moments that were over before their last kill was due.
+	outrun map[Moment]bool
 	// serial makes names unique.
 	serial int
 
@@ -94,7 +98,8 @@ func Run(ctx context.Context, c *harness.Cluster, o Options) (Report, error) {
 	defer stop(nil)
 	r := &run{Options: o, cluster: c, machines: machinesOf(c), scanner: newScanner(o.Dir), stop: stop}
 	r.keys.opens = map[attempt]bool{}
-	r.report = Report{Steps: map[string]int{}, Adoptions: map[string]int{}, Restores: map[string]int{}}
+	r.report = Report{Steps: map[string]int{}, Adoptions: map[string]int{}, Restores: map[string]int{}, Kills: Kills{}}
+	r.outrun = map[Moment]bool{}
 	r.prepare(ctx)
 
 	next := schedule(o.Seed, o.Only)
@@ -114,8 +119,11 @@ func Run(ctx context.Context, c *harness.Cluster, o Options) (Report, error) {
 	if r.VolumeBackups {
 		r.listVolumeBackups(ctx) // reports the damaged ones
 	}
-	r.say("%d tokens acknowledged, of which %d are still owed; adoptions: %v; restored volumes: %v",
+	r.say("%d tokens acknowledged, of which %d are still owed; adoptions: %v; restores: %v",
 		r.report.Tokens, len(r.ledger.Tokens), r.report.Adoptions, r.report.Restores)
+	if len(r.report.Kills) > 0 {
+		r.say("kills by operation and stage:\n%s", r.report.Kills)
+	}
 	return r.report, r.result(context.Cause(ctx))
 }
 
@@ -196,21 +204,29 @@ func (r *run) record(ctx context.Context, violations ...judge.Violation) {
 // check waits until all machines are in the cluster and all rules hold, and records the rules that stay broken.
 func (r *run) check(ctx context.Context) {
 	r.awaitMachines(ctx)
-	end := time.Now().Add(r.Settle)
-	for ctx.Err() == nil {
-		lastLook := time.Now().After(end)
+	r.expect(ctx, func() []judge.Violation {
 		view := r.look(ctx)
 		view.Backups = r.retainedBackups(ctx)
 		if err := r.tryToken(ctx); err != nil {
 			view.TokenError = err.Error()
 		}
-		violations := slices.DeleteFunc(r.ledger.Violations(view), r.known)
+		return slices.DeleteFunc(r.ledger.Violations(view), r.known)
+	})
+}
+
+// expect waits until find returns no violations, and reports whether it has. It records those that stay.
+func (r *run) expect(ctx context.Context, find func() []judge.Violation) bool {
+	end := time.Now().Add(r.Settle)
+	for ctx.Err() == nil {
+		lastLook := time.Now().After(end)
+		violations := find()
 		if len(violations) == 0 || lastLook {
 			r.record(ctx, violations...)
-			return
+			return len(violations) == 0 && ctx.Err() == nil
 		}
 		harness.Sleep(ctx, time.Second)
 	}
+	return false
 }
 
 // look returns what holt volume list shows, and what the disks have.

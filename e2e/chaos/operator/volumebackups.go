@@ -60,11 +60,11 @@ func (r *run) maybeDisturb(ctx context.Context, host string, args ...string) {
 	}
 	const command = "the command"
 	victim := pick(r, []string{command, host, r.leader(ctx)})
-	r.during(ctx, args, func(process *os.Process) {
+	r.during(ctx, args, func(process *background) {
 		harness.Sleep(ctx, time.Duration(r.random.IntN(1500))*time.Millisecond) // restic takes about a second to start
 		if victim == command {
 			r.say("kill -9 the command")
-			r.must(process.Kill())
+			process.signal(os.Kill)
 			return
 		}
 		r.killAndRestart(ctx, victim)
@@ -232,7 +232,7 @@ func (r *run) restoreDuringVolumeRestore(ctx context.Context) {
 	}
 	c, _, command := r.prepareRestore(ctx, backup)
 	var state string
-	r.during(ctx, command, func(*os.Process) {
+	r.during(ctx, command, func(*background) {
 		end := time.Now().Add(shortWait)
 		for r.volumeOf(ctx, c) == "" && time.Now().Before(end) && ctx.Err() == nil {
 			harness.Sleep(ctx, 20*time.Millisecond)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -81,15 +80,15 @@ func (r *run) saveDuringMove(ctx context.Context, c claim) (backup string) {
 		return r.save(ctx)
 	}
 	volume := r.volumeOf(ctx, c)
-	r.during(ctx, moveCommand(c, target), func(command *os.Process) {
+	r.during(ctx, moveCommand(c, target), func(command *background) {
 		end := time.Now().Add(shortWait)
 		for !r.moving(ctx, volume) && time.Now().Before(end) && ctx.Err() == nil {
 			harness.Sleep(ctx, 2*time.Millisecond)
 		}
-		r.must(command.Signal(syscall.SIGSTOP))
+		command.signal(syscall.SIGSTOP)
 		backup = r.save(ctx)
 		r.say("the backup has the move in progress: %t", r.moving(ctx, volume))
-		r.must(command.Signal(syscall.SIGCONT))
+		command.signal(syscall.SIGCONT)
 	})
 	return backup
 }
