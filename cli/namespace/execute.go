@@ -59,7 +59,7 @@ func (r *restorer) createNamespace(ctx context.Context) error {
 	r.journal.Stage = restorejournal.Volumes
 	desired := r.plan.namespace.DeepCopy()
 	desired.Annotations[restorejournal.Annotation] = r.journal.Encode()
-	desired.Annotations[restoredFromAnnotation] = string(r.source.saved.Namespace.UID)
+	desired.Annotations[restorejournal.RestoredFromAnnotation] = string(r.source.saved.Namespace.UID)
 	r.namespace = &corev1.Namespace{}
 	request := client.Request{Method: http.MethodPost, Path: client.Path(namespaces, "", "", ""), Query: managerQuery, Body: desired}
 	err := r.applier.Do(ctx, request, r.namespace)

@@ -43,8 +43,7 @@ func (j *journal) isResumedBy(isAdmin bool, now time.Time) bool {
 	if j == nil || isAdmin && !j.isTrusted {
 		return false
 	}
-	isHalfDone := j.Stage == restorejournal.Volumes || j.Stage == restorejournal.Workloads
-	return isHalfDone || now.Sub(j.Reached).Abs() < resumeWindow
+	return j.IsHalfDone() || now.Sub(j.Reached).Abs() < resumeWindow
 }
 
 // decodeJournal returns nil unless the annotations have a valid journal.

@@ -162,7 +162,7 @@ func (r *restorer) readTarget(ctx context.Context) error {
 			r.Note("Waiting until the deletion of the namespace " + r.target() + " has finished.")
 		}
 		r.deleted = live.UID
-		return fmt.Sprintf("the namespace %s is still being deleted; see holt why namespace/%[1]s", r.target()), nil
+		return fmt.Sprintf("the namespace %s is still being deleted; see kubectl describe namespace %[1]s", r.target()), nil
 	})
 	if err != nil || r.namespace == nil {
 		return err

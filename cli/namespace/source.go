@@ -14,14 +14,12 @@ import (
 
 	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/volumes/restorejournal"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
-	// restoredFromAnnotation of a Namespace has the UID of the one that it was restored or copied from.
-	restoredFromAnnotation = "holt.dev/restored-from"
-
 	reasonCopy = "for a copy"
 	// trashTimeout is how long the trash may take to list a namespace that has just been deleted.
 	trashTimeout = 2 * time.Second
@@ -49,7 +47,8 @@ func (r *restorer) chooseSource(ctx context.Context) (*source, error) {
 		case j.isTrusted && !r.isAdmin:
 			return nil, fmt.Errorf("a cluster administrator has begun to restore the namespace %s, and has to run that command again", r.target())
 		case !r.selectsOtherThan(j) && j.From != r.Namespace:
-			return nil, fmt.Errorf("a restore of %s into %s has not finished; to resume it, run: %s", j.From, r.target(), resumeCommand(j.From, r.target()))
+			return nil, fmt.Errorf("a restore of %s into %s has not finished; to resume it, run: %s",
+				j.From, r.target(), j.ResumeCommand(r.target()))
 		case r.selectsOtherThan(j):
 			r.journal = nil
 		}
@@ -71,7 +70,7 @@ func (r *restorer) chooseSource(ctx context.Context) (*source, error) {
 	}
 	if r.namespace != nil && r.journal == nil && !o.IntoExisting && o.Trashed == "" {
 		// The trash still has the namespace that this one was restored from, and maybe that one's predecessors.
-		restoredFrom := types.UID(r.namespace.Annotations[restoredFromAnnotation])
+		restoredFrom := types.UID(r.namespace.Annotations[restorejournal.RestoredFromAnnotation])
 		if at := slices.IndexFunc(all.trashed, func(n holtapi.TrashedNamespace) bool { return n.UID == restoredFrom }); at >= 0 {
 			all.trashed = all.trashed[:at]
 		}
@@ -88,13 +87,6 @@ func (r *restorer) chooseSource(ctx context.Context) (*source, error) {
 		return nil, fmt.Errorf("read the saved objects: %w", err)
 	}
 	return s, nil
-}
-
-func resumeCommand(from, target string) string {
-	if from == target {
-		return "holt namespace restore " + from
-	}
-	return "holt namespace restore " + from + " --into " + target
 }
 
 // query identifies the source to the servers.

@@ -13,6 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
+	"github.com/holt-project/holt/server/objects/savednamespace"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -28,6 +29,9 @@ var claimAdvice = []advice{
 
 func (v visit) claim(c *corev1.PersistentVolumeClaim) {
 	v.binding(c)
+	if len(v.chain) == 0 && !v.Survey { // a survey reports the namespace once
+		v.unfinishedRestore(c.Namespace)
+	}
 	switch {
 	case len(v.chain) == 0: // a missing backup does not keep a pod from being scheduled
 		v.unfinishedImport(c, holtapi.SeverityWarning, stopPodsAndImport)
@@ -36,6 +40,13 @@ func (v visit) claim(c *corev1.PersistentVolumeClaim) {
 		v.restoreOfUnscheduled(c)
 	case c.Status.Phase == corev1.ClaimBound:
 		v.unfinishedImport(c, holtapi.SeverityError, importAgain)
+	}
+}
+
+// unfinishedRestore must come before unfinishedImport, because a restore of the namespace sets the same mark on its claims.
+func (v visit) unfinishedRestore(namespace string) {
+	if restore := savednamespace.HalfRestored(v.View, namespace); restore != nil {
+		v.warn("its namespace "+restore.Cause, restore.Next, restore.Command)
 	}
 }
 

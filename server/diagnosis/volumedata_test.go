@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
+	"github.com/holt-project/holt/internal/contract/volumes/restorejournal"
 	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
@@ -215,4 +216,15 @@ func TestOlderDataIsNotOfferedForAdoption(t *testing.T) {
 	if text := wantFirst(t, c, diagnosis.Examiner{}, nodeKey("b"), ""); !strings.Contains(text, "volume real is used last of 2") {
 		t.Error(text)
 	}
+}
+
+func TestAClaimOfAHalfRestoredNamespace(t *testing.T) {
+	c := ct.New(t)
+	claim := myClaim()
+	claim.Annotations = map[string]string{transfer.IncompleteAnnotation: "true"}
+	c.Put(claim)
+	journal := restorejournal.Journal{ID: "a", Point: "b", Stage: restorejournal.Volumes, From: "default"}
+	c.Create(&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: restorejournal.ConfigMap,
+		Annotations: map[string]string{restorejournal.Annotation: journal.Encode()}}})
+	wantFirst(t, c, diagnosis.Examiner{}, claimKey, `its namespace is half restored.*\$ holt namespace restore default$`)
 }

@@ -115,14 +115,14 @@ func (t *term) takePoint(ctx context.Context, request pointRequest) (pointResult
 // checkTakesPoints explains why a namespace gets no points.
 func checkTakesPoints(v fsm.View, name string) error {
 	namespace := namespaceIn(v, name)
+	unfinished := savednamespace.HalfRestored(v, name)
 	switch {
 	case namespace == nil:
 		return fmt.Errorf("the namespace %s does not exist; see kubectl get namespaces", name)
 	case namespace.DeletionTimestamp != nil:
 		return fmt.Errorf("the namespace %s is being deleted, so some of its objects may be gone already", name)
-	case isHalfRestored(v, namespace):
-		return fmt.Errorf("the namespace %s is being restored, so some of its objects are missing; "+
-			"if that command was interrupted, run: holt namespace restore %[1]s", name)
+	case unfinished != nil:
+		return fmt.Errorf("the namespace %s %s; %s: %s", name, unfinished.Cause, unfinished.Next, unfinished.Command)
 	case volumebackup.IsSystemNamespace(name):
 		return fmt.Errorf("the namespace %s is backed up with the cluster's state, and has no recovery points; run: holt volume backup --all -n %[1]s", name)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/objects/features"
+	"github.com/holt-project/holt/server/objects/savednamespace"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -125,7 +126,7 @@ func (t *term) planNamespace(v fsm.View, contents *catalog.Contents, namespace *
 		isNew := (!isListed || inBase.Skipped) && (isDue || hasBackup && last.Backup.Taken.Before(settled))
 		isOutdated = isOutdated || isNew || hasBase && restored.After(base.Taken)
 	}
-	isPartial := namespace.DeletionTimestamp != nil || isHalfRestored(v, namespace)
+	isPartial := namespace.DeletionTimestamp != nil || savednamespace.HalfRestored(v, namespace.Name) != nil
 	if !features.Known(v, features.RecoveryPoints) || isPartial || volumebackup.IsSystemNamespace(namespace.Name) {
 		return never, alone
 	}

@@ -7,13 +7,18 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/cluster/limits"
 	"github.com/holt-project/holt/internal/holtapi"
+	"github.com/holt-project/holt/server/objects/savednamespace"
 )
 
-// checkNamespaces warns before a limit starts to reject writes. After an upgrade, a namespace may already be over a limit.
+// checkNamespaces warns of unfinished restores, and before a limit starts to reject writes. After an upgrade, a namespace may
+// already be over a limit.
 func checkNamespaces(r *Result, in Input) {
 	for ns := range list[*corev1.Namespace](in.View, "namespaces") {
 		if in.Namespace != "" && ns.Name != in.Namespace {
 			continue
+		}
+		if restore := savednamespace.HalfRestored(in.View, ns.Name); restore != nil {
+			r.add(holtapi.SeverityWarning, "", "namespace/"+ns.Name, restore.Cause+"; "+restore.Next, restore.Command)
 		}
 		for _, l := range limits.All {
 			used := in.View.Sum(ns.Name, l.Name)

@@ -1,4 +1,5 @@
-// Package savednamespace reads the objects of one namespace from the state, for a recovery point and for the trash.
+// Package savednamespace reads the objects of one namespace from the state, for a recovery point and for the trash. It also tells
+// whether a restore has left the namespace unfit for that.
 //
 // The functions are pure.
 package savednamespace

@@ -12,6 +12,8 @@ const (
 	Annotation = "holt.dev/restore"
 	// ConfigMap is in the namespace that is being restored. Any of its editors can write it.
 	ConfigMap = "holt-restore"
+	// RestoredFromAnnotation of a Namespace has the UID of the one that it was restored or copied from.
+	RestoredFromAnnotation = "holt.dev/restored-from"
 )
 
 // Stage is what a restore is doing.
@@ -39,6 +41,17 @@ type Journal struct {
 	At string `json:"at,omitempty"`
 	// Undo is the point that has the namespace as it was before the restore.
 	Undo string `json:"undo,omitempty"`
+}
+
+// IsHalfDone reports whether the restore has begun to change the namespace, and has yet to create its workloads.
+func (j Journal) IsHalfDone() bool { return j.Stage == Volumes || j.Stage == Workloads }
+
+// ResumeCommand returns the command that resumes the restore into the namespace target.
+func (j Journal) ResumeCommand(target string) string {
+	if j.From == target {
+		return "holt namespace restore " + target
+	}
+	return "holt namespace restore " + j.From + " --into " + target
 }
 
 // Encode returns the value of Annotation.
