@@ -37,6 +37,19 @@ func printRecoveredNamespaces(w io.Writer, restored recovery.RestoredLocation) {
 		fmt.Fprintf(w, "Warning: the Service %s/%s cannot keep %s, which a Service in another namespace has used since.\n",
 			service.Namespace, service.Name, strings.Join(service.Lost, " and "))
 	}
+	for _, conflict := range restored.HostConflicts {
+		fmt.Fprintln(w, "Warning: "+describeHostConflict(conflict))
+	}
+}
+
+func describeHostConflict(c totalloss.HostConflict) string {
+	holder := fmt.Sprintf("%s %s/%s", c.Holder.Kind, c.Holder.Namespace, c.Holder.Name)
+	blocked := fmt.Sprintf("%s %s/%s", c.Blocked.Kind, c.Blocked.Namespace, c.Blocked.Name)
+	if c.Released {
+		return fmt.Sprintf("the %s cannot keep the host %s, which the %s has taken over since.", holder, c.Holder.Host, blocked)
+	}
+	return fmt.Sprintf("the %s keeps the host %s from the %s. If it had given that host up after its backup, remove the host from it again.",
+		holder, c.Blocked.Host, blocked)
 }
 
 func describeOrigin(namespace recovery.RecoveredNamespace) string {
@@ -46,6 +59,12 @@ func describeOrigin(namespace recovery.RecoveredNamespace) string {
 		return "from " + point
 	case namespace.Origin == totalloss.Deleted:
 		return "none, because it was deleted; holt namespace restore can bring back " + point
+	case namespace.Origin == totalloss.LeftOut && namespace.Unreadable != nil:
+		return fmt.Sprintf("none, because it is newer than the cluster's state, and its recovery point cannot be used: %v",
+			namespace.Unreadable)
+	case namespace.Origin == totalloss.LeftOut:
+		return fmt.Sprintf("none, because it is newer than the cluster's state, and has no complete recovery point; "+
+			"to get what there is, run: holt namespace restore %s --point %s", namespace.Name, namespace.Point)
 	case namespace.Unreadable != nil:
 		return fmt.Sprintf("from the cluster's state, because its recovery point cannot be used: %v", namespace.Unreadable)
 	}

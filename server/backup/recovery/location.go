@@ -51,6 +51,7 @@ type RestoredLocation struct {
 	// Namespaces leaves out the cluster's own, such as kube-system, which always come from the state.
 	Namespaces    []RecoveredNamespace
 	MovedServices []totalloss.MovedService
+	HostConflicts []totalloss.HostConflict
 	// Claims are the PVCs of the state, except for the ephemeral ones. Others have a backup, but are not in the state.
 	Claims, Others []RestoredClaim
 	// Nodes is how many nodes the cluster had that could run pods.
@@ -130,6 +131,7 @@ func (request LocationRestore) restore(ctx context.Context, target Target, found
 		plan := recovered.Plan
 		done.Namespaces = recovered.namespaces
 		done.MovedServices = recovered.moved
+		done.HostConflicts = recovered.hosts
 		if plan.RestoresVolumes() {
 			if err := runner.Check(ctx); err != nil {
 				return fmt.Errorf("the volumes cannot be restored: %w", err)

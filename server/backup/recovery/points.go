@@ -41,6 +41,7 @@ type recoveryPlan struct {
 	totalloss.Plan
 	namespaces []RecoveredNamespace
 	moved      []totalloss.MovedService
+	hosts      []totalloss.HostConflict
 }
 
 // planRecovery merges the recovery points into a state from backup.File.LoadAsSaved, amends it, and chooses the backups of its
@@ -53,7 +54,8 @@ func (choice BackupChoice) planRecovery(ctx context.Context, store volumes.Store
 	}
 	registry := kinds.Builtin()
 	registry.Extend(customresources.NewCatalog(state, nil).Kinds)
-	merger := totalloss.NewMerger(registry, state.View(), header.Created)
+	saved := state.View()
+	merger := totalloss.NewMerger(registry, saved, header.Created)
 	var oldestFirst []*RecoveredNamespace
 	for i := range namespaces {
 		oldestFirst = append(oldestFirst, &namespaces[i])
@@ -72,6 +74,10 @@ func (choice BackupChoice) planRecovery(ctx context.Context, store volumes.Store
 				namespace.Origin = totalloss.FromState
 			}
 		}
+		_, isSaved := saved.Get(fsm.Key{Resource: "namespaces", Name: namespace.Name})
+		if !isSaved && namespace.Origin == totalloss.FromState {
+			namespace.Origin = totalloss.LeftOut
+		}
 	}
 	changes, err := merger.Changes()
 	if err == nil {
@@ -85,10 +91,17 @@ func (choice BackupChoice) planRecovery(ctx context.Context, store volumes.Store
 	if err != nil {
 		return recoveryPlan{}, err
 	}
+	changes, hosts, err := totalloss.SeparateHosts(registry, saved, state.View(), sources)
+	if err == nil {
+		err = applyChanges(state, changes)
+	}
+	if err != nil {
+		return recoveryPlan{}, fmt.Errorf("compare the hosts of the namespaces: %w", err)
+	}
 	if err := backup.AmendLoaded(state, revisionFloor()); err != nil {
 		return recoveryPlan{}, err
 	}
-	return recoveryPlan{Plan: totalloss.Match(state.View(), sources), namespaces: namespaces, moved: moved}, nil
+	return recoveryPlan{Plan: totalloss.Match(state.View(), sources), namespaces: namespaces, moved: moved, hosts: hosts}, nil
 }
 
 // readPoints reads the objects of the chosen points, by namespace. If a point is damaged or needs another key, its namespace

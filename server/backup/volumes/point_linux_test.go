@@ -245,3 +245,19 @@ func TestANamespaceSetsItsOwnInterval(t *testing.T) {
 		t.Errorf("got the status %+v", got)
 	}
 }
+
+func TestTheStateIsSavedAfterANamespaceIsDeleted(t *testing.T) {
+	w := newWorldWithPoints(t)
+	w.addClaim("a", "n1", nil)
+	w.pass()
+	w.stateIsBehind.Store(false)
+	w.pass()
+	if len(w.points()) != 1 || w.stateIsBehind.Load() {
+		t.Fatalf("got the points %v, and the state is behind: %t", w.points(), w.stateIsBehind.Load())
+	}
+	w.editNamespace(func(n *corev1.Namespace) { n.DeletionTimestamp = new(metav1.Now()) })
+	w.pass()
+	if !w.stateIsBehind.Load() {
+		t.Error("a recovery would bring the namespace back")
+	}
+}

@@ -12,6 +12,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
@@ -62,9 +63,11 @@ type term struct {
 	shares    shares
 	// room is Location.Room, unless a test replaces it.
 	room func() (room, diskSize int64, isKnown bool)
-	// stateIsBehind says that the newest backup of the state may lack a claim that has a backup.
+	// stateIsBehind says that the newest backup of the state may lack a claim that has a backup, or still have a deleted namespace.
 	stateIsBehind atomic.Bool
-	workers       sync.WaitGroup
+	// withPoints has the namespaces that existed and had a point at the last pass. Only the main loop uses it.
+	withPoints sets.Set[types.UID]
+	workers    sync.WaitGroup
 	// publishing is held while the status is written, so that an older status cannot follow a newer one.
 	publishing sync.Mutex
 
@@ -142,6 +145,7 @@ func (t *term) run(ctx context.Context) {
 		if t.usable() == nil {
 			t.startRestores(ctx)
 			t.startBackups(ctx, view)
+			t.noteDeletedNamespaces(view)
 		}
 		t.publish(ctx)
 		// Each pass looks at every claim. Rest in between, so that a stream of changes takes at most a tenth of a core.
@@ -289,14 +293,30 @@ func (t *term) checkMarker(ctx context.Context) error {
 	return err
 }
 
-// keepStateSaved backs up the state soon after the first backup of a claim. A recovery could not bring the claim back otherwise.
+// noteDeletedNamespaces makes a backup of the state due when a namespace with a point has been deleted. A recovery would otherwise
+// start its workloads again.
+func (t *term) noteDeletedNamespaces(v fsm.View) {
+	contents := t.store.Catalog.Contents()
+	live := sets.New[types.UID]()
+	for o := range v.List("namespaces", "") {
+		if uid := o.Value.GetUID(); o.Value.GetDeletionTimestamp() == nil && len(contents.PointsOf(uid)) > 0 {
+			live.Insert(uid)
+		}
+	}
+	if !live.IsSuperset(t.withPoints) {
+		t.stateIsBehind.Store(true)
+	}
+	t.withPoints = live
+}
+
+// keepStateSaved backs up the state soon after it has fallen behind.
 func (t *term) keepStateSaved(ctx context.Context) {
 	for sleep.For(ctx, tick) {
 		if !t.stateIsBehind.Swap(false) {
 			continue
 		}
 		if err := t.SaveState(ctx); err != nil && ctx.Err() == nil {
-			t.Log.Warn("cannot back up the cluster's state after the first backup of a volume; retrying", "error", err)
+			t.Log.Warn("cannot back up the cluster's state ahead of its schedule; retrying", "error", err)
 			t.stateIsBehind.Store(true)
 		}
 		sleep.For(ctx, min(saveStateInterval, t.Interval))

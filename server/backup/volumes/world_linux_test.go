@@ -317,6 +317,7 @@ func (w *world) pass() {
 	if w.usable() == nil {
 		w.startRestores(w.t.Context())
 		w.startBackups(w.t.Context(), w.State.View())
+		w.noteDeletedNamespaces(w.State.View())
 	}
 	w.workers.Wait()
 	w.publish(w.t.Context())

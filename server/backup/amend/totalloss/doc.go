@@ -1,7 +1,7 @@
 // Package totalloss changes a restored state for a cluster that has lost every machine, and chooses the recovery point of each
 // namespace and the backup of each claim. Package recovery takes these steps for a restore and for a drill:
 //
-//	the state as it was saved -> ChoosePoints -> Merger -> SeparateServices -> package amend -> Match -> Amend
+//	the state as it was saved -> ChoosePoints -> Merger -> SeparateServices, SeparateHosts -> package amend -> Match -> Amend
 //
 // A point's objects are older than every backup of its volumes, and each claim gets its newest backup. So the data is never
 // older than the release that runs on it, and a migration that the data may lack has not been recorded as finished.
@@ -9,6 +9,7 @@
 //	points.go    which point each namespace gets
 //	merge.go     which objects come from the point, and which from the state
 //	services.go  addresses and ports that Services of different ages both have
+//	hosts.go     the same for the hosts of Ingresses and Gateways
 //	match.go     which backup each claim gets
 //	amend.go     the Nodes and whatever depends on them, and the stored form of the changes
 //	pods.go      pods and Jobs

@@ -22,6 +22,8 @@ const (
 	FromState
 	// Deleted namespaces have a point, but were deleted before the state was saved. They do not come back.
 	Deleted
+	// LeftOut namespaces are newer than the state, and have no usable point.
+	LeftOut
 )
 
 // Namespace is the choice for one namespace.
@@ -32,8 +34,8 @@ type Namespace struct {
 	Point catalog.Point
 }
 
-// ChoosePoints returns the origin of each namespace that the state or a complete point has, in alphabetical order. view is the
-// state as it was saved.
+// ChoosePoints returns the origin of each namespace that the state or a point has, in alphabetical order. view is the state as it
+// was saved.
 //
 // It leaves out the cluster's own namespaces, which always come from the state. They hold keys, revocations and settings, which
 // must be as new as possible, and must match the cluster-wide objects.
@@ -42,7 +44,8 @@ func ChoosePoints(view fsm.View, sources Sources) []Namespace {
 	for o := range view.List(namespaces, "") {
 		choices[o.Name] = Namespace{Name: o.Name, Origin: FromState}
 	}
-	for _, point := range slices.SortedFunc(maps.Values(sources.Catalog.Points), catalog.NewestPointFirst) {
+	newestFirst := slices.SortedFunc(maps.Values(sources.Catalog.Points), catalog.NewestPointFirst)
+	for _, point := range newestFirst {
 		if choices[point.Namespace].Point.ID != "" || !sources.canUse(point) {
 			continue
 		}
@@ -57,6 +60,11 @@ func ChoosePoints(view fsm.View, sources Sources) []Namespace {
 			choice.Origin = Deleted
 		}
 		choices[point.Namespace] = choice
+	}
+	for _, point := range newestFirst {
+		if _, isChosen := choices[point.Namespace]; !isChosen && point.Taken.After(sources.Saved) && sources.inTime(point.Taken) {
+			choices[point.Namespace] = Namespace{Name: point.Namespace, Origin: LeftOut, Point: point}
+		}
 	}
 	delete(choices, metav1.NamespaceSystem)
 	delete(choices, metav1.NamespacePublic)

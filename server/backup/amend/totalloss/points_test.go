@@ -11,12 +11,14 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/holtapi"
+	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup/amend/totalloss"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
@@ -24,6 +26,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/savednamespace"
 	"github.com/holt-project/holt/server/objects/volumeutil"
+	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 func TestWhichPointANamespaceGets(t *testing.T) {
@@ -50,6 +53,7 @@ func TestWhichPointANamespaceGets(t *testing.T) {
 		{"an earlier namesake", shop, points{point(2, "earlier")}, 0, "state "},
 		{"a later namesake", shop, points{point(2, "shop"), point(7, "later")}, 0, "point 7"},
 		{"newer than the state", nil, points{point(7, "shop")}, 0, "point 7"},
+		{"newer than the state, and incomplete", nil, points{point(7, "shop", lacking)}, 0, "left out 7"},
 		{"deleted", nil, points{point(2, "shop")}, 0, "deleted 2"},
 		{"being deleted", state{terminating}, points{point(2, "shop")}, 0, "deleted 2"},
 	} {
@@ -64,7 +68,8 @@ func TestWhichPointANamespaceGets(t *testing.T) {
 		}
 		chosen := totalloss.ChoosePoints(newCluster(t, test.state).Store.View(), sources)
 		last := chosen[len(chosen)-1]
-		origins := map[totalloss.Origin]string{totalloss.FromPoint: "point", totalloss.FromState: "state", totalloss.Deleted: "deleted"}
+		origins := map[totalloss.Origin]string{totalloss.FromPoint: "point", totalloss.FromState: "state", totalloss.Deleted: "deleted",
+			totalloss.LeftOut: "left out"}
 		if got := origins[last.Origin] + " " + last.Point.ID; last.Name != "shop" || got != test.want {
 			t.Errorf("%s: got %q for %s, want %q", test.name, got, last.Name, test.want)
 		}
@@ -188,5 +193,55 @@ func TestServicesOfDifferentAgesShareNothing(t *testing.T) {
 	slices.Sort(values)
 	if all := strings.Join(values, " "); len(slices.Compact(values)) != 8 || !strings.Contains(all, "30002") {
 		t.Errorf("the Services have %s", all)
+	}
+}
+
+func TestAHostStaysWithTheNamespaceThatHasTakenItOver(t *testing.T) {
+	site := func(namespace string, created int, hosts ...string) *networkingv1.Ingress {
+		in := &networkingv1.Ingress{ObjectMeta: meta(namespace, "web")}
+		in.CreationTimestamp = metav1.NewTime(hour(created))
+		in.Spec.IngressClassName = new(ingress.Class)
+		in.Spec.TLS = []networkingv1.IngressTLS{{Hosts: hosts, SecretName: "tls"}}
+		for _, host := range hosts {
+			in.Spec.Rules = append(in.Spec.Rules, networkingv1.IngressRule{Host: host})
+		}
+		return in
+	}
+	class := &networkingv1.IngressClass{ObjectMeta: meta("", ingress.Class)}
+	class.Spec.Controller = ingress.Controller
+	old, later := site("old", 1, "a.test", "b.test"), site("later", 3, "a.test")
+	for name, test := range map[string]struct {
+		saved      state
+		oldPoint   int
+		laterPoint int
+		want       string
+	}{
+		"the state shows the move": {state{later}, 2, 4, "a.test released: true; later [a.test] old [b.test]"},
+		"all hosts have moved": {state{site("later", 3, "a.test", "b.test")}, 2, 4,
+			"a.test released: true; b.test released: true; later [a.test b.test]"},
+		"only a point has it": {state{old}, 2, 7, "a.test released: false; later [a.test] old [a.test b.test]"},
+		"the holder is newer": {state{old, later}, 7, 4, "later [a.test] old [a.test b.test]"},
+	} {
+		rival := later
+		if len(test.saved) == 1 && test.saved[0].GetNamespace() == "later" {
+			rival = test.saved[0].(*networkingv1.Ingress)
+		}
+		saved := newCluster(t, append(test.saved, class))
+		c := newCluster(t, state{class, old, rival})
+		points := map[string]time.Time{"old": hour(test.oldPoint), "later": hour(test.laterPoint)}
+		sources := totalloss.Sources{Saved: hour(savedHour), Points: points}
+		changes, conflicts, err := totalloss.SeparateHosts(c.Kinds, saved.Store.View(), c.Store.View(), sources)
+		testkit.Must(t, err)
+		testkit.Must(t, c.Store.Renumber(0, changes))
+		var got []string
+		for _, conflict := range conflicts {
+			got = append(got, fmt.Sprintf("%s released: %t;", conflict.Blocked.Host, conflict.Released))
+		}
+		for _, in := range sitefeed.Ingresses(c.Store.View()) {
+			got = append(got, fmt.Sprint(in.Namespace, " ", ingress.Hosts(in)))
+		}
+		if strings.Join(got, " ") != test.want {
+			t.Errorf("%s: got %q", name, got)
+		}
 	}
 }
