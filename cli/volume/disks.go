@@ -96,16 +96,11 @@ func (c Cluster) surroundings(ctx context.Context, all []stored, claims claimInd
 	if err != nil {
 		return s
 	}
-	created := map[string]time.Time{}
-	for _, namespace := range existing {
-		if namespace.DeletionTimestamp == nil {
-			created[namespace.Name] = namespace.CreationTimestamp.Time
-		}
+	namespaceNamed := map[string]*corev1.Namespace{}
+	for i := range existing {
+		namespaceNamed[existing[i].Name] = &existing[i]
 	}
-	s.Namespace = func(name string) (time.Time, bool) {
-		at, exists := created[name]
-		return at, exists
-	}
+	s.Namespace = func(name string) *corev1.Namespace { return namespaceNamed[name] }
 	return s
 }
 

@@ -5,6 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
@@ -18,6 +19,8 @@ func (f *fixture) wantLabel(id string, want volumedata.Label) {
 		f.Fatalf("the label is %+v, want %+v", got, want)
 	}
 }
+
+func (f *fixture) namespaceUID() types.UID { return volumeutil.Namespace(f.Store.View(), "default").UID }
 
 func TestARecordHasItsLabelFromTheStart(t *testing.T) {
 	f := imageFixture(t, "a")
@@ -36,7 +39,7 @@ func TestARecordHasItsLabelFromTheStart(t *testing.T) {
 func TestALabelShowsAnUnfinishedImport(t *testing.T) {
 	f := imageFixture(t, "a")
 	id := f.provisioned("c", "1Gi", "sized", "a")
-	want := volumedata.Label{Namespace: "default", Claim: "c", Class: "sized", Bytes: gib, Incomplete: true}
+	want := volumedata.Label{Namespace: "default", Claim: "c", Class: "sized", NamespaceUID: f.namespaceUID(), Bytes: gib, Incomplete: true}
 	ct.Edit(f.Cluster, "c", func(c *claim) { c.Annotations[transfer.IncompleteAnnotation] = "true" })
 	f.settle()
 	f.wantLabel(id, want)
@@ -51,9 +54,10 @@ func TestALabelFollowsItsVolumeAndOutlivesIt(t *testing.T) {
 	f := imageFixture(t, "a")
 	id := f.provisioned("c", "1Gi", "sized", "a")
 	f.edit(id, format)
-	want := volumedata.Label{Namespace: "default", Claim: "c", Class: "sized", Bytes: gib}
+	want := volumedata.Label{Namespace: "default", Claim: "c", Class: "sized", NamespaceUID: f.namespaceUID(), Bytes: gib}
 
 	ct.Edit(f.Cluster, id, func(r *record) { r.Annotations = nil }) // as v0.3.0 leaves it
+	ct.Edit(f.Cluster, id, func(pv *volume) { delete(pv.Annotations, volumedata.NamespaceAnnotation) })
 	f.settle()
 	f.wantLabel(id, want)
 

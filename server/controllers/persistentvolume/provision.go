@@ -164,7 +164,7 @@ func (p provisioner) volumeFor(c *corev1.PersistentVolumeClaim, class *storagev1
 			ClaimRef:                      volumeutil.Reference(c),
 		},
 	}
-	copyIncompleteMark(pv, c)
+	copyFromClaim(p.view, pv, c)
 	if isEphemeral(p.view, c) {
 		pv.Annotations[volumedata.EphemeralAnnotation] = "true"
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
 	"github.com/holt-project/holt/internal/contract/volumes/transfer"
+	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -32,7 +33,7 @@ func (b *binder) volume(pv *corev1.PersistentVolume) {
 	case c.Spec.VolumeName == pv.Name:
 		changed := b.setVolumePhase(pv, corev1.VolumeBound, "")
 		if !changed {
-			b.followImport(pv, c)
+			b.followClaim(pv, c)
 		}
 	case c.Spec.VolumeName == "":
 		b.reportMismatch(pv, c)
@@ -43,23 +44,31 @@ func (b *binder) volume(pv *corev1.PersistentVolume) {
 	}
 }
 
-// followImport keeps the mark of an unfinished import on a built-in volume equal to that on its claim. From there it reaches
+// followClaim keeps a built-in volume in step with its claim's namespace and its mark of an unfinished import. From there they reach
 // the data's label, which outlives both objects.
-func (b *binder) followImport(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) {
-	inStep := isIncomplete(pv) == isIncomplete(c)
+func (b *binder) followClaim(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) {
+	inStep := isIncomplete(pv) == isIncomplete(c) && pv.Annotations[volumedata.NamespaceAnnotation] == namespaceUID(b.view, c)
 	if inStep || !volumeutil.IsBuiltIn(pv) {
 		return
 	}
 	next := pv.DeepCopy()
-	copyIncompleteMark(next, c)
+	copyFromClaim(b.view, next, c)
 	b.plan.Update(volumeutil.Volumes, next)
+}
+
+func namespaceUID(v fsm.View, c *corev1.PersistentVolumeClaim) string {
+	if namespace := volumeutil.Namespace(v, c.Namespace); namespace != nil {
+		return string(namespace.UID)
+	}
+	return ""
 }
 
 func isIncomplete(obj metav1.Object) bool {
 	return obj.GetAnnotations()[transfer.IncompleteAnnotation] != ""
 }
 
-func copyIncompleteMark(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) {
+func copyFromClaim(v fsm.View, pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) {
+	volumeutil.Annotate(pv, volumedata.NamespaceAnnotation, namespaceUID(v, c))
 	if isIncomplete(c) {
 		volumeutil.Annotate(pv, transfer.IncompleteAnnotation, "true")
 	} else {

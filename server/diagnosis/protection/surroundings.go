@@ -29,13 +29,7 @@ func Surroundings(v fsm.View, now time.Time) volumedata.Surroundings {
 			}
 			return all
 		},
-		Namespace: func(name string) (time.Time, bool) {
-			o, exists := v.Get(fsm.Key{Resource: "namespaces", Name: name})
-			if !exists || o.Value.GetDeletionTimestamp() != nil {
-				return time.Time{}, false
-			}
-			return o.Value.GetCreationTimestamp().Time, true
-		},
+		Namespace: func(name string) *corev1.Namespace { return volumeutil.Namespace(v, name) },
 		Trashed: func(name string) ([]string, bool) {
 			for _, namespace := range trash() {
 				if namespace.Name == name {

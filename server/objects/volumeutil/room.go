@@ -69,6 +69,11 @@ func Node(v fsm.View, name string) *corev1.Node {
 	return get[*corev1.Node](v, fsm.Key{Resource: "nodes", Name: name})
 }
 
+// Namespace returns the namespace, or nil.
+func Namespace(v fsm.View, name string) *corev1.Namespace {
+	return get[*corev1.Namespace](v, fsm.Key{Resource: "namespaces", Name: name})
+}
+
 // Free returns the bytes that a node has left. They are negative if its offer has shrunk below its disk images.
 func (r *Room) Free(node string) int64 { return r.offer(node).Bytes }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/contract/volumes/transfer"
@@ -18,6 +19,8 @@ const (
 	EphemeralAnnotation = "volumes.holt.dev/ephemeral"
 	// DiscardedAnnotation of a PersistentVolume says that it was retained until holt volume discard changed its policy.
 	DiscardedAnnotation = "volumes.holt.dev/discarded"
+	// NamespaceAnnotation of a PersistentVolume has the UID of the namespace whose claim it was last bound to.
+	NamespaceAnnotation = "volumes.holt.dev/namespace-uid"
 )
 
 // Label says what a volume was used for. The agent stores it next to the data, so that people can recognize the data once
@@ -26,6 +29,8 @@ type Label struct {
 	Namespace string `json:"namespace,omitempty"`
 	Claim     string `json:"claim,omitempty"`
 	Class     string `json:"class,omitempty"`
+	// NamespaceUID tells namespaces with the same name apart. Servers and agents of v0.4.0 leave it out.
+	NamespaceUID types.UID `json:"namespaceUID,omitempty"`
 	// Bytes is the capacity of the PersistentVolume.
 	Bytes int64 `json:"bytes,omitempty"`
 	// Retain is set if the reclaim policy is not Delete.
@@ -53,6 +58,7 @@ func LabelOf(pv *corev1.PersistentVolume) Label {
 	if ref := pv.Spec.ClaimRef; ref != nil {
 		label.Namespace = ref.Namespace
 		label.Claim = ref.Name
+		label.NamespaceUID = types.UID(pv.Annotations[NamespaceAnnotation])
 	}
 	retained := label.Retain || pv.Annotations[DiscardedAnnotation] != ""
 	since := pv.Status.LastPhaseTransitionTime

@@ -9,6 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/holt-project/holt/internal/contract/volumes/restorejournal"
 )
 
 // Surroundings has the facts besides the nodes' reports that decide where a claim's data is. With the zero value, only the
@@ -21,8 +23,8 @@ type Surroundings struct {
 	Volume func(name string) Volume
 	// VolumesOf returns the volumes whose PersistentVolumes name the claim, even if that is gone.
 	VolumesOf func(namespace, name string) []Volume
-	// Namespace returns when a namespace was created. exists is false once its deletion has begun.
-	Namespace func(name string) (created time.Time, exists bool)
+	// Namespace returns a Namespace, or nil.
+	Namespace func(name string) *corev1.Namespace
 	// Trashed returns the volumes of the newest namespace with this name in the trash of namespaces, if there is one.
 	Trashed func(name string) (volumes []string, exists bool)
 	// Backup returns the claim's newest good backup, or the zero Backup.
@@ -59,11 +61,15 @@ func (s Surroundings) volume(name string) Volume {
 	return s.Volume(name)
 }
 
-func (s Surroundings) namespace(name string) (created time.Time, exists bool) {
+// namespace returns nil once the deletion of a namespace has begun.
+func (s Surroundings) namespace(name string) *corev1.Namespace {
 	if s.Namespace == nil {
-		return time.Time{}, true
+		return &corev1.Namespace{}
 	}
-	return s.Namespace(name)
+	if namespace := s.Namespace(name); namespace != nil && namespace.DeletionTimestamp == nil {
+		return namespace
+	}
+	return nil
 }
 
 // comesWithNamespace reports whether holt namespace restore brings a volume back. The empty volume stands for a backup.
@@ -155,10 +161,11 @@ func (d Disks) locate(claim types.NamespacedName, own Volume, without []string) 
 	if !ValidName(claim.Namespace) || !ValidName(claim.Name) {
 		return nil
 	}
-	created, namespaceExists := d.around.namespace(claim.Namespace)
+	namespace := d.around.namespace(claim.Namespace)
+	namespaceExists := namespace != nil
 	for _, p := range d.placesOnDisks(claim, own.Name, without) {
-		p.Earlier = !namespaceExists || p.predates(created)
-		mayBeEarlier := p.Earlier || p.mayPredate(created)
+		var mayBeEarlier bool
+		p.Earlier, mayBeEarlier = p.isEarlierThan(namespace)
 		if !mayBeEarlier || !d.around.HidesEarlier {
 			all = append(all, p)
 		}
@@ -169,7 +176,7 @@ func (d Disks) locate(claim types.NamespacedName, own Volume, without []string) 
 	}
 	if !backup.Taken.IsZero() {
 		p := Place{Kind: BackedUp, Time: backup.Taken, isExact: backup.OfDeletedClaim}
-		p.Earlier = backup.OfDeletedClaim && (!namespaceExists || p.predates(created))
+		p.Earlier = backup.OfDeletedClaim && (!namespaceExists || p.predates(namespace.CreationTimestamp.Time))
 		if !p.Earlier || !d.around.HidesEarlier {
 			all = append(all, p)
 		}
@@ -271,6 +278,21 @@ func (d Disks) placeOfVolume(v Volume) Place {
 	return p
 }
 
+// isEarlierThan reports whether data on a disk is from an earlier namespace, certainly or possibly. The namespace may be nil. A restored
+// namespace owns the data of the one that it was restored from. Times decide only for a label without a UID, because they come from
+// the clocks of different machines.
+func (p Place) isEarlierThan(namespace *corev1.Namespace) (certainly, possibly bool) {
+	if namespace == nil {
+		return true, true
+	}
+	if uid := p.found[0].NamespaceUID; uid != "" && namespace.UID != "" {
+		isOwn := uid == namespace.UID || string(uid) == namespace.Annotations[restorejournal.RestoredFromAnnotation]
+		return !isOwn, !isOwn
+	}
+	created := namespace.CreationTimestamp.Time
+	return p.predates(created), p.predates(created) || p.mayPredate(created)
+}
+
 // predates reports whether the data lost its claim before a namespace was created. Times have whole seconds, so a tie counts.
 func (p Place) predates(created time.Time) bool {
 	if !p.isExact && len(p.found) > 0 && !p.found[0].Claimed.IsZero() { // its node may have noticed the loss much later
@@ -279,7 +301,7 @@ func (p Place) predates(created time.Time) bool {
 	return !p.Time.IsZero() && !p.Time.After(created)
 }
 
-// mayPredate reports whether the times leave it open if the data is from an earlier namespace. A label has no UID that could tell.
+// mayPredate reports whether the times leave it open if the data is from an earlier namespace.
 func (p Place) mayPredate(created time.Time) bool {
 	// releaseDelay is how long after its namespace is gone a volume may still be released or deleted.
 	const releaseDelay = time.Minute
@@ -399,7 +421,7 @@ func (d Disks) Offer(f Found, next, command string) (offeredNext, offeredCommand
 	}
 	claim := d.around.claim(f.Namespace, f.Claim)
 	command = ReplaceIfTaken(command, f.Volume, claim)
-	_, namespaceExists := d.around.namespace(f.Namespace)
+	namespaceExists := d.around.namespace(f.Namespace) != nil
 	if !namespaceExists && f.InTrash() && !placeOf(f).Rejected {
 		if !d.around.comesWithNamespace(f.Namespace, f.Volume) {
 			return "if you still need it, run kubectl create namespace " + f.Namespace + ", and adopt it", command

@@ -6,6 +6,10 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/holt-project/holt/internal/contract/volumes/restorejournal"
 )
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -17,6 +21,10 @@ func deletedAt(volume string, at time.Time) Data {
 	data.Deleted = at
 	data.Expires = at.Add(DefaultKeep)
 	return data
+}
+
+func hourOld() *corev1.Namespace {
+	return &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{UID: "present", CreationTimestamp: metav1.NewTime(minutesAgo(60))}}
 }
 
 // shop returns an hour-old namespace whose claim db has the volume v on node a, with a backup from this time.
@@ -32,7 +40,7 @@ func shop(backedUp time.Time, others ...Volume) Surroundings {
 			return Volume{Name: name}
 		},
 		VolumesOf: func(string, string) []Volume { return others },
-		Namespace: func(string) (time.Time, bool) { return minutesAgo(60), true },
+		Namespace: func(string) *corev1.Namespace { return hourOld() },
 		Backup:    func(string, string) Backup { return Backup{Taken: backedUp} },
 	}
 }
@@ -68,7 +76,7 @@ func TestAnOutageDoesNotLeadToAVolumeThatTheClaimGaveUp(t *testing.T) {
 func TestTrashWithoutItsNamespaceIsAdopted(t *testing.T) {
 	const adopt = "holt volume adopt old db -n shop --node a"
 	found := Found{Node: "a", Data: deletedAt("old", minutesAgo(5))}
-	around := Surroundings{Namespace: func(string) (time.Time, bool) { return time.Time{}, false }}
+	around := Surroundings{Namespace: func(string) *corev1.Namespace { return nil }}
 	if next, command := disksOf().In(around).Offer(found, "", adopt); command != adopt || !strings.Contains(next, "create namespace shop") {
 		t.Errorf("got %q and %q", next, command)
 	}
@@ -101,9 +109,13 @@ func TestWhereTheDataOfADeletedClaimIs(t *testing.T) {
 		"a deleted namespace":          {all[2:], false, true, "recent old", "holt namespace restore shop"},
 		"a tenant of that former":      {all, true, true, "", ""},
 	} {
+		namespace := hourOld()
+		if c.namespaceIsGone {
+			namespace.DeletionTimestamp = &metav1.Time{Time: noon}
+		}
 		around := Surroundings{Now: noon, HidesEarlier: c.isTenant,
 			Trashed:   func(string) ([]string, bool) { return []string{"recent"}, true },
-			Namespace: func(string) (time.Time, bool) { return minutesAgo(60), !c.namespaceIsGone }}
+			Namespace: func(string) *corev1.Namespace { return namespace }}
 		places := disksOf(Report{Data: c.data}).In(around).Locate("shop", "db")
 		var volumes []string
 		for _, p := range places {
@@ -111,6 +123,30 @@ func TestWhereTheDataOfADeletedClaimIs(t *testing.T) {
 		}
 		if best, _ := places.Fallback(); strings.Join(volumes, " ") != c.volumes || best.Command != c.command {
 			t.Errorf("%s: got %q and %q", name, volumes, best.Command)
+		}
+	}
+}
+
+func TestATenantSeesTheDataOfItsOwnNamespaceWhateverTheClocksSay(t *testing.T) {
+	restored := hourOld()
+	restored.Annotations = map[string]string{restorejournal.RestoredFromAnnotation: "earlier"}
+	for name, c := range map[string]struct {
+		namespace        *corev1.Namespace
+		uid              types.UID
+		claimed, deleted int // minutes ago, by the node's clock
+		isVisible        bool
+	}{
+		"created again, and the node is ahead":  {hourOld(), "earlier", 55, 50, false},
+		"created again, and the node is behind": {hourOld(), "present", 70, 65, true},
+		"restored":                              {restored, "earlier", 90, 80, true},
+		"restored from another one":             {restored, "other", 55, 50, false},
+	} {
+		data := deletedAt("old", minutesAgo(c.deleted))
+		data.Claimed = minutesAgo(c.claimed)
+		data.NamespaceUID = c.uid
+		around := Surroundings{HidesEarlier: true, Namespace: func(string) *corev1.Namespace { return c.namespace }}
+		if places := disksOf(Report{Data: []Data{data}}).In(around).Locate("shop", "db"); (len(places) > 0) != c.isVisible {
+			t.Errorf("%s: got %+v", name, places)
 		}
 	}
 }
