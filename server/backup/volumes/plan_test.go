@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 
 	"github.com/holt-project/holt/internal/testkit"
@@ -116,5 +117,30 @@ func TestAChoreYieldsItsTurn(t *testing.T) {
 		release()
 		_, err = all.take(t.Context(), "a", "b", "c")
 		testkit.Must(t, err)
+	})
+}
+
+func TestAChoreYieldsToTheScheduleOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var all turns
+		for i, step := range []struct {
+			take func(context.Context, ...string) (func(), error)
+			want error
+		}{{all.takeScheduled, errYielded}, {all.take, errYielded}, {all.takeScheduled, nil}, {all.takeScheduled, errYielded}} {
+			choreErr := make(chan error, 1)
+			go func() {
+				choreErr <- all.whenIdle(t.Context(), []string{"a", deletionsIn("a")}, func(ctx context.Context) error {
+					sleep.For(ctx, time.Hour)
+					return ctx.Err()
+				})
+			}()
+			synctest.Wait()
+			release, err := step.take(t.Context(), "a")
+			testkit.Must(t, err)
+			release()
+			if err := <-choreErr; !errors.Is(err, step.want) {
+				t.Errorf("run %d returns %v, want %v", i+1, err, step.want)
+			}
+		}
 	})
 }

@@ -214,14 +214,16 @@ func (t *term) backUpGroups(ctx context.Context, groups []group, request pointRe
 
 // backUpForPoint takes no slot for a user, who would otherwise wait for the scheduled backups of other namespaces.
 func (t *term) backUpForPoint(ctx context.Context, members group, onDemand bool, progress progressFunc) (catalog.Backup, error) {
+	takeTurn := t.turns.take
 	if !onDemand {
+		takeTurn = t.turns.takeScheduled
 		release, err := t.slots.take(ctx, members.node(), members[0].claim.Namespace)
 		if err != nil {
 			return catalog.Backup{}, err
 		}
 		defer release()
 	}
-	release, err := t.turns.take(ctx, members.volumes()...)
+	release, err := takeTurn(ctx, members.volumes()...)
 	if err != nil {
 		return catalog.Backup{}, err
 	}

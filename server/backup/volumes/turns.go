@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -28,6 +29,8 @@ func (t *turns) nextOfNamespace(namespace string) string {
 type turns struct {
 	mu      sync.Mutex
 	holders map[string]*turn // guarded by mu
+	// interrupted has the chores whose last run was cut short, by the names of their turn. It is guarded by mu.
+	interrupted map[string]bool
 	// requests counts the calls of nextOfNamespace.
 	requests atomic.Uint64
 }
@@ -36,6 +39,8 @@ type turn struct {
 	done chan struct{}
 	// yield asks the holder to stop early. It is nil for a holder that does not.
 	yield func()
+	// isRepeated marks a chore that has been cut short before.
+	isRepeated bool
 }
 
 // holderOf must be called with mu held.
@@ -56,8 +61,9 @@ func (t *turns) tryTake(yield func(), names ...string) (release func(), holder *
 	}
 	if t.holders == nil {
 		t.holders = map[string]*turn{}
+		t.interrupted = map[string]bool{}
 	}
-	own := &turn{done: make(chan struct{}), yield: yield}
+	own := &turn{done: make(chan struct{}), yield: yield, isRepeated: t.interrupted[choreKey(names)]}
 	for _, name := range names {
 		t.holders[name] = own
 	}
@@ -73,12 +79,22 @@ func (t *turns) tryTake(yield func(), names ...string) (release func(), holder *
 
 // take waits for the turn, and asks its holders to yield.
 func (t *turns) take(ctx context.Context, names ...string) (release func(), err error) {
+	return t.await(ctx, names, func(*turn) bool { return true })
+}
+
+// takeScheduled is like take, but lets a chore finish at its second run. A prune that lasts longer than the interval of the backups
+// would otherwise never end.
+func (t *turns) takeScheduled(ctx context.Context, names ...string) (release func(), err error) {
+	return t.await(ctx, names, func(holder *turn) bool { return !holder.isRepeated })
+}
+
+func (t *turns) await(ctx context.Context, names []string, mayInterrupt func(*turn) bool) (release func(), err error) {
 	for {
 		release, holder := t.tryTake(nil, names...)
 		if holder == nil {
 			return release, nil
 		}
-		if holder.yield != nil {
+		if holder.yield != nil && mayInterrupt(holder) {
 			holder.yield()
 		}
 		select {
@@ -99,8 +115,22 @@ func (t *turns) whenIdle(ctx context.Context, names []string, do func(context.Co
 	}
 	defer release()
 	err := do(ctx)
-	if err != nil && ctx.Err() != nil {
+	isInterrupted := err != nil && ctx.Err() != nil
+	t.noteChore(names, isInterrupted)
+	if isInterrupted {
 		return context.Cause(ctx)
 	}
 	return err
+}
+
+func choreKey(names []string) string { return strings.Join(names, " ") }
+
+func (t *turns) noteChore(names []string, isInterrupted bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !isInterrupted {
+		delete(t.interrupted, choreKey(names))
+		return
+	}
+	t.interrupted[choreKey(names)] = true
 }
