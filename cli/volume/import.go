@@ -35,6 +35,8 @@ type Import struct {
 	// fallbackNode and annotations are for the claim that replaces one whose data is gone.
 	fallbackNode string
 	annotations  map[string]string
+	// followsPod leaves the choice of that claim's node to the scheduler, unless Node is set.
+	followsPod bool
 }
 
 // Import fills a claim from an archive. A new volume and a Block volume stay marked as incomplete until an import succeeds.

@@ -85,15 +85,17 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 		return nil, fmt.Errorf("PVC %s is unusable, because %s\nTo delete what is left of its disk image and import the archive, pass --overwrite",
 			claim.Name, disks.Health(records).Reason)
 	}
-	if records.Exists() && disks.Ready(v.node()) {
+	if records.Exists() && disks.Ready(v.node()) && !o.followsPod {
 		o.Node = cmp.Or(o.Node, v.node())
 	}
 	o.Node = cmp.Or(o.Node, o.fallbackNode)
-	if o.Node == "" {
+	if o.Node == "" && !o.followsPod {
 		return nil, fmt.Errorf("the data of PVC %s is gone, and its node is not available; choose the node for a new volume with --node", claim.Name)
 	}
-	if _, err := c.readyNode(ctx, o.Node); err != nil {
-		return nil, err
+	if o.Node != "" {
+		if _, err := c.readyNode(ctx, o.Node); err != nil {
+			return nil, err
+		}
 	}
 	if err := c.checkReplaceable(ctx, claim); err != nil {
 		return nil, err
@@ -113,7 +115,9 @@ func (c Cluster) replaceIfLost(ctx context.Context, claim *corev1.PersistentVolu
 	next := successor(claim)
 	maps.Copy(next.Annotations, o.annotations)
 	next.Annotations[transfer.IncompleteAnnotation] = "true"
-	next.Annotations[selectednode.Annotation] = o.Node // or a waiting pod would have the scheduler choose one
+	if o.Node != "" {
+		next.Annotations[selectednode.Annotation] = o.Node // or a waiting pod would have the scheduler choose one
+	}
 	if err := c.replaceClaim(ctx, claim, next); err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/contract/volumes/selectednode"
 	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/testkit"
@@ -74,6 +75,16 @@ func TestRefill(t *testing.T) {
 			s.wantRefill(Import{Overwrite: true}, false)
 			s.lose("a")
 			s.wantRefill(Import{}, true)
+		},
+		"a volume that follows its pod": func(s *scene) {
+			s.use(s.data("local"), "a")
+			s.lose("a")
+			s.wantRefill(Import{Overwrite: true, followsPod: true}, true)
+			claim, err := s.claim(s.context(), s.name, "data")
+			testkit.Must(s.t, err)
+			if node, isPinned := claim.Annotations[selectednode.Annotation]; isPinned {
+				s.t.Errorf("the new claim is pinned to node %q", node)
+			}
 		},
 		"a misplaced volume with an old copy": func(s *scene) {
 			s.misplace("local")

@@ -270,7 +270,7 @@ func (c Cluster) showRestore(claim *corev1.PersistentVolumeClaim) error {
 	case status.Problem != "":
 		return errors.New(status.Problem)
 	case claim.Status.Phase != corev1.ClaimBound && claim.Annotations[selectednode.Annotation] == "":
-		return fmt.Errorf("PVC %s could not be placed on its node directly, so its restore begins when a pod that uses it has been scheduled; "+
+		return fmt.Errorf("PVC %s has no node, so its restore begins when a pod that uses it has been scheduled; "+
 			"see holt why pvc/%[1]s -n %s", claim.Name, claim.Namespace)
 	case claim.Status.Phase != corev1.ClaimBound:
 		return fmt.Errorf("PVC %s has no volume yet; see holt why pvc/%[1]s -n %s", claim.Name, claim.Namespace)
