@@ -49,7 +49,7 @@ type mark struct {
 	Remaining time.Duration `json:"remaining"`
 	// Bytes is the disk space that erasing the data frees.
 	Bytes int64 `json:"bytes"`
-	// Discarded is set if an administrator has rejected this copy, so that a record on another node does not protect it.
+	// Discarded is set if a user has rejected or replaced this copy, so that a record on another node does not protect it.
 	Discarded bool `json:"discarded,omitempty"`
 }
 

@@ -103,7 +103,10 @@ func (i *Inventory) PutReplaced(ctx context.Context, dir string, label volumedat
 	if label.Ephemeral {
 		return nil
 	}
-	kept, err := i.put(ctx, key{transfer.Directory, "pvc-replaced-" + string(uuid.NewUUID())}, tag{Label: label}, dir)
+	// The volume's mark is about the data that is arriving. The old data is whole, but the user has given it up.
+	label.Incomplete = false
+	replaced := tag{Label: label, Mark: mark{Discarded: true}}
+	kept, err := i.put(ctx, key{transfer.Directory, "pvc-replaced-" + string(uuid.NewUUID())}, replaced, dir)
 	if !kept {
 		return err
 	}

@@ -219,9 +219,11 @@ func TestReplacedDataIsTrashUnderANewName(t *testing.T) {
 		n.wantReport()
 
 		n.setting = setting
-		testkit.Must(t, n.PutReplaced(t.Context(), old, label))
+		duringImport := label
+		duringImport.Incomplete = true
+		testkit.Must(t, n.PutReplaced(t.Context(), old, duringImport))
 		published, _ := volumedata.ReportOf(n.node())
-		if len(published.Data) != 1 || !published.Data[0].InTrash() || published.Data[0].Label != label {
+		if len(published.Data) != 1 || !published.Data[0].WasDiscarded() || published.Data[0].Label != label {
 			t.Fatalf("the report is %s", n.report)
 		}
 		n.restart()
