@@ -2,21 +2,35 @@ package volume
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 )
+
+// trashingTimeout leaves pods their default grace period, and the nodes time to move the data.
+const trashingTimeout = time.Minute
 
 // Erasure is the data that the trash has of a deleted namespace's volumes.
 type Erasure struct {
 	cluster Cluster
 	disks   survey
 	doomed  []volumedata.Found
+	// leaving names the volumes that have not reached the trash in time.
+	leaving []string
 }
 
 // PlanErasure finds the data of a deleted namespace's volumes in the trash, and says what else of that namespace stays. It goes by
 // the names of the volumes, because other data with the namespace's name may belong to another namespace of that name.
 func (c Cluster) PlanErasure(ctx context.Context, namespace string, names []string) (Erasure, error) {
+	leaving, err := c.awaitTrashed(ctx, names)
+	if err != nil {
+		return Erasure{}, err
+	}
 	disks, err := c.survey(ctx)
 	if err != nil {
 		return Erasure{}, err
@@ -39,11 +53,58 @@ func (c Cluster) PlanErasure(ctx context.Context, namespace string, names []stri
 		return Erasure{}, err
 	}
 	for _, v := range all {
-		if slices.Contains(names, v.name) {
-			c.notef("Volume %s still exists, so its data stays. It may be retained, in use again, or on its way to the trash; see holt volume list.", v.name)
+		if slices.Contains(names, v.name) && !slices.Contains(leaving, v.name) {
+			c.notef("Volume %s is retained or in use again, so its data stays; see holt volume list.", v.name)
 		}
 	}
-	return Erasure{cluster: c, disks: disks, doomed: doomed}, nil
+	return Erasure{cluster: c, disks: disks, doomed: doomed, leaving: leaving}, nil
+}
+
+// awaitTrashed waits for the volumes that are on their way to the trash, and returns those that have not arrived in time.
+func (c Cluster) awaitTrashed(ctx context.Context, names []string) (leaving []string, err error) {
+	errLeaving := errors.New("some volumes are still being deleted")
+	hasNoted := false
+	err = await(ctx, trashingTimeout, func(ctx context.Context) error {
+		all, err := c.storedOn(ctx, "")
+		if err != nil {
+			return err
+		}
+		leaving = nil
+		for _, v := range all {
+			if slices.Contains(names, v.name) && c.isLeaving(ctx, v) {
+				leaving = append(leaving, v.name)
+			}
+		}
+		if len(leaving) == 0 {
+			return nil
+		}
+		if !hasNoted {
+			c.Note("Waiting until the namespace's volumes have reached the trash.")
+			hasNoted = true
+		}
+		return errLeaving
+	})
+	if errors.Is(err, errLeaving) {
+		return leaving, ctx.Err()
+	}
+	return leaving, err
+}
+
+// isLeaving reports whether a volume is being deleted, or will be as soon as its pods have stopped.
+func (c Cluster) isLeaving(ctx context.Context, v stored) bool {
+	if v.pv == nil {
+		return true
+	}
+	ref := v.pv.Spec.ClaimRef
+	if ref == nil || v.pv.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete {
+		return false
+	}
+	var claim corev1.PersistentVolumeClaim
+	var namespace corev1.Namespace
+	if c.API.Get(ctx, claims, ref.Namespace, ref.Name, &claim) != nil || c.API.Get(ctx, namespaces, "", ref.Namespace, &namespace) != nil {
+		return true // after any other error than NotFound, the next round looks again
+	}
+	return claim.UID != ref.UID || namespace.DeletionTimestamp != nil
 }
 
 // Describe returns a line for each piece of data.
@@ -56,9 +117,14 @@ func (e Erasure) Describe() (lines []string) {
 
 // Run erases the data. It continues after a failure, and returns all errors.
 func (e Erasure) Run(ctx context.Context) error {
+	var errs []error
+	for _, name := range e.leaving {
+		errs = append(errs, fmt.Errorf("volume %s has not reached the trash, so it was not erased; see holt volume list", name))
+	}
 	if len(e.doomed) == 0 {
 		e.cluster.noteIncompleteReports(e.disks)
-		return nil
+	} else {
+		errs = append(errs, e.cluster.erase(ctx, e.disks, e.doomed))
 	}
-	return e.cluster.erase(ctx, e.disks, e.doomed)
+	return errors.Join(errs...)
 }

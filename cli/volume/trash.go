@@ -210,7 +210,7 @@ func (c Cluster) replacing(ctx context.Context, claim *corev1.PersistentVolumeCl
 		return err
 	}
 	if surveyErr != nil {
-		c.Note("If the old data was in a local volume and the trash is on, a cluster administrator can bring it back; see holt volume trash.")
+		c.notef("If PVC %s has a local volume, a cluster administrator may find its old data with holt volume trash.", claim.Name)
 		return nil
 	}
 	after, _ := c.survey(ctx) // after an error, it has no reports

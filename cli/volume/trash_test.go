@@ -8,6 +8,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/volumes/copies"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
@@ -122,6 +123,31 @@ func TestTrash(t *testing.T) {
 			s.report("b", discarded)
 			testkit.Must(s.t, s.EmptyTrash(s.context(), "", "", agree))
 			s.wantAsked("b/erase")
+		},
+		"erasing a namespace waits for its volumes": func(s *scene) {
+			s.use(s.data("local"), "a")
+			setFinalizers := func(names ...string) {
+				testkit.Must(s.t, Cluster{API: s.real}.changeVolume(s.context(), s.name, func(pv *corev1.PersistentVolume) error {
+					pv.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimDelete
+					pv.Finalizers = names
+					return nil
+				}))
+			}
+			setFinalizers("example.com/slow")
+			testkit.Must(s.t, s.real.Delete(s.context(), claims, s.name, "data", metav1.DeleteOptions{}))
+			testkit.Await(s.t, "the volume is Released", func() bool { return s.stored(s.name).pv.Status.Phase != corev1.VolumeBound })
+			cluster := s.Cluster
+			cluster.Note = func(line string) {
+				if strings.HasPrefix(line, "Waiting") {
+					s.report("a", trashed(s.data("local")))
+					testkit.Must(s.t, s.real.Delete(s.context(), volumes, "", s.name, metav1.DeleteOptions{}))
+					setFinalizers()
+				}
+			}
+			erasure, err := cluster.PlanErasure(s.context(), s.name, []string{s.name})
+			testkit.Must(s.t, err)
+			testkit.Must(s.t, erasure.Run(s.context()))
+			s.wantAsked("a/erase")
 		},
 		"emptying": func(s *scene) {
 			s.report("a", trashed(s.data("local")))
