@@ -28,8 +28,10 @@ and newer objects are deleted, except for PersistentVolumeClaims. A new point sa
 With --into, the command makes a copy, which starts stopped and shares no storage, host or port with the original.
 It takes a new point for that, unless you select one.
 
+With --only-missing, it adds objects such as a deleted Secret or Ingress, and touches neither pods nor data.
+
 The command shows its plan and asks. If it is interrupted, run it again, and it resumes with the same source. A
-namespace's admin can go back to its points. Everything else needs a cluster administrator.`,
+namespace's admin or editor can go back to its points. Everything else needs a cluster administrator.`,
 		Example: `  holt namespace restore shop
   holt namespace restore shop --at 06:00 --dry-run
   holt namespace restore shop --into staging`,
@@ -45,6 +47,7 @@ namespace's admin can go back to its points. Everything else needs a cluster adm
 	f.StringVar((*string)(&o.Trashed), "uid", "", "`UID` of the namespace in the trash, if several had the name")
 	f.StringVar(&o.Into, "into", "", "make a copy with this `name`")
 	f.BoolVar(&o.IntoExisting, "into-existing", false, "replace the content of a namespace that is not the one that was saved")
+	f.BoolVar(&o.OnlyMissing, "only-missing", false, "only add the objects that the namespace lacks, except workloads and PersistentVolumeClaims")
 	f.BoolVar(&o.ClaimHosts, "claim-hosts", false, "also restore the Ingresses and routes whose hosts another namespace uses now")
 	f.BoolVar(&o.DeleteNewerClaims, "delete-newer-claims", false, "delete the PersistentVolumeClaims that were created after the point")
 	f.BoolVar(&o.RoleBindings, "role-bindings", false, "also restore the role bindings of users, groups and other namespaces")
@@ -56,6 +59,7 @@ namespace's admin can go back to its points. Everything else needs a cluster adm
 	yesFlag(cmd, &yes, "do not ask for confirmation")
 	cmd.MarkFlagsMutuallyExclusive("point", "at", "uid")
 	cmd.MarkFlagsMutuallyExclusive("into", "uid")
+	cmd.MarkFlagsMutuallyExclusive("only-missing", "delete-newer-claims")
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, _ []string) error {
 		if o.Into != "" && len(validation.IsDNS1123Label(o.Into)) > 0 {
 			return usageError(cmd, fmt.Sprintf("--into %q is not a valid name for a namespace; use lowercase letters, digits and hyphens", o.Into))

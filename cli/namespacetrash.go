@@ -40,7 +40,8 @@ volumes do; see holt volume trash. Only cluster administrators can use the trash
 		if err := namespace.PrintTrash(cmd.OutOrStdout(), list, time.Now()); err != nil {
 			return err
 		}
-		c.Note("\nTo bring one back, run: holt namespace restore " + list[0].Name)
+		// Without the UID, the command would take a namespace that has been restored already back to its last recovery point.
+		c.Note(fmt.Sprintf("\nTo bring one back, run: holt namespace restore %s --uid %s", list[0].Name, list[0].UID))
 		return nil
 	})
 }

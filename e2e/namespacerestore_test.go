@@ -109,6 +109,11 @@ func TestRestoreANamespace(t *testing.T) {
 	s.wantRows("shop", "db-0", "rows", "apple bread")
 
 	s.deploy("v2")
+	kubectl(t, s.c, "delete", "-n", "shop", "service/db")
+	s.holt("namespace", "restore", "shop", "--only-missing", "--yes")
+	if got := s.get("shop", "service/db", addresses); got != service {
+		t.Errorf("the added Service has %s, and had %s", got, service)
+	}
 	s.wantRows("shop", "deployment/app", "schema", "v2")
 	s.wantRows("next-door", "db-0", "rows", "cheese")
 	if got := s.get("next-door", "pods,pvc,statefulsets,ledgers,services", everything); got != neighbor {

@@ -30,15 +30,15 @@ const (
 
 var (
 	leases      = coordinationv1.SchemeGroupVersion.WithResource("leases")
-	errLockLost = errors.New("the project's lock was deleted, or another command has taken it over: check holt project status, and run the command again")
+	errLockLost = errors.New("the lock was deleted, or another command has taken it over: check holt status, and run the command again")
 )
 
-// Lock is a Lease that keeps two commands from changing a project at once.
+// Lock is a Lease that keeps two commands from changing a project or a namespace at once.
 type Lock struct {
 	Applier         *Applier
 	Namespace, Name string
-	// Project is what messages call the project, and Say prints a line.
-	Project string
+	// Subject is what is locked, such as "the project shop", and Say prints a line.
+	Subject string
 	Say     func(format string, args ...any)
 }
 
@@ -99,7 +99,7 @@ func (l *Lock) lock(ctx context.Context) (*coordinationv1.Lease, error) {
 
 // awaitExpiry deletes the lock of a command that has died. It fails as soon as the holder shows that it is alive.
 func (l *Lock) awaitExpiry(ctx context.Context, held *coordinationv1.Lease) error {
-	l.Say("Another command has locked the project. Checking whether it is still running.")
+	l.Say("Another command has locked %s. Checking whether it is still running.", l.Subject)
 	began := time.Now()
 	for time.Since(began) < lockExpiry {
 		if !sleep.For(ctx, retryDelay) {
@@ -113,8 +113,8 @@ func (l *Lock) awaitExpiry(ctx context.Context, held *coordinationv1.Lease) erro
 		case err != nil:
 			return err
 		case now.ResourceVersion != held.ResourceVersion:
-			return fmt.Errorf("another command has been changing the project %s since %s, so nothing was changed: wait until it has finished",
-				l.Project, now.CreationTimestamp.Local().Format(time.TimeOnly))
+			return fmt.Errorf("another command has been changing %s since %s, so nothing was changed: wait until it has finished",
+				l.Subject, now.CreationTimestamp.Local().Format(time.TimeOnly))
 		}
 	}
 	err := l.deleteLease(ctx, metav1.Preconditions{UID: &held.UID, ResourceVersion: &held.ResourceVersion})

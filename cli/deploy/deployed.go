@@ -198,7 +198,7 @@ func (p project) projectCommand(verb string) string {
 func (d *Deployed) whileLocked(ctx context.Context, p *plan, steps ...func(context.Context) error) error {
 	stopWatches := d.view.Follow(ctx)
 	defer stopWatches()
-	lock := &apply.Lock{Applier: d.cluster, Namespace: d.record.namespace, Name: d.record.name, Project: d.name, Say: d.say}
+	lock := &apply.Lock{Applier: d.cluster, Namespace: d.record.namespace, Name: d.record.name, Subject: "the project " + d.name, Say: d.say}
 	return lock.Hold(ctx, func(ctx context.Context) error {
 		if err := d.checkUnchanged(ctx, p); err != nil {
 			return err

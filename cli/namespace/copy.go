@@ -59,7 +59,7 @@ func newCopier(p *plan) *copier {
 func (c *copier) edit(u object) (omitted string) {
 	switch {
 	case isCustom(kindOf(u)) && !c.plan.options.CustomResources:
-		return "its operator could act on the original's outside services; to copy it, pass --custom-resources"
+		return "its operator could act on the original's outside services"
 	case is(u, siteKinds...):
 		return "a copy shares no host name with the original"
 	case is(u, secretKind) && isIssued(u):

@@ -37,7 +37,7 @@ func (r *restorer) execute(ctx context.Context) error {
 			return err
 		}
 	}
-	lock := &apply.Lock{Applier: r.applier, Namespace: r.target(), Name: journalName, Project: r.target(),
+	lock := &apply.Lock{Applier: r.applier, Namespace: r.target(), Name: journalName, Subject: "the namespace " + r.target(),
 		Say: func(format string, args ...any) { r.Note(fmt.Sprintf(format, args...)) }}
 	if err := lock.Hold(ctx, r.runStages); err != nil {
 		return err
@@ -204,12 +204,10 @@ func (r *restorer) restoreConfiguration(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A binding can be written only once its Role exists, and a token's Secret is deleted unless its ServiceAccount does.
-	isFirst := func(s *step) bool { return is(s.desired, roleKind, schema.GroupKind{Kind: "ServiceAccount"}) }
-	if err := r.putAll(ctx, isFirst); err != nil {
+	if err := r.putAll(ctx, isWrittenFirst); err != nil {
 		return err
 	}
-	if err := r.putAll(ctx, func(s *step) bool { return !isFirst(s) && !startsLate(s) && !isCustom(kindOf(s.desired)) }); err != nil {
+	if err := r.putAll(ctx, func(s *step) bool { return !isWrittenFirst(s) && !startsLate(s) && !isCustom(kindOf(s.desired)) }); err != nil {
 		return err
 	}
 	// A webhook that runs in the namespace has been stopped, so startWorkloads writes what it would have to admit.
@@ -219,6 +217,12 @@ func (r *restorer) restoreConfiguration(ctx context.Context) error {
 	}
 	// Until now, an operator outside the namespace may have created workloads from the newer custom resources.
 	return r.stopWriters(ctx)
+}
+
+// isWrittenFirst reports whether other objects depend on this one. A binding can be written only once its Role exists, and a token's
+// Secret is deleted unless its ServiceAccount does.
+func isWrittenFirst(s *step) bool {
+	return is(s.desired, roleKind, schema.GroupKind{Kind: "ServiceAccount"})
 }
 
 // startsLate reports whether an object waits for the volumes. A custom resource that exists does not, because its operator is at
@@ -251,11 +255,12 @@ func (r *restorer) startWorkloads(ctx context.Context) error {
 	return r.putAll(ctx, func(s *step) bool { return s.stored == nil })
 }
 
-// awaitWorkloads waits for the workloads that were ready when they were saved.
+// awaitWorkloads waits for the workloads that were ready when they were saved, or just before the restore.
 func (r *restorer) awaitWorkloads(ctx context.Context) error {
 	var pending []object
 	for _, s := range r.plan.steps {
-		if is(s.saved, deploymentKind, statefulSetKind, daemonSetKind) && !s.isStopped && wasServing(s.saved) {
+		hasServed := wasServing(s.saved) || s.live != nil && wasServing(s.live)
+		if is(s.saved, deploymentKind, statefulSetKind, daemonSetKind) && !s.isStopped && hasServed {
 			pending = append(pending, s.desired)
 		}
 	}
@@ -292,7 +297,7 @@ func (r *restorer) printResult(ctx context.Context) error {
 	var addresses []string
 	for _, s := range r.plan.steps {
 		isPublished := is(s.desired, siteKinds...) || is(s.desired, serviceKind) && field[string](s.desired.Object, "spec.type") != "ClusterIP"
-		if !isPublished {
+		if !isPublished || r.isCopy() { // a copy is stopped, so nothing would answer
 			continue
 		}
 		if live, _ := r.applier.Get(ctx, s.desired); live != nil { // a missing URL is no reason to fail

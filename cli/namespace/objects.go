@@ -173,7 +173,8 @@ func (p *plan) whyHostIsTaken(u, live object) string {
 		}
 		for _, host := range hostsOf(other) {
 			if slices.Contains(hosts, host) {
-				return fmt.Sprintf("the namespace %s now uses the host %s; to restore it anyway, pass --claim-hosts", other.GetNamespace(), host)
+				p.offerToAdd("Ingresses and routes", "--claim-hosts")
+				return fmt.Sprintf("the namespace %s now uses the host %s", other.GetNamespace(), host)
 			}
 		}
 	}

@@ -50,23 +50,29 @@ type plan struct {
 	claims    []*claimStep
 	// deletes has the objects that are newer than the source. Claims are among them only if the user has asked.
 	deletes []object
-	// omitted has the names of the objects that are left out or left alone, by the reason.
-	omitted map[string][]string
+	// omitted has the names of the objects that are left out, and spared of those that stay as they are, by the reason.
+	omitted, spared map[string][]string
+	// additions has the commands that add omitted objects later.
+	additions []string
 	// notes are warnings. manual has the steps that remain for the user, and starts the commands that start stopped workloads.
 	notes, manual, starts []string
 }
 
 func makePlan(from *source, cluster *survey, o Restore) (*plan, error) {
 	p := &plan{options: o, source: from, survey: cluster, live: byKey(cluster.objects), omitted: map[string][]string{},
-		notes: slices.Clone(from.notes)}
+		spared: map[string][]string{}, notes: slices.Clone(from.notes)}
+	copier := newCopier(p)
+	if o.OnlyMissing {
+		p.planMissing(copier)
+		return p, nil
+	}
 	for _, layer := range workloadLayers {
 		for _, kind := range layer {
 			if cluster.locked.Has(kind) {
-				return nil, fmt.Errorf("you may not write objects of the kind %s in the namespace %s; a restore needs the role admin", kind.Kind, o.target())
+				return nil, fmt.Errorf("you may not write objects of the kind %s in the namespace %s; a restore needs the role edit or admin", kind.Kind, o.target())
 			}
 		}
 	}
-	copier := newCopier(p)
 	p.planNamespace(copier)
 	p.planClaims(copier)
 	projects := deploy.ProjectsOf(from.saved.Objects)
@@ -79,11 +85,7 @@ func makePlan(from *source, cluster *survey, o Restore) (*plan, error) {
 			continue
 		}
 		desired := u.DeepCopy()
-		reason := p.whyOmitted(desired)
-		if reason == "" && o.isCopy() {
-			reason = copier.edit(desired)
-		}
-		if reason != "" {
+		if reason := p.adapt(desired, copier); reason != "" {
 			p.omit(u, reason)
 			continue
 		}
@@ -100,8 +102,23 @@ func makePlan(from *source, cluster *survey, o Restore) (*plan, error) {
 	return p, nil
 }
 
+// adapt changes a saved object for the target. It returns the reason if the object is left out.
+func (p *plan) adapt(u object, copier *copier) (omitted string) {
+	if reason := p.whyOmitted(u); reason != "" || !p.options.isCopy() {
+		return reason
+	}
+	if isCustom(kindOf(u)) && !p.options.CustomResources {
+		p.offerToAdd("custom resources", "--custom-resources")
+	}
+	return copier.edit(u)
+}
+
 func (p *plan) omit(u object, reason string) {
-	if !isHistory(u) {
+	switch {
+	case isHistory(u):
+	case p.live[keyOf(u)] != nil && !isWorkload(u):
+		p.spared[reason] = append(p.spared[reason], apply.Name(u))
+	default:
 		p.omitted[reason] = append(p.omitted[reason], apply.Name(u))
 	}
 }
@@ -142,7 +159,12 @@ func (p *plan) whyOmitted(u object) string {
 	live := p.live[keyOf(u)]
 	switch {
 	case !isServed:
-		return fmt.Sprintf("the cluster has no CRD for %s in %s; install it, and restore again", u.GetKind(), u.GetAPIVersion())
+		flag := ""
+		if p.options.isCopy() {
+			flag = "--custom-resources"
+		}
+		p.offerToAdd("custom resources, once their CRD is installed", flag)
+		return fmt.Sprintf("the cluster has no CRD for %s in %s", u.GetKind(), u.GetAPIVersion())
 	case p.whyUntouchable(u) != "":
 		return p.whyUntouchable(u)
 	case is(u, podKind) && hasEnded(u):
@@ -174,10 +196,13 @@ func (p *plan) whyUntouchable(u object) string {
 	return ""
 }
 
-const otherSubjects = "it grants access to others than the namespace's own ServiceAccounts; to restore that too, pass --role-bindings"
+const otherSubjects = "it grants access to others than the namespace's own ServiceAccounts"
 
 func (p *plan) limitBinding(u, live object) string {
 	own, hasOthers := ownSubjects(u, p.options.Namespace)
+	if hasOthers && (live == nil || !equality.Semantic.DeepEqual(live.Object["subjects"], u.Object["subjects"])) {
+		p.offerToAdd("role bindings", "--role-bindings")
+	}
 	if live != nil {
 		if _, liveHasOthers := ownSubjects(live, p.options.target()); liveHasOthers || hasOthers {
 			return otherSubjects
@@ -188,7 +213,7 @@ func (p *plan) limitBinding(u, live object) string {
 	}
 	if hasOthers {
 		u.Object["subjects"] = own
-		p.notef("%s gets back only the namespace's own ServiceAccounts. To restore its other subjects, pass --role-bindings.", apply.Name(u))
+		p.notef("%s gets back only the namespace's own ServiceAccounts.", apply.Name(u))
 	}
 	return ""
 }
@@ -227,7 +252,7 @@ func (p *plan) planDeletions(saved map[key]object) {
 			p.omit(u, p.whyUntouchable(u))
 		case p.survey.resumed.hasFilledVolumes(): // the restored workloads may have created it
 		case is(u, claimKind) && !p.options.DeleteNewerClaims:
-			p.omit(u, "it is newer, and keeps its data; to delete it, pass --delete-newer-claims")
+			p.omit(u, "it is newer, and keeps its data until you delete it with kubectl")
 		case is(u, bindingKind) && hasOthers, is(u, roleKind) && neededRoles.Has(u.GetName()):
 			p.omit(u, "it is newer, but somebody's access depends on it")
 		default:
@@ -297,6 +322,7 @@ func (p *plan) noteLimits() {
 	if len(secrets) > 0 {
 		p.notef("The copy gets these Secrets, with which it could write to the original's outside services: %s.", strings.Join(secrets, ", "))
 	}
-	p.notef("Host names that contain .%s.svc are changed to .%s.svc. Check for shorter ones, such as db.%[1]s, before you start the copy.",
+	p.notef("Host names that contain .%s.svc are changed to .%s.svc. "+
+		"Before you start the copy, check for shorter ones, such as db.%[1]s, and for IP addresses.",
 		p.options.Namespace, p.options.Into)
 }

@@ -138,6 +138,26 @@ func TestThePlanForADeletedNamespace(t *testing.T) {
 	f.want("ingress/web, job/migrate, resourcequota/quota, rolebinding/bob")
 }
 
+func TestWhatIsLeftOutCanBeAddedWithoutAnotherRestore(t *testing.T) {
+	f := newFixture(t)
+	f.source.point = nil
+	f.source.trashed = &holtapi.TrashedNamespace{UID: "old"}
+	f.survey.sites = parse(t, "\n{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: new}, spec: {rules: [{host: shop.example.com}]}}")
+	const command = "holt namespace restore shop --uid old --into-existing --only-missing"
+	f.want(command+" --claim-hosts", command+" --role-bindings", "!pass --")
+
+	f.options = Restore{Namespace: "shop", OnlyMissing: true, ClaimHosts: true, RoleBindings: true}
+	f.survey.namespace = &corev1.Namespace{}
+	f.survey.objects = parse(t, `
+{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db}, spec: {replicas: 3}}
+{apiVersion: v1, kind: Secret, metadata: {name: password}, data: {changed: ""}}
+{apiVersion: v1, kind: Secret, metadata: {name: newer}}
+{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: bob}, subjects: [{kind: User, name: eve}]}`)
+	f.want("create bucket/files, ingress/web, resourcequota/quota, rolebinding/own, service/db, service/web change rolebinding/bob keep 2 unchanged",
+		"persistentvolumeclaim/data-db-0, pod/once because workloads and PVCs", "!delete", "!restart", "!Volumes:")
+	f.wantObject("rolebinding/bob", `"name":"eve"`, `{"kind":"User","name":"bob"}`)
+}
+
 func TestAClaimGetsTheBestDataThatIsLeft(t *testing.T) {
 	f := newFixture(t)
 	f.source.point = nil
@@ -237,6 +257,7 @@ func TestChoosingTheSource(t *testing.T) {
 		{exists: true, options: Restore{At: hour(3)}, want: rejected},
 		{exists: true, options: Restore{Point: "earlier"}, want: rejected},
 		{exists: true, options: Restore{Trashed: "old"}, want: rejected},
+		{exists: true, options: Restore{Namespace: "shop", Trashed: "old"}, want: "delete it and then run: holt namespace restore shop --uid old"},
 		{exists: true, options: Restore{IntoExisting: true}, want: "uid=old"},
 		{exists: true, resumed: &journal{Journal: restorejournal.Journal{Trashed: "old"}, isTrusted: true}, want: "uid=old"},
 		{exists: true, resumed: &journal{Journal: restorejournal.Journal{Point: "earlier"}}, want: rejected},

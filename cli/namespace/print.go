@@ -54,19 +54,24 @@ func (p *plan) print(out io.Writer, now time.Time) error {
 		}
 		fmt.Fprintf(&b, "  %s: %s\n", c.desired.Name, text)
 	}
-	if len(p.omitted) > 0 {
-		fmt.Fprintln(&b, "\nLeft out:")
-	}
-	for _, reason := range slices.Sorted(maps.Keys(p.omitted)) {
-		printNames(&b, "  ", p.omitted[reason])
-		fmt.Fprintf(&b, "    because %s\n", reason)
-	}
+	printReasons(&b, "Left out:", p.omitted)
+	printReasons(&b, "Left as they are:", p.spared)
 	if len(p.notes) > 0 {
 		fmt.Fprintf(&b, "\n%s\n", strings.Join(p.notes, "\n"))
 	}
 	b.WriteString(p.remainingSteps())
 	_, err := fmt.Fprintln(out, b.String())
 	return err
+}
+
+func printReasons(b *strings.Builder, heading string, names map[string][]string) {
+	if len(names) > 0 {
+		fmt.Fprintln(b, "\n"+heading)
+	}
+	for _, reason := range slices.Sorted(maps.Keys(names)) {
+		printNames(b, "  ", names[reason])
+		fmt.Fprintf(b, "    because %s\n", reason)
+	}
 }
 
 func (p *plan) headline(now time.Time) string {
@@ -81,6 +86,8 @@ func (p *plan) headline(now time.Time) string {
 		from = "the trash, where it went at " + formatMoment(p.source.trashed.Deleted, now)
 	}
 	switch {
+	case o.OnlyMissing:
+		return fmt.Sprintf("This adds the objects that the namespace %s lacks from %s.\nIts pods and data are not touched.", o.target(), from)
 	case p.survey.resumed != nil:
 		return fmt.Sprintf("This resumes the unfinished restore of the namespace %s from %s.", o.target(), from)
 	case p.survey.namespace == nil && o.isCopy():
@@ -102,6 +109,9 @@ func (p *plan) headline(now time.Time) string {
 func (p *plan) remainingSteps() (text string) {
 	if len(p.manual) > 0 {
 		text += "\nSteps that remain for you:\n  " + strings.Join(p.manual, "\n  ") + "\n"
+	}
+	if len(p.additions) > 0 {
+		text += "\nTo add what is left out afterward, without touching pods or data, run:\n  for " + strings.Join(p.additions, "\n  for ") + "\n"
 	}
 	if len(p.starts) > 0 {
 		text += "\nTo start the workloads that are stopped, run:\n  " + strings.Join(p.starts, "\n  ") + "\n"

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -45,6 +46,8 @@ type Restore struct {
 	AtText  string
 	Trashed types.UID
 
+	// OnlyMissing adds the saved objects that an existing namespace lacks, and changes nothing else.
+	OnlyMissing bool
 	// IntoExisting allows the restore to enter a namespace other than the one that was saved.
 	IntoExisting bool
 	// ClaimHosts restores the Ingresses and routes whose hosts another namespace uses.
@@ -109,11 +112,19 @@ func (c Cluster) Restore(ctx context.Context, o Restore) error {
 	if err := r.tryWrites(ctx); err != nil {
 		return err
 	}
+	hasWork := slices.ContainsFunc(r.plan.steps, func(s *step) bool { return s.action != keeps })
+	if o.OnlyMissing && !hasWork {
+		c.Note("There is nothing to add. To look in an earlier recovery point, pass --point or --at.")
+		return nil
+	}
 	if o.DryRun {
 		return nil
 	}
 	if err := o.Confirm(); err != nil {
 		return err
+	}
+	if o.OnlyMissing {
+		return r.addMissing(ctx)
 	}
 	return r.execute(ctx)
 }
@@ -131,6 +142,9 @@ func (r *restorer) prepare(ctx context.Context) (err error) {
 	}
 	if err := r.readTarget(ctx); err != nil {
 		return err
+	}
+	if r.OnlyMissing && (r.namespace == nil || r.journal != nil) {
+		return fmt.Errorf("the namespace %s is deleted or partly restored, so restore it without --only-missing first", r.target())
 	}
 	if r.source, err = r.chooseSource(ctx); err != nil {
 		return err

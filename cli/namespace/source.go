@@ -89,6 +89,14 @@ func (r *restorer) chooseSource(ctx context.Context) (*source, error) {
 	return s, nil
 }
 
+// selector returns the flag that selects the source.
+func (s *source) selector() string {
+	if s.trashed != nil {
+		return "--uid " + string(s.trashed.UID)
+	}
+	return "--point " + s.point.ID
+}
+
 // query identifies the source to the servers.
 func (s *source) query(namespace string) url.Values {
 	if s.trashed != nil {
@@ -176,27 +184,32 @@ func (all offers) choose(o Restore, resumed *journal, exists bool) (*source, err
 		o.Trashed = resumed.Trashed
 		mayEnter = mayEnter || resumed.isTrusted
 	}
-	errOther := fmt.Errorf("the namespace %s that exists now is not the one that was saved; delete it first, or pass --into-existing, "+
-		"which replaces its content and gives its users the old data", o.Namespace)
+	// The advice selects the source, because the namespace that the user deletes now would be the newest one in the trash.
+	errOther := func(s *source) error {
+		return fmt.Errorf("the namespace %s that exists now is not the one that was saved; either pass --into-existing, which replaces its "+
+			"content and gives its users the old data, or delete it and then run: holt namespace restore %[1]s %s", o.Namespace, s.selector())
+	}
 	switch {
 	case o.Trashed != "":
 		at := slices.IndexFunc(all.trashed, func(n holtapi.TrashedNamespace) bool { return n.UID == o.Trashed })
 		if at < 0 {
 			return nil, fmt.Errorf("the trash has no namespace %s with the UID %s; see holt namespace trash, or pass --point", o.Namespace, o.Trashed)
 		}
+		s := &source{trashed: &all.trashed[at]}
 		if !mayEnter {
-			return nil, errOther
+			return nil, errOther(s)
 		}
-		return &source{trashed: &all.trashed[at]}, nil
+		return s, nil
 	case o.Point != "":
 		at := slices.IndexFunc(all.points, func(p holtapi.RecoveryPoint) bool { return p.ID == o.Point })
 		if at < 0 {
 			return nil, fmt.Errorf("the namespace %s has no recovery point %q; pass --point with one from holt namespace backups %[1]s", o.Namespace, o.Point)
 		}
-		if all.points[at].Foreign && !mayEnter {
-			return nil, errOther
+		s := &source{point: &all.points[at]}
+		if s.point.Foreign && !mayEnter {
+			return nil, errOther(s)
 		}
-		return &source{point: &all.points[at]}, nil
+		return s, nil
 	}
 
 	own := all.newestPoint(o.At, false)
@@ -213,7 +226,7 @@ func (all offers) choose(o Restore, resumed *journal, exists bool) (*source, err
 		}
 		return s, nil
 	case earlier != nil:
-		return nil, errOther
+		return nil, errOther(earlier)
 	case !o.At.IsZero():
 		return nil, fmt.Errorf("the namespace %s has no complete recovery point from %s or before; see holt namespace backups %[1]s",
 			o.Namespace, formatTime(o.At))

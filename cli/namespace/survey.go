@@ -185,7 +185,7 @@ func (r *restorer) surveySites(ctx context.Context, s *survey) error {
 
 // surveyVolumes looks for the data of the saved volumes that the source has no backup of.
 func (r *restorer) surveyVolumes(ctx context.Context, s *survey) error {
-	if !r.isAdmin || r.isCopy() {
+	if !r.isAdmin || r.isCopy() || r.OnlyMissing {
 		return nil
 	}
 	live := byKey(s.objects)

@@ -110,6 +110,8 @@ func (r *restorer) put(ctx context.Context, s *step) (object, error) {
 		return r.send(ctx, http.MethodPost, s.desired, false)
 	case live.GetDeletionTimestamp() != nil:
 		return r.createAgain(ctx, s, live)
+	case r.OnlyMissing && s.live == nil: // it has been created since the plan was made
+		return live, nil
 	case is(live, podKind, jobKind, replicaSetKind, revisionKind): // the old ones are gone, so an earlier run has created it
 		return live, nil
 	case actionFor(&step{desired: s.desired, live: live}) == keeps:
@@ -169,7 +171,8 @@ func (r *restorer) giveUpAddresses(u object, err error) (changed bool) {
 			continue
 		}
 		changed = true
-		r.Note(fmt.Sprintf("Warning: %s gets a new value for %s, because the old one is not free.", apply.Name(u), cause.Field))
+		r.Note(fmt.Sprintf("Warning: %s gets a new value for %s, because the old one is not free. "+
+			"If your manifests or chart name the old one, change them.", apply.Name(u), cause.Field))
 	}
 	return changed
 }
