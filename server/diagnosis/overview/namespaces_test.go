@@ -25,7 +25,8 @@ func TestANamespaceNearItsLimit(t *testing.T) {
 }
 
 func TestAHalfRestoredNamespace(t *testing.T) {
-	const namespace, configMap = "namespaces default", "configmaps holt-restore"
+	const namespace = "namespaces default"
+	const configMap = "configmaps holt-restore"
 	journal := func(object, stage, from string) string {
 		return fmt.Sprintf(`%s metadata: {annotations: {holt.dev/restore: '{"id":"a","point":"b","stage":%q,"from":%q}'}}`,
 			object, stage, from)

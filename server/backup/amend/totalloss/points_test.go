@@ -209,7 +209,8 @@ func TestAHostStaysWithTheNamespaceThatHasTakenItOver(t *testing.T) {
 	}
 	class := &networkingv1.IngressClass{ObjectMeta: meta("", ingress.Class)}
 	class.Spec.Controller = ingress.Controller
-	old, later := site("old", 1, "a.test", "b.test"), site("later", 3, "a.test")
+	old := site("old", 1, "a.test", "b.test")
+	later := site("later", 3, "a.test")
 	for name, test := range map[string]struct {
 		saved      state
 		oldPoint   int
