@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
@@ -38,8 +39,9 @@ func config(t *testing.T, name string) server.Config {
 	t.Helper()
 	testkit.Slow(t)
 	bind := testkit.OwnLoopback()
+	port := 20000 + rand.N[uint16](10000) // differs between servers, and is never one that the kernel hands out
 	return server.Config{
-		Name: name, DataDir: filepath.Join(t.TempDir(), "data"), Bind: bind, Port: free(t, bind), GossipPort: 17946,
+		Name: name, DataDir: filepath.Join(t.TempDir(), "data"), Bind: bind, Port: port, GossipPort: 17946,
 		ClusterCIDR: netip.MustParsePrefix(server.DefaultClusterCIDR), ServiceCIDR: netip.MustParsePrefix(server.DefaultServiceCIDR),
 		HeartbeatTimeout: server.DefaultHeartbeatTimeout, ElectionTimeout: server.DefaultElectionTimeout, MinVoters: server.DefaultMinVoters,
 		ImageQuota: 8 << 20, Log: slog.New(slog.DiscardHandler),
