@@ -1,7 +1,7 @@
 # Benchmarks, and the figures in the pages.
 
 # Each name is a table of docs/reference/benchmarks.md. peers-single is measured by e2e/bench/peers with the argument single.
-TABLES ?= cluster clients cluster-idle cluster-sleep cluster-surge cluster-volumes cluster-sized volume-backups cluster-push cluster-kubernetes peers-single peers-triple proxy web dns images peers-custom peers-hollow peers-rollout console
+TABLES ?= cluster clients cluster-idle cluster-sleep cluster-surge cluster-volumes cluster-sized volume-backups volume-undo cluster-push cluster-kubernetes peers-single peers-triple proxy web dns images peers-custom peers-hollow peers-rollout console
 BENCH  ?=
 
 # What Holt is measured against. The first build takes minutes and no other target needs it.
@@ -33,7 +33,7 @@ PEERS_cluster-kubernetes = $(PEERS_cluster) $(PEERS_images) containernetworking-
 bench-programs: build images kubectl $(if $(filter peers-%,$(TABLES)),peers) $(if $(filter dns,$(TABLES)),coredns) \
 		$(if $(filter cluster-volumes,$(TABLES)),suite-storage) $(if $(filter cluster-sized cluster-sleep,$(TABLES)),postgresql) \
 		$(if $(filter cluster-kubernetes,$(TABLES)),peers-node) $(if $(filter console,$(TABLES)),browser) \
-		$(if $(filter volume-backups,$(TABLES)),restic) $(if $(filter cluster-idle,$(TABLES)),bin/holt-v0.4.0)
+		$(if $(filter volume-%,$(TABLES)),restic) $(if $(filter cluster-idle,$(TABLES)),bin/holt-v0.4.0)
 	$(call install,$(sort $(foreach table,$(TABLES),$(PEERS_$(table)))))
 	go build -ldflags '-s -w' -o bin/bench/ ./e2e/bench/...
 

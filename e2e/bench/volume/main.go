@@ -44,8 +44,11 @@ func run(ctx context.Context) (err error) {
 		return keepWriting(ctx, "/data")
 	}
 	isKnown := slices.Contains([]string{"", "ext4", "xfs", "files"}, *only)
-	if !slices.Equal(flag.Args(), []string{"backups"}) || !isKnown || *mebibytes < largeFiles || b.files < 1 {
-		return fmt.Errorf("usage: volume [-rounds N] [-quick] [-only ext4|xfs|files] [-size MIB] [-files N] backups; the size is at least %d", largeFiles)
+	isUndo := slices.Equal(flag.Args(), []string{"undo"}) && *only == ""
+	isBackups := slices.Equal(flag.Args(), []string{"backups"})
+	if !isUndo && !isBackups || !isKnown || *mebibytes < largeFiles || b.files < 1 {
+		return fmt.Errorf("usage: volume [-rounds N] [-quick] (undo | [-only ext4|xfs|files] [-size MIB] [-files N] backups); "+
+			"the size is at least %d", largeFiles)
 	}
 	b.size = *mebibytes << 20
 	if b.Quick {
@@ -58,6 +61,10 @@ func run(ctx context.Context) (err error) {
 	b.restic = filepath.Join(filepath.Dir(b.programs.Holt), "restic")
 	if _, err := os.Stat(b.restic); err != nil {
 		return fmt.Errorf("%w; build it with: make restic", err)
+	}
+	if isUndo {
+		b.table.Name = "volume-undo"
+		return b.Measure(ctx, b.table, b.undo)
 	}
 	return b.Measure(ctx, b.table, func(ctx context.Context) error {
 		for _, c := range b.cases() {

@@ -44,16 +44,7 @@ func (t *trial) location() string { return filepath.Join(t.dir, "holt") }
 func (t *trial) start(ctx context.Context, c benchCase) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*timeout)
 	defer cancel()
-	if t.dir, err = os.MkdirTemp("", "holt-bench-backups-"); err != nil {
-		return err
-	}
-	if err := os.Mkdir(t.location(), 0o700); err != nil {
-		return err
-	}
-	// A long pause has to be measured, instead of failing the backup.
-	flags := map[string]string{"backup-to": t.location(), "backup-verify-interval": "0", "backup-max-pause": "1m"}
-	name := fmt.Sprintf("bench-%d-%s", os.Getpid(), c.name)
-	if t.cluster, err = harness.Up(ctx, t.programs, name, harness.Size{Servers: 1, Agents: 1, ServerFlags: flags}, nil); err != nil {
+	if err := t.startCluster(ctx, c.name); err != nil {
 		return err
 	}
 	if err := t.moveAgentToDisk(ctx, c); err != nil {
@@ -66,6 +57,20 @@ func (t *trial) start(ctx context.Context, c benchCase) (err error) {
 		return err
 	}
 	t.volume, err = t.cluster.ClaimFolder(ctx, claim)
+	return err
+}
+
+func (t *trial) startCluster(ctx context.Context, suffix string) (err error) {
+	if t.dir, err = os.MkdirTemp("", "holt-bench-backups-"); err != nil {
+		return err
+	}
+	if err := os.Mkdir(t.location(), 0o700); err != nil {
+		return err
+	}
+	// A long pause has to be measured, instead of failing the backup.
+	flags := map[string]string{"backup-to": t.location(), "backup-verify-interval": "0", "backup-max-pause": "1m"}
+	name := fmt.Sprintf("bench-%d-%s", os.Getpid(), suffix)
+	t.cluster, err = harness.Up(ctx, t.programs, name, harness.Size{Servers: 1, Agents: 1, ServerFlags: flags}, nil)
 	return err
 }
 
