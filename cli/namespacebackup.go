@@ -52,7 +52,8 @@ administrator, it always ends with a backup of the cluster's state, so that a re
 	}
 	output.add(cmd)
 	return pointsCommand(cmd, "back up all namespaces", func(ctx context.Context, c volumeCall, name string) error {
-		points, err := takePoints(ctx, c, name)
+		taken, err := takePoints(ctx, c, name)
+		points := taken.Points
 		c.endProgress()
 		switch {
 		case output.isJSON():
@@ -61,6 +62,8 @@ administrator, it always ends with a backup of the cluster's state, so that a re
 			// The error has the rest.
 			complete := slices.DeleteFunc(slices.Clone(points), func(p holtapi.RecoveryPoint) bool { return !p.Complete })
 			return errors.Join(err, printPoints(cmd, c, points, namespace.PointNotes(complete)))
+		case len(taken.Claims) > 0:
+			c.Note("Backed up the PVCs one by one; see holt volume backups -A.")
 		case err == nil:
 			c.Note("No namespace has anything to back up.")
 		}
@@ -68,16 +71,15 @@ administrator, it always ends with a backup of the cluster's state, so that a re
 	})
 }
 
-func takePoints(ctx context.Context, c volumeCall, name string) ([]holtapi.RecoveryPoint, error) {
+func takePoints(ctx context.Context, c volumeCall, name string) (volume.Taken, error) {
 	if name == "" {
-		taken, err := c.BackupAll(ctx, "")
-		return taken.Points, err
+		return c.BackupAll(ctx, "")
 	}
 	point, err := c.namespaces().TakePoint(ctx, name, "")
 	if err != nil {
-		return nil, err
+		return volume.Taken{}, err
 	}
-	return []holtapi.RecoveryPoint{point}, errors.Join(volume.WhyIncomplete(point), c.BackUpState(ctx))
+	return volume.Taken{Points: []holtapi.RecoveryPoint{point}}, errors.Join(volume.WhyIncomplete(point), c.BackUpState(ctx))
 }
 
 func printPoints(cmd *cobra.Command, c volumeCall, points []holtapi.RecoveryPoint, notes []string) error {

@@ -21,7 +21,7 @@ func (c Cluster) Points(ctx context.Context, namespace string) ([]holtapi.Recove
 	query := url.Values{holtapi.ParamNamespace: {namespace}}
 	points := []holtapi.RecoveryPoint{}
 	err := c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: holtapi.PathRecoveryPoints, Query: query.Encode()}, &points)
-	return points, err
+	return points, volume.ExplainOldServers(err)
 }
 
 // PointNotes says what the newest point of each namespace lacks. The points must be sorted, the newest first.

@@ -86,6 +86,8 @@ type restorer struct {
 	namespace *corev1.Namespace
 	// deleted is the UID of a namespace whose deletion the command has waited for.
 	deleted types.UID
+	// whyNoPoints is set if the cluster cannot have recovery points.
+	whyNoPoints error
 	// journal is nil until the restore has begun.
 	journal *journal
 	source  *source

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -24,6 +25,8 @@ const (
 	// trashTimeout is how long the trash may take to list a namespace that has just been deleted.
 	trashTimeout = 2 * time.Second
 )
+
+var errNotSaved = errors.New("is not in the trash, and has no complete recovery point")
 
 // source is what a namespace is restored from. Either point or trashed is set.
 type source struct {
@@ -76,6 +79,12 @@ func (r *restorer) chooseSource(ctx context.Context) (*source, error) {
 		}
 	}
 	s, err := all.choose(o, r.journal, r.namespace != nil)
+	if errors.Is(err, errNotSaved) {
+		return nil, r.explainNotSaved(ctx, err)
+	}
+	if err != nil && r.whyNoPoints != nil && len(all.trashed) == 0 {
+		return nil, fmt.Errorf("the namespace %s has no recovery points: %w", r.Namespace, r.whyNoPoints)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -141,6 +150,7 @@ func (r *restorer) listPoints(ctx context.Context, into string) (points []holtap
 	if err != nil && !lacksBackups(err) {
 		return nil, fmt.Errorf("list the recovery points: %w", err)
 	}
+	r.whyNoPoints = volume.ExplainOldServers(err)
 	return points, nil
 }
 
@@ -231,10 +241,23 @@ func (all offers) choose(o Restore, resumed *journal, exists bool) (*source, err
 		return nil, fmt.Errorf("the namespace %s has no complete recovery point from %s or before; see holt namespace backups %[1]s",
 			o.Namespace, formatTime(o.At))
 	case exists || o.isCopy():
-		return nil, fmt.Errorf("the namespace %s has no complete recovery point; see holt namespace backups %[1]s", o.Namespace)
+		return nil, fmt.Errorf("the namespace %s has no complete recovery point; see holt namespace backups %[1]s, "+
+			"and holt volume backups -n %[1]s for the backups of single PVCs", o.Namespace)
 	}
-	return nil, fmt.Errorf("the namespace %s is not in the trash, and has no complete recovery point; "+
-		"if its volumes still have data or backups, holt volume list and holt volume backups -n %[1]s show them", o.Namespace)
+	return nil, fmt.Errorf("the namespace %s %w", o.Namespace, errNotSaved)
+}
+
+// explainNotSaved adds the commands that bring back the volumes of a deleted namespace whose objects are lost.
+func (r *restorer) explainNotSaved(ctx context.Context, notSaved error) error {
+	commands, err := r.volumes.CommandsToBringBack(ctx, r.Namespace)
+	if err != nil {
+		return fmt.Errorf("%w; holt volume list shows whether its volumes still have data, because looking for that has failed: %w", notSaved, err)
+	}
+	if len(commands) == 0 {
+		return fmt.Errorf("%w; no data of its volumes was found either, so check the name with holt namespace trash", notSaved)
+	}
+	return fmt.Errorf("%w.\nIts objects were not saved, but the data of its volumes is still there. Run these commands, and then deploy again:\n"+
+		"  kubectl create namespace %s\n  %s", notSaved, r.Namespace, strings.Join(commands, "\n  "))
 }
 
 // earlier returns the last state of a deleted namespace with the name, or nil.

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -30,7 +33,8 @@ func TestNextSteps(t *testing.T) {
 			s.wantRejected(s.adopt(Adoption{Node: "a"}), "use --node to choose the data on node b,")
 			s.wantRejected(s.adopt(Adoption{Node: "z"}), "no node z")
 		},
-		"a move onto other data": (*scene).moveOntoOtherData,
+		"a deleted namespace whose objects were not saved": (*scene).bringBackVolumes,
+		"a move onto other data":                           (*scene).moveOntoOtherData,
 		"several volumes stay": func(s *scene) {
 			other := s.data("local")
 			other.Volume = s.useOther()
@@ -64,6 +68,32 @@ func TestNextSteps(t *testing.T) {
 			s.wantImportForbidden()
 		},
 	})
+}
+
+func (s *scene) bringBackVolumes() {
+	data := trashed(s.data("local"))
+	data.Namespace = "gone"
+	s.report("a", data)
+	taken := time.Now().Add(-time.Hour)
+	backups := []holtapi.BackedUpClaim{
+		{Name: "data", Backups: []holtapi.VolumeBackup{{ID: "older", Taken: taken}}},
+		{Name: "dumped", Backups: []holtapi.VolumeBackup{{ID: "dump", Taken: taken, Dump: true}}},
+		{Name: "erased", Backups: []holtapi.VolumeBackup{{ID: "bad", Taken: taken, Damaged: true}, {ID: "good", Taken: taken}}},
+	}
+	listBackups := func(r *http.Request, _ []byte) (any, error) {
+		if r.URL.Path == holtapi.PathVolumeBackups {
+			return backups, nil
+		}
+		return nil, nil
+	}
+	s.locked(func() { s.intercept = listBackups })
+	lines, err := s.CommandsToBringBack(s.context(), "gone")
+	testkit.Must(s.t, err)
+	commands := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return strings.HasPrefix(line, "#") })
+	want := []string{"holt volume adopt " + s.name + " data -n gone --node a", "holt volume restore erased -n gone --backup good"}
+	if !slices.Equal(commands, want) || !strings.Contains(fmt.Sprint(lines), "holt volume dump dumped -n gone --backup dump") {
+		s.t.Errorf("got:\n%s", strings.Join(lines, "\n"))
+	}
 }
 
 func (s *scene) moveOntoOtherData() {

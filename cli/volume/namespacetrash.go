@@ -5,15 +5,71 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
+	"github.com/holt-project/holt/internal/holtapi"
 )
 
 // trashingTimeout leaves pods their default grace period, and the nodes time to move the data.
 const trashingTimeout = time.Minute
+
+// CommandsToBringBack returns the lines of a shell script that gives each PVC of a deleted namespace its best data. A comment says
+// where that data is, and how old.
+func (c Cluster) CommandsToBringBack(ctx context.Context, namespace string) (lines []string, err error) {
+	disks, err := c.survey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all, err := c.storedOn(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	backedUp, err := c.Backups(ctx, namespace, "")
+	if err != nil && !apierrors.IsConflict(err) { // a conflict means that the cluster has no backup location
+		c.notef("Backups are not considered, because they cannot be listed: %v", err)
+	}
+	c.noteIncompleteReports(disks)
+
+	names := sets.New(disks.ClaimsWithUnusedData(namespace)...)
+	for _, v := range all {
+		if v.pv != nil && v.pv.Spec.ClaimRef != nil && v.pv.Spec.ClaimRef.Namespace == namespace {
+			names.Insert(v.pv.Spec.ClaimRef.Name)
+		}
+	}
+	newest := map[string]holtapi.VolumeBackup{}
+	for _, claim := range backedUp {
+		if at := slices.IndexFunc(claim.Backups, func(b holtapi.VolumeBackup) bool { return !b.Damaged }); at >= 0 {
+			names.Insert(claim.Name)
+			newest[claim.Name] = claim.Backups[at]
+		}
+	}
+	around := c.surroundings(ctx, all, nil)
+	around.Backup = func(_, name string) volumedata.Backup {
+		return volumedata.Backup{Taken: newest[name].Taken, Dump: newest[name].Dump, OfDeletedClaim: true}
+	}
+	for _, name := range sets.List(names) {
+		best, exists := disks.In(around).Locate(namespace, name).Fallback()
+		if !exists || best.Rejected {
+			continue
+		}
+		command := best.Command
+		if best.Kind == volumedata.BackedUp { // the new namespace gets a backup of its predecessor only by the ID
+			command += " --backup " + newest[name].ID
+		}
+		isDump := best.Kind == volumedata.BackedUp && newest[name].Dump
+		if isDump || command == "" {
+			command = strings.TrimSuffix("# "+best.Step+": "+command, ": ")
+		}
+		lines = append(lines, fmt.Sprintf("# PVC %s: %s", name, best.Description), command)
+	}
+	return lines, nil
+}
 
 // Erasure is the data that the trash has of a deleted namespace's volumes.
 type Erasure struct {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"slices"
 	"text/tabwriter"
@@ -13,6 +14,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
@@ -23,12 +25,21 @@ import (
 func (c Cluster) TakePoint(ctx context.Context, namespace, reason string) (holtapi.RecoveryPoint, error) {
 	last, err := c.follow(ctx, holtapi.PathTakeRecoveryPoint, url.Values{holtapi.ParamNamespace: {namespace}, holtapi.ParamReason: {reason}}, namespace)
 	if err != nil {
-		return holtapi.RecoveryPoint{}, err
+		return holtapi.RecoveryPoint{}, ExplainOldServers(err)
 	}
 	if last.Point == nil {
 		return holtapi.RecoveryPoint{}, errors.New("the leader did not return the recovery point; see holt namespace backups " + namespace)
 	}
 	return *last.Point, nil
+}
+
+// ExplainOldServers gives a cause to the bare 404 with which an older server answers the routes of recovery points.
+func ExplainOldServers(err error) error {
+	if !apierrors.IsNotFound(err) {
+		return err
+	}
+	return &apierrors.StatusError{ErrStatus: metav1.Status{Code: http.StatusNotFound, Reason: metav1.StatusReasonNotFound,
+		Message: "some servers are too old for recovery points; run holt upgrade, or use holt volume backup and restore instead"}}
 }
 
 // Taken is the result of BackupAll.
@@ -137,7 +148,7 @@ func WhyIncomplete(point holtapi.RecoveryPoint) (errs error) {
 func (c Cluster) ForgetPoints(ctx context.Context, namespace string) error {
 	last, err := c.follow(ctx, holtapi.PathForgetRecoveryPoints, url.Values{holtapi.ParamNamespace: {namespace}}, namespace)
 	if err != nil {
-		return err
+		return ExplainOldServers(err)
 	}
 	c.notef("Deleted %s of the namespace %s. The backups of its volumes are still there; see holt volume backups -n %[2]s.",
 		formatCount(int64(last.Forgotten), "recovery point"), namespace)
