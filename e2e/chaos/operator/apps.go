@@ -24,11 +24,9 @@ const (
 var configMaps = corev1.SchemeGroupVersion.WithResource("configmaps")
 
 // app is the content of a namespace that is backed up and restored as a whole: a StatefulSet, a bare pod, and ConfigMaps. One of its
-// two volumes is local, and the other one is sized.
+// two volumes is local, and the other one is sized. At least one of them is on the plain agent, which can be killed without a server.
 type app struct {
 	claims []claim
-	// host has one of the volumes.
-	host string
 	// neighbor is a PVC in another namespace, with a running pod.
 	neighbor claim
 }
@@ -53,18 +51,20 @@ func (r *run) newApp(ctx context.Context) (a app, ok bool) {
 	if r.oneIn(2) {
 		slices.Reverse(classes)
 	}
+	nodes := []string{r.plainMachine().node, r.anyNode()}
+	if r.oneIn(2) {
+		slices.Reverse(nodes)
+	}
 	for i, name := range []string{"data-" + r.newName("set-") + "-0", r.newName("bare-")} {
 		c := claim{appNamespace, name}
 		pvc := harness.Claim(name, classes[i], volumeSize)
 		pvc.Namespace = appNamespace
 		r.say("create the PVC %s of the class %s", c, classes[i])
 		r.create(ctx, harness.Claims, pvc)
-		m := pick(r, r.machines)
-		if !r.write(ctx, c, m.node) {
+		if !r.write(ctx, c, nodes[i]) {
 			return a, false
 		}
 		a.claims = append(a.claims, c)
-		a.host = m.host
 	}
 	return a, r.expect(ctx, func() []judge.Violation { return r.unusable(ctx, append([]claim{a.neighbor}, a.claims...)) })
 }

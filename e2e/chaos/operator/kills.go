@@ -80,13 +80,15 @@ func (k Kills) String() string {
 	return strings.Join(lines, "\n")
 }
 
-// kill kills the command, the leader or the agent of the host. They take turns at each moment.
-func (r *run) kill(ctx context.Context, at Moment, command *background, host string) {
+// kill kills the command, the leader or the plain agent. They take turns at each moment. The other agents are child processes of the
+// servers, and stop gracefully when those are killed.
+func (r *run) kill(ctx context.Context, at Moment, command *background) {
 	candidates := slices.Clone(victims)
 	r.random.Shuffle(len(candidates), func(i, j int) { candidates[i], candidates[j] = candidates[j], candidates[i] })
 	victim := r.report.Kills.rarest(at, candidates)
 	r.report.Kills.add(at, victim)
 	r.say("kill -9 the %s at the stage %q", victim, at.Stage)
+	host := r.plainMachine().host
 	switch victim {
 	case theCommand:
 		command.signal(syscall.SIGKILL)
@@ -102,13 +104,13 @@ func (r *run) kill(ctx context.Context, at Moment, command *background, host str
 }
 
 // runWithKill runs a command that has no stages, with one kill within the window. It returns what the command has printed.
-func (r *run) runWithKill(ctx context.Context, operation, host string, window time.Duration, args ...string) string {
+func (r *run) runWithKill(ctx context.Context, operation string, window time.Duration, args ...string) string {
 	command := r.start(ctx, timeout, args...)
 	select {
 	case <-command.done:
 	case <-time.After(time.Duration(r.random.Int64N(int64(window)))):
 		command.signal(syscall.SIGSTOP)
-		r.kill(ctx, Moment{operation, starting}, command, host)
+		r.kill(ctx, Moment{operation, starting}, command)
 	}
 	out, _ := r.wait(command) // the caller repeats it
 	return out
@@ -118,8 +120,6 @@ func (r *run) runWithKill(ctx context.Context, operation, host string, window ti
 type operation struct {
 	name string
 	args []string
-	// host has one of the volumes.
-	host string
 	// The stage can change only when an object of this resource does. namespace is empty for a resource without namespaces.
 	resource  schema.GroupVersionResource
 	namespace string
@@ -191,7 +191,7 @@ func (r *run) killAtEachStage(ctx context.Context, op operation, command *backgr
 			}
 		}
 		delete(r.outrun, at)
-		r.kill(ctx, at, command, op.host)
+		r.kill(ctx, at, command)
 		killed = true
 	}
 	return killed

@@ -48,7 +48,7 @@ func withApp(do func(*run, context.Context, app)) func(*run, context.Context) {
 func (r *run) takePoint(ctx context.Context, a app) (first holtapi.RecoveryPoint, ok bool) {
 	begun := time.Now()
 	command := []string{"namespace", "backup", appNamespace}
-	r.runWithKill(ctx, "take point", a.host, 2*time.Second, command...)
+	r.runWithKill(ctx, "take point", 2*time.Second, command...)
 	if _, ok := r.insist(ctx, command...); !ok {
 		return first, false
 	}
@@ -129,7 +129,7 @@ func (r *run) restoreFromPoint(ctx context.Context, a app) {
 func (r *run) copyNamespace(ctx context.Context, a app) {
 	original := r.read(ctx, a.claims...)
 	stopped := judge.Namespace{Data: maps.Clone(original.Data), Objects: maps.Clone(original.Objects)}
-	duplicate := app{host: a.host}
+	var duplicate app
 	for _, c := range a.claims {
 		duplicate.claims = append(duplicate.claims, claim{copyNamespace, c.name})
 		delete(stopped.Objects, podKey(c))
@@ -155,7 +155,7 @@ func (r *run) restoreNamespace(ctx context.Context, name string, target app, sav
 	flags ...string) (undo string, ok bool) {
 	namespace := target.claims[0].namespace
 	var last restorejournal.Journal
-	op := operation{name: name, host: target.host, resource: harness.Namespaces}
+	op := operation{name: name, resource: harness.Namespaces}
 	op.args = append([]string{"namespace", "restore", appNamespace, "--yes"}, flags...)
 	op.stage = func(ctx context.Context) stage {
 		var live corev1.Namespace
@@ -238,7 +238,7 @@ func (r *run) deleteAndErase(ctx context.Context, a app) bool {
 	r.ledger.EraseVolumes(volumes, r.look(ctx))
 
 	command := []string{"namespace", "trash", "empty", string(live.UID), "--yes"}
-	out := r.runWithKill(ctx, "empty namespace trash", a.host, 300*time.Millisecond, command...)
+	out := r.runWithKill(ctx, "empty namespace trash", 300*time.Millisecond, command...)
 	if isListed() {
 		out, _ = r.insist(ctx, command...)
 	}
@@ -277,9 +277,8 @@ func (r *run) restoreLostNode(ctx context.Context, a app) {
 	}
 	r.check(ctx)
 
-	target := r.machines[r.random.IntN(len(r.machines))]
-	op := operation{name: "restore lost node", host: target.host, resource: harness.Claims, namespace: appNamespace}
-	op.args = []string{"volume", "restore", "--all", "--from", lost, "--node", target.node, "--yes"}
+	op := operation{name: "restore lost node", resource: harness.Claims, namespace: appNamespace}
+	op.args = []string{"volume", "restore", "--all", "--from", lost, "--node", m.node, "--yes"}
 	op.stage = func(ctx context.Context) stage {
 		pvcs := r.claims(ctx, appNamespace)
 		isDeleted := func(pvc corev1.PersistentVolumeClaim) bool { return pvc.DeletionTimestamp != nil }
