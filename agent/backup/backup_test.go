@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -324,5 +325,18 @@ func TestInvalidJobsAreRejected(t *testing.T) {
 		if !apierrors.IsBadRequest(err) {
 			t.Errorf("%s: got %v", body, err)
 		}
+	}
+}
+
+func TestAJobSaysThatItsAgentHasStopped(t *testing.T) {
+	f := newFixture(t, t.TempDir())
+	f.write("data/file", []byte("content"))
+	f.pods.all = []*corev1.Pod{newPod("db", nil, "data")}
+	ctx, stopAgent := context.WithCancel(t.Context())
+	defer stopAgent()
+	f.pods.atPause = stopAgent
+	_, failure := f.send(ctx, volumebackup.BackupPath, f.backupJob("data"))
+	if failure == nil || !strings.Contains(failure.Message, "has stopped; try again") {
+		t.Errorf("got %v", failure)
 	}
 }

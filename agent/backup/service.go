@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -96,6 +97,9 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request) error {
 		result, err = run(ctx, out)
 	} else {
 		err = failf(volumebackup.CauseUnprotected, "node %s: %v", s.Node, err)
+	}
+	if err != nil && ctx.Err() != nil { // if the leader has hung up instead, nobody reads this
+		err = fmt.Errorf("the agent of node %s has stopped; try again once it is back, or see holt why node/%[1]s", s.Node)
 	}
 	out.finish(result, err)
 	return nil
