@@ -139,12 +139,12 @@ func printRestoredLocation(out io.Writer, restored recovery.RestoredLocation) er
 		fmt.Fprintln(w, "\nThese PVCs have backups, but were created after their namespace was last saved, or deleted before. To restore one, run:")
 	}
 	for _, claim := range restored.Others {
-		command := fmt.Sprintf("holt volume restore %s -n %s", claim.Name, claim.Namespace)
+		command := fmt.Sprintf("holt volume restore %s -n %s --backup %s", claim.Name, claim.Namespace, claim.Backup)
 		isNamesake := func(other recovery.RestoredClaim) bool {
 			return other.Namespace == claim.Namespace && other.Name == claim.Name
 		}
 		if at := slices.IndexFunc(restored.Claims, isNamesake); at >= 0 {
-			command += " --backup " + claim.Backup + targetBeside(claim, restored.Claims[at])
+			command += targetBeside(claim, restored.Claims[at])
 		}
 		fmt.Fprintf(w, "  %s\t# %s\n", command, describeClaimBackup(claim))
 	}

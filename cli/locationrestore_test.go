@@ -51,12 +51,13 @@ func TestTheSummaryOfARestoreHasAStepForEachKindOfClaim(t *testing.T) {
 			{Name: "shop", Point: "78ab", Taken: taken, Undefined: []string{"Widget.example.com/w"}}},
 		HostConflicts: []totalloss.HostConflict{{Holder: ingress.Claim{Kind: "Ingress", Namespace: "blog", Name: "web"},
 			Blocked: ingress.Claim{Kind: "Gateway", Namespace: "shop", Name: "web", Host: "a.test"}}},
-		Others: []recovery.RestoredClaim{{Namespace: "blog", Name: "uploads", Taken: taken}, {Namespace: "shop", Name: "db", Backup: "12ab"},
+		Others: []recovery.RestoredClaim{{Namespace: "blog", Name: "uploads", Backup: "ef01", Taken: taken}, {Namespace: "shop", Name: "db", Backup: "12ab"},
 			{Namespace: "shop", Name: "cache", Backup: "34cd", Taken: taken, OtherNamespace: true}},
 	}))
 	text := strings.Join(strings.Fields(out.String()), " ")
 	for _, want := range []string{"Warning: skipped a newer backup", "shop db " + taken.Format(time.RFC3339), "shop cache none", "once 3 nodes are Ready",
-		"holt volume import PVC", "volumes.holt.dev/incomplete-", "holt volume restore uploads -n blog #", "holt volume restore db -n shop --backup 12ab --to",
+		"holt volume import PVC", "volumes.holt.dev/incomplete-",
+		"holt volume restore uploads -n blog --backup ef01 #", "holt volume restore db -n shop --backup 12ab --to",
 		"holt namespace restore new --point 90cd", "Ingress blog/web keeps the host a.test from the Gateway shop/web",
 		"shop from recovery point 78ab", "blog from the cluster's state", "Widget.example.com/w", "holt volume restore sql -n shop --backup 56ef",
 		"--backup 34cd --to NEW-PVC # " + taken.Format(time.RFC3339) + " (from another namespace with the same name"} {

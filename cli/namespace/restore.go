@@ -175,10 +175,11 @@ func (r *restorer) readTarget(ctx context.Context) error {
 			r.namespace = live
 			return "", nil
 		case r.deleted == "":
-			r.Note("Waiting until the deletion of the namespace " + r.target() + " has finished.")
+			r.Note("Waiting until the deletion of the namespace " + r.target() + " has finished, which needs the nodes of all its pods.")
 		}
 		r.deleted = live.UID
-		return fmt.Sprintf("the namespace %s is still being deleted; see kubectl describe namespace %[1]s", r.target()), nil
+		return fmt.Sprintf("the namespace %s is still being deleted; if holt status shows a node that is down, start it or delete its Node, "+
+			"and otherwise see kubectl describe namespace %[1]s", r.target()), nil
 	})
 	if err != nil || r.namespace == nil {
 		return err

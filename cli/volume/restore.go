@@ -110,7 +110,8 @@ func (c Cluster) awaitedBackup(ctx context.Context, listed holtapi.BackedUpClaim
 
 // dumpError explains how to load a dump.
 func dumpError(listed holtapi.BackedUpClaim, backup holtapi.VolumeBackup) error {
-	steps := "Start the database on an empty volume, and load the output. For PostgreSQL, run:\n"
+	steps := "Start the database on an empty volume. If the PVC has lost its data, delete the PVC and its pods to get one, and apply\n" +
+		"your manifests again. Then load the output. For PostgreSQL, run:\n"
 	if listed.Protection != nil && listed.Protection.State == volumebackup.Restoring {
 		steps = fmt.Sprintf("Let the waiting pod start on an empty volume:\n  kubectl annotate pvc %s -n %s %s- %s-\n"+
 			"When the database is ready, load the output. For PostgreSQL, run:\n",

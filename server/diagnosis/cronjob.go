@@ -77,6 +77,10 @@ func (v visit) deletedRun(c *batchv1.CronJob, all []*batchv1.Job) {
 	if scheduled == nil || len(c.Status.Active) > 0 || ptr.Deref(c.Spec.JobTemplate.Spec.TTLSecondsAfterFinished, minTTL) < minTTL {
 		return
 	}
+	// A restore skips the runs that have become due by setting this time to its own, which is not a whole minute as that of a run is.
+	if scheduled.Second() != 0 && !strings.HasPrefix(c.Spec.Schedule, "@every") {
+		return
+	}
 	hasSucceeded := c.Status.LastSuccessfulTime != nil && !c.Status.LastSuccessfulTime.Before(scheduled)
 	hasJob := slices.ContainsFunc(all, func(j *batchv1.Job) bool { return !j.CreationTimestamp.Before(scheduled) })
 	if hasSucceeded || hasJob {

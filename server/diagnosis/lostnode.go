@@ -26,7 +26,7 @@ func (v visit) lostNode(pod *corev1.Pod) bool {
 	case !allowed, n != nil && podrules.NodeReady(n):
 		return false
 	case n == nil:
-		next.fail("does not exist", "fix or remove the pod's nodeName", "")
+		next.fail("does not exist", "wait until the cluster has deleted the pod; if you have set its nodeName yourself, fix or remove that", "")
 	default:
 		v.amend(func() { next.unreadyNode(n) }, func(f *holtapi.Finding) bool {
 			if tie := v.tieToNode(pod); tie != "" {

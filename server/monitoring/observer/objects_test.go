@@ -106,6 +106,17 @@ func TestACronJobStaysFailedWhenItsJobIsDeleted(t *testing.T) {
 	}
 }
 
+func TestARunThatARestoreHasSkippedHasNotFailed(t *testing.T) {
+	withShop(t, func(w *world) {
+		w.addCronJob("Allow")
+		cron := controllertest.Get[*batchv1.CronJob](w.Cluster.Cluster, "backup").DeepCopy()
+		cron.Status.LastScheduleTime = new(metav1.NewTime(time.Now().Truncate(time.Minute).Add(time.Second)))
+		w.Put(cron)
+		w.elapse(2 * time.Second)
+		w.wantProblems()
+	})
+}
+
 // addDatabase adds a custom resource that owns the shop.
 func (w *world) addDatabase() (setStatus func(string)) {
 	w.Controllers = append(w.Controllers, w.Loops(definitions.NewNaming(w.Kinds))...)

@@ -396,7 +396,7 @@ func restoreStep(claim types.NamespacedName, backup Backup, claimExists bool) (s
 	arguments := claim.Name + " -n " + claim.Namespace
 	switch {
 	case backup.Dump:
-		return "start the database on an empty volume, and load the dump", "holt volume dump " + arguments
+		return "load the dump yourself, with the steps that this command prints", "holt volume restore " + arguments
 	case claimExists && backup.OfDeletedClaim: // the newest backup may be that of the new, empty claim
 		return "choose the backup, and restore it with --in-place and --backup", "holt volume backups " + arguments
 	case claimExists:
