@@ -260,6 +260,14 @@ func TestAKeyIsReleasedOnceEveryRepositoryHasAnother(t *testing.T) {
 	if _, err := w.store.Credentials(t.Context(), "a", oldRing); !errors.Is(err, repository.ErrNoKey) {
 		t.Errorf("the dropped key gets %v", err)
 	}
+
+	// A cluster that was recovered with that export must not condemn what a newer export opens.
+	w.ring.Store(&oldRing)
+	expectError(t, w.verify(t.Context(), "a"), "it needs an export")
+	if damage := w.contents().Repositories["a"].Damage; damage != "" {
+		t.Errorf("the repository counts as damaged: %s", damage)
+	}
+	w.ring.Store(&remaining)
 	w.expectDump(backup, "rows")
 }
 

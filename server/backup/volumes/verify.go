@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/holt-project/holt/internal/plaintext"
@@ -65,7 +66,10 @@ func (t *term) readBack(ctx context.Context, name string) error {
 	if err == nil {
 		err = t.store.Repository(name).Verify(ctx, credentials)
 	}
-	if isDamage(err) {
+	// Another export opens a repository that has only unknown keys, as after a recovery with an outdated one.
+	keys := t.store.Catalog.Contents().Repositories[name].Keys
+	needsOtherKey := errors.Is(err, repository.ErrNoKey) && len(keys) > 0 && len(droppedKeys(keys, t.Keys())) == len(keys)
+	if isDamage(err) && !needsOtherKey {
 		return t.recordDamage(ctx, name, err)
 	}
 	if err != nil {
