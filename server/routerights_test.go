@@ -75,6 +75,7 @@ var serverRoutes = []routeRow{
 	{"/holt/v1/namespaces/points", viewers, "GET /holt/v1/namespaces/points?namespace=default"},
 	{"/holt/v1/namespaces/objects", viewers, "GET /holt/v1/namespaces/objects?namespace=default"},
 	{"/holt/v1/namespaces/backup", editors, "POST /holt/v1/namespaces/backup?namespace=default"},
+	{"/holt/v1/namespaces/undo", editors, "POST /holt/v1/namespaces/undo?namespace=default"},
 	{"/holt/v1/namespaces/continue", clusterAdmin, "POST /holt/v1/namespaces/continue?namespace=default"},
 	{"/holt/v1/namespaces/forget", clusterAdmin, "POST /holt/v1/namespaces/forget?namespace=default"},
 	{"/holt/v1/volume-backups/forget", clusterAdmin, "POST /holt/v1/volume-backups/forget?namespace=default"},

@@ -83,7 +83,7 @@ func (r *restorer) runStages(ctx context.Context) error {
 	}
 	var err error
 	if !r.journal.hasFilledVolumes() {
-		err = runAll(ctx, r.restoreImages, r.continueBackups, r.advanceTo(restorejournal.Volumes),
+		err = runAll(ctx, r.restoreImages, r.continueBackups, r.advanceTo(restorejournal.Volumes), r.undoLaterPoints,
 			r.stopWriters, r.restoreConfiguration, r.fillClaims, r.advanceTo(restorejournal.Workloads))
 	}
 	if err == nil && r.journal.Stage == restorejournal.Workloads {
@@ -186,6 +186,25 @@ func (r *restorer) continueBackups(ctx context.Context) error {
 		return fmt.Errorf("pass on the earlier backups: %w", err)
 	}
 	r.Note("Warning: only cluster administrators will see the namespace's earlier backups, because they could not be passed on: " + err.Error())
+	return nil
+}
+
+// undoLaterPoints keeps a full recovery from pairing the objects that the user has given up with the restored data.
+func (r *restorer) undoLaterPoints(ctx context.Context) error {
+	query := url.Values{holtapi.ParamNamespace: {r.target()}}
+	if r.source.point != nil && !r.isCopy() {
+		query.Set(holtapi.ParamPoint, r.source.point.ID)
+	} else if r.survey.namespace == nil {
+		return nil
+	}
+	err := r.post(ctx, holtapi.PathUndoRecoveryPoints, query)
+	switch {
+	case err == nil || lacksBackups(err):
+		return nil
+	case r.source.point != nil:
+		return fmt.Errorf("mark the later recovery points as undone: %w", err)
+	}
+	r.Note(fmt.Sprintf("Warning: a full recovery may bring back the replaced objects until you have run holt namespace backup %s: %v", r.target(), err))
 	return nil
 }
 

@@ -238,6 +238,7 @@ func TestChoosingTheSource(t *testing.T) {
 		points: []holtapi.RecoveryPoint{
 			{ID: "incomplete", Taken: hour(6)},
 			{ID: "undo", Taken: hour(5), Complete: true, Reason: holtapi.ReasonRestore},
+			{ID: "undone", Taken: hour(5), Complete: true, Undone: hour(6)},
 			{ID: "own", Taken: hour(4), Complete: true},
 			{ID: "earlier", Taken: hour(1), Complete: true, Foreign: true, NamespaceUID: "old"},
 		},

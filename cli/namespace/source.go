@@ -289,7 +289,7 @@ func (all offers) newestPoint(at time.Time, foreign bool) *holtapi.RecoveryPoint
 		// The list shows whole seconds, and a time that is copied from it must select that point.
 		isTooLate := !at.IsZero() && p.Taken.Truncate(time.Second).After(at)
 		switch {
-		case !p.Complete || p.Foreign != foreign || isTooLate:
+		case !p.Complete || p.Foreign != foreign || isTooLate || holtapi.WasUndone(p.Undone, at):
 		case p.Reason != holtapi.ReasonRestore || !at.IsZero():
 			return p
 		case fallback == nil:

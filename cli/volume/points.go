@@ -172,6 +172,9 @@ func PrintPoints(out io.Writer, points []holtapi.RecoveryPoint, now time.Time) e
 		if point.Complete {
 			state = "Complete"
 		}
+		if !point.Undone.IsZero() {
+			state += " (undone)"
+		}
 		if point.Foreign {
 			state += " (deleted namespace)"
 		}

@@ -22,6 +22,9 @@ const (
 	// PathContinueNamespace answers POST. It lets a namespace's users see and restore the backups of an earlier namespace, as if they
 	// were its own. It takes a namespace and the earlier uid, and is only for cluster administrators.
 	PathContinueNamespace = NamespacesPrefix + "continue"
+	// PathUndoRecoveryPoints answers POST. It takes a namespace and the point that it goes back to, and marks its later points as undone.
+	// Without a point, the namespace gets other content altogether, and all of its points are undone.
+	PathUndoRecoveryPoints = NamespacesPrefix + "undo"
 	// PathForgetRecoveryPoints answers POST with a stream of BackupUpdates. It takes a namespace, and deletes the points of the deleted
 	// namespaces with that name. It is only for cluster administrators.
 	PathForgetRecoveryPoints = NamespacesPrefix + "forget"
@@ -53,6 +56,11 @@ const (
 // by default, because a repeated restore would then undo the first.
 const ReasonRestore = "before a restore"
 
+// WasUndone reports whether a point had been undone by a time. The zero time stands for now.
+func WasUndone(undone, at time.Time) bool {
+	return !undone.IsZero() && (at.IsZero() || at.After(undone))
+}
+
 // SavedNamespace has the objects of one namespace at one instant.
 type SavedNamespace struct {
 	Taken     time.Time        `json:"taken"`
@@ -79,6 +87,8 @@ type RecoveryPoint struct {
 	Objects int    `json:"objects"`
 	// Complete says that the point has its objects and images, and an intact backup of every claim that Holt was to back up.
 	Complete bool `json:"complete"`
+	// Undone is when a restore took the namespace back to a time before this point.
+	Undone time.Time `json:"undone,omitzero"`
 	// Problem says why the point is incomplete, unless that is only for its claims.
 	Problem string       `json:"problem,omitempty"`
 	Claims  []PointClaim `json:"claims,omitempty"`

@@ -52,6 +52,7 @@ var All = Table{
 	{Method: "GET", Path: "/holt/v1/namespaces/objects", Callers: Users, Place: Leader, Kind: Stream},
 	{Method: "POST", Path: "/holt/v1/namespaces/backup", Callers: Users, Place: Leader, Kind: Stream},
 	{Method: "POST", Path: "/holt/v1/namespaces/continue", Callers: Users, Place: Leader, Kind: Stream},
+	{Method: "POST", Path: "/holt/v1/namespaces/undo", Callers: Users, Place: Leader, Kind: Stream},
 	{Method: "POST", Path: "/holt/v1/namespaces/forget", Callers: Users, Place: Leader, Kind: Stream},
 	{Path: "/holt/v1/restic/", Callers: Nodes, Kind: Feed},
 

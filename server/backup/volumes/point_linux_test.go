@@ -196,6 +196,34 @@ func TestOnlyANamespaceThatContinuesAnotherGetsItsPoints(t *testing.T) {
 	}
 }
 
+func TestGoingBackUndoesTheLaterPoints(t *testing.T) {
+	w := newWorldWithPoints(t)
+	w.addClaim("a", "n1", nil)
+	take := func() string {
+		_, err := w.ask(tenant, holtapi.PathTakeRecoveryPoint, "")
+		testkit.Must(t, err)
+		return w.points()[0].ID
+	}
+	good, bad := take(), take()
+	wantUndone := func(goodIs, badIs bool) {
+		t.Helper()
+		points := w.contents().Points
+		if points[good].Undone.IsZero() == goodIs || points[bad].Undone.IsZero() == badIs {
+			t.Errorf("the points were undone at %v and %v", points[good].Undone, points[bad].Undone)
+		}
+	}
+	askFor[holtapi.BackupUpdate](w, tenant, holtapi.PathUndoRecoveryPoints, "point="+good)
+	wantUndone(false, true)
+	askFor[holtapi.BackupUpdate](w, tenant, holtapi.PathUndoRecoveryPoints, "point="+bad)
+	wantUndone(false, false)
+
+	w.editNamespace(func(n *corev1.Namespace) { n.UID = "stranger" })
+	_, err := w.ask(tenant, holtapi.PathUndoRecoveryPoints, "point="+good)
+	expectError(t, err, "has no recovery point")
+	askFor[holtapi.BackupUpdate](w, tenant, holtapi.PathUndoRecoveryPoints, "")
+	wantUndone(false, false)
+}
+
 func TestTheBackupsBeforeARestoreAreMarked(t *testing.T) {
 	w := newWorldWithPoints(t)
 	w.addClaim("a", "n1", nil)

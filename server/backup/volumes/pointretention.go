@@ -57,6 +57,9 @@ func (r retention) keptPoints(contents *catalog.Contents, newestFirst []catalog.
 	if len(complete) > 0 {
 		kept[complete[0].ID] = true
 	}
+	if at := slices.IndexFunc(complete, func(p catalog.Point) bool { return p.Undone.IsZero() }); at >= 0 {
+		kept[complete[at].ID] = true // a recovery would choose it
+	}
 	for _, state := range r.states {
 		if at := slices.IndexFunc(complete, func(p catalog.Point) bool { return !p.Taken.After(state) }); at >= 0 {
 			kept[complete[at].ID] = true

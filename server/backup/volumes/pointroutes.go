@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
@@ -49,7 +50,7 @@ func (t *term) servePoints(w http.ResponseWriter, r request) {
 // describePoint must only be called with a point that the user may see. If into is set, the grants are for that namespace.
 func (l *listing) describePoint(point catalog.Point, into types.UID) holtapi.RecoveryPoint {
 	listed := holtapi.RecoveryPoint{ID: point.ID, Namespace: point.Namespace, NamespaceUID: point.NamespaceUID, Taken: point.Taken,
-		Reason: point.Reason, Objects: point.Objects, Complete: l.contents.IsComplete(point)}
+		Reason: point.Reason, Objects: point.Objects, Complete: l.contents.IsComplete(point), Undone: point.Undone}
 	listed.Foreign = !l.contents.Owns(namespaceUID(l.view, point.Namespace), point.NamespaceUID)
 	switch {
 	case l.contents.Repositories[point.Repository].Damage != "":
@@ -226,6 +227,37 @@ func (t *term) continueNamespace(r request, earlier types.UID) error {
 		return fmt.Errorf("the namespace %s can only continue a deleted namespace with the same name, and a copy begins its own backups", r.namespace)
 	}
 	return t.store.Catalog.Continue(r.ctx, uid, earlier)
+}
+
+func (t *term) serveUndoPoints(w http.ResponseWriter, r request) {
+	if err := t.undoPoints(r, r.query.Get(holtapi.ParamPoint)); err != nil {
+		admin.WriteStatus(w, http.StatusConflict, r.explain(err))
+		return
+	}
+	admin.WriteJSON(w, http.StatusOK, holtapi.BackupUpdate{Done: true})
+}
+
+// undoPoints makes a point the one that the namespace's present follows from. id may be empty.
+func (t *term) undoPoints(r request, id string) error {
+	if err := t.Linearize(r.ctx); err != nil {
+		return fmt.Errorf("read the latest state: %w", err)
+	}
+	contents := t.store.Catalog.Contents()
+	uid := namespaceUID(t.State.View(), r.namespace)
+	if id == "" {
+		return t.store.Catalog.UndoPoints(r.ctx, func(p catalog.Point) bool { return p.NamespaceUID == uid })
+	}
+	target, exists := contents.Points[id]
+	if !exists || !contents.Owns(uid, target.NamespaceUID) {
+		return fmt.Errorf("the namespace %s has no recovery point %.20q; see holt namespace backups %[1]s", r.namespace, id)
+	}
+	if !target.Undone.IsZero() {
+		if err := t.store.Catalog.UpdatePoint(r.ctx, id, func(p *catalog.Point) { p.Undone = time.Time{} }); err != nil {
+			return err
+		}
+	}
+	isLater := func(p catalog.Point) bool { return contents.Owns(uid, p.NamespaceUID) && p.Sequence > target.Sequence }
+	return t.store.Catalog.UndoPoints(r.ctx, isLater)
 }
 
 func (t *term) serveForgetPoints(w http.ResponseWriter, r request) {

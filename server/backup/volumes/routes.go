@@ -59,6 +59,7 @@ var routes = map[string]route{
 	holtapi.PathTakeRecoveryPoint:    {[]right{updateClaims}, (*term).serveTakePoint},
 	holtapi.PathRecoveryPointObjects: {[]right{listClaims}, (*term).serveObjects},
 	holtapi.PathContinueNamespace:    {nil, (*term).serveContinue},
+	holtapi.PathUndoRecoveryPoints:   {[]right{updateClaims, createPods}, (*term).serveUndoPoints},
 	holtapi.PathForgetRecoveryPoints: {nil, (*term).serveForgetPoints},
 }
 

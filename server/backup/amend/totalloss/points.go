@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 )
 
@@ -76,11 +77,14 @@ func ChoosePoints(view fsm.View, sources Sources) []Namespace {
 	return sorted
 }
 
-// canUse reports whether a point is complete and in time. That includes its volumes, which would otherwise get backups from
-// before its objects.
 func (s Sources) canUse(point catalog.Point) bool {
+	return s.Catalog.IsComplete(point) && !s.IsLate(point) && !holtapi.WasUndone(point.Undone, s.At)
+}
+
+// IsLate reports whether At rules a point out. That includes its volumes, which would otherwise get backups from before its objects.
+func (s Sources) IsLate(point catalog.Point) bool {
 	isLate := func(claim catalog.PointClaim) bool { return !s.inTime(s.Catalog.Backups[claim.Backup].Taken) }
-	return s.inTime(point.Taken) && s.Catalog.IsComplete(point) && !slices.ContainsFunc(point.Claims, isLate)
+	return !s.inTime(point.Taken) || slices.ContainsFunc(point.Claims, isLate)
 }
 
 func (s Sources) inTime(taken time.Time) bool { return s.At.IsZero() || !taken.After(s.At) }

@@ -38,6 +38,8 @@ func TestWhichPointANamespaceGets(t *testing.T) {
 	terminating.DeletionTimestamp = &metav1.Time{Time: hour(4)}
 	lacking := catalog.PointClaim{Name: "db", Missing: "the node is down"}
 	backedUpAt4 := catalog.PointClaim{Name: "db", Volume: "pvc-db", Backup: "4"}
+	undoneAt4 := point(3, "shop")
+	undoneAt4.Undone = hour(4)
 	type points = []catalog.Point
 	for _, test := range []struct {
 		name   string
@@ -47,6 +49,8 @@ func TestWhichPointANamespaceGets(t *testing.T) {
 		want   string
 	}{
 		{"the last complete one", shop, points{point(1, "shop"), point(2, "shop"), point(3, "shop", lacking)}, 0, "point 2"},
+		{"not one that a restore has undone", shop, points{point(1, "shop"), undoneAt4}, 0, "point 1"},
+		{"unless the time is before that restore", shop, points{point(1, "shop"), undoneAt4}, 3, "point 3"},
 		{"none", shop, nil, 0, "state "},
 		{"the last in time", shop, points{point(1, "shop"), point(7, "shop")}, 6, "point 1"},
 		{"one whose volume is too late", shop, points{point(1, "shop"), point(3, "shop", backedUpAt4)}, 3, "point 1"},

@@ -48,6 +48,8 @@ type Point struct {
 	// Finished says that the location has the blobs, and that each volume has had its attempt.
 	Finished bool         `json:"finished,omitempty"`
 	Claims   []PointClaim `json:"claims,omitempty"`
+	// Undone is when a restore took the namespace back to an earlier time. Its volumes' later backups do not fit this point's objects.
+	Undone time.Time `json:"undone,omitzero"`
 }
 
 // PointClaim is a claim's part of a Point.
@@ -173,6 +175,20 @@ func (c *Catalog) UpdatePoint(ctx context.Context, id string, edit func(*Point))
 		points[id] = point
 		return c.write(ctx, pointPrefix+id+suffix, point)
 	})
+}
+
+// UndoPoints marks the selected points as undone now, unless they already are.
+func (c *Catalog) UndoPoints(ctx context.Context, selects func(Point) bool) error {
+	now := time.Now().UTC()
+	for id, point := range c.Contents().Points {
+		if !point.Undone.IsZero() || !selects(point) {
+			continue
+		}
+		if err := c.UpdatePoint(ctx, id, func(p *Point) { p.Undone = now }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // RemovePoint takes a point off the list.
