@@ -57,7 +57,7 @@ e2e-deploy: build images kubectl restic minio test-packages postgresql bin/nginx
 
 e2e-undo: ENGINE = podman
 e2e-undo: build bin/holt-$(NEWEST) images kubectl restic helm operator test-packages postgresql ## namespaces come back after a deletion, after a bad migration and as a copy
-	$(call install,podman buildah crun python3-pip python3-pg8000)
+	$(call install,podman buildah crun python3-pip python3-pg8000 jq openssl)
 	HOLT_GUESTBOOK_ENGINE=$(ENGINE) $(E2E) -v -run '^TestUndo' ./e2e
 
 e2e-agents: AGENTS = 100
