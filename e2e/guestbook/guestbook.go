@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,9 +33,8 @@ exec postgres -c 'listen_addresses=*'`
 
 // Images returns a directory with the image that the nodes need to import, which is PostgreSQL's.
 func Images(t *testing.T) string {
-	postgres, err := debianimage.Postgres()
+	postgres, err := debianimage.PostgresWith("docker.io/library/postgres:17", "bin/psql")
 	testkit.Must(t, err)
-	postgres.Name = "docker.io/library/postgres:17"
 	postgres.Uncompressed = true
 	postgres.Config.Entrypoint = []string{"/bin/sh", "-c", postgresEntrypoint}
 	dir := t.TempDir()
@@ -47,10 +47,11 @@ type App struct {
 	// Project is the directory of the copy, which the test may edit.
 	Project string
 
-	t    *testing.T
-	holt string
-	dir  string
-	env  []string
+	t     *testing.T
+	holt  string
+	dir   string
+	env   []string
+	flags []string
 }
 
 // New prepares a deploy to the cluster of the kubeconfig.
@@ -66,17 +67,34 @@ func New(t *testing.T, programs harness.Programs, kubeconfig string) App {
 	testkit.Must(t, debianimage.Refresh(filepath.Join(dir, "python.tar"), python))
 	// The archive has no history, which the base of a build needs. Squashing writes one.
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte("FROM oci-archive:python.tar\nWORKDIR /"), 0o600))
-	a.run("./podman", "build", "--squash-all", "--tag=docker.io/library/python:3-slim", ".")
+	_, err = a.run("./podman", "build", "--squash-all", "--tag=docker.io/library/python:3-slim", ".")
+	testkit.Must(t, err)
+	return a
+}
+
+// In returns an App that deploys the same files to another namespace, with the host NAMESPACE.test.
+func (a App) In(namespace string) App {
+	a.env = append(slices.Clone(a.env), "SITE="+namespace+".test")
+	a.flags = []string{"--namespace=" + namespace}
 	return a
 }
 
 // Deploy runs holt deploy with the engine that HOLT_GUESTBOOK_ENGINE names, and returns its output.
 func (a App) Deploy() string {
 	a.t.Helper()
-	return a.run(a.holt, "deploy", "--yes", "--engine="+os.Getenv("HOLT_GUESTBOOK_ENGINE"), a.Project)
+	out, err := a.TryDeploy()
+	testkit.Must(a.t, err)
+	return out
 }
 
-func (a App) run(program string, args ...string) string {
+// TryDeploy is like Deploy, but leaves a failure to the caller.
+func (a App) TryDeploy() (string, error) {
+	a.t.Helper()
+	args := []string{"deploy", "--yes", "--engine=" + os.Getenv("HOLT_GUESTBOOK_ENGINE"), a.Project}
+	return a.run(a.holt, append(args, a.flags...)...)
+}
+
+func (a App) run(program string, args ...string) (string, error) {
 	a.t.Helper()
 	ctx, cancel := context.WithTimeout(a.t.Context(), commandTimeout)
 	defer cancel()
@@ -86,8 +104,7 @@ func (a App) run(program string, args ...string) string {
 	began := time.Now()
 	out, err := cmd.CombinedOutput()
 	a.t.Logf("%s took %s:\n%s", cmd, time.Since(began).Round(100*time.Millisecond), out)
-	testkit.Must(a.t, err)
-	return string(out)
+	return string(out), err
 }
 
 // Sign adds an entry.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
@@ -47,10 +48,12 @@ func (r reconciler) greet(ctx context.Context, g *Greeting) error {
 	return r.client.Status().Update(ctx, g)
 }
 
-// finalize leaves a ConfigMap without an owner. The garbage collector removes the Greeting's own ConfigMap.
+// finalize leaves a ConfigMap without an owner, unless the namespace is being deleted. The garbage collector removes the
+// Greeting's own ConfigMap.
 func (r reconciler) finalize(ctx context.Context, g *Greeting) error {
 	farewell := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: g.Namespace, Name: g.Name + "-farewell"}}
-	if err := client.IgnoreAlreadyExists(r.client.Create(ctx, farewell)); err != nil {
+	err := client.IgnoreAlreadyExists(r.client.Create(ctx, farewell))
+	if err != nil && !apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) {
 		return err
 	}
 	controllerutil.RemoveFinalizer(g, finalizer)
