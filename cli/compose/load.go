@@ -119,6 +119,7 @@ func (p *Project) WithImages(ctx context.Context, images map[string]holtapi.Imag
 		return nil, errors.New("the project's services have changed during the deploy: run the command again")
 	}
 	again.Key = p.Key
+	again.Origin = p.Origin
 	return again, nil
 }
 

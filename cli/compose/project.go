@@ -57,6 +57,8 @@ type Project struct {
 	// Key goes into the hashes in the names of Secrets. Without it, a reader of pods can test guesses of a password against a name.
 	// Set it before Stages: to the stored value of KeySecret, or else to random bytes. Stage 0 then has that Secret.
 	Key []byte
+	// Origin is the namespace that the project was first copied from, if any. Set it together with Key.
+	Origin string
 
 	options   Options
 	allowed   map[string]bool
@@ -117,11 +119,11 @@ func (p *Project) Stages(images map[string]string) ([][]*unstructured.Unstructur
 		if err != nil {
 			return nil, err
 		}
-		versions[w.service] = hash(nil, template)
+		versions[w.service] = p.hashSpec(template)
 		if w.stage == len(stages) {
 			stages = append(stages, nil)
 		}
-		stages[w.stage] = append(stages[w.stage], w.object(template))
+		stages[w.stage] = append(stages[w.stage], w.object(template, p.hashSpec))
 		if w.autoscaler != nil { // it would report an error until its target exists
 			stages[w.stage] = append(stages[w.stage], w.autoscaler)
 		}
@@ -152,10 +154,6 @@ func (p *Project) namedSecrets() (secrets []object, names map[string]string) {
 		}
 	}
 	return secrets, names
-}
-
-func (p *Project) secretName(prefix string, data map[string][]byte) string {
-	return join(prefix, hash(p.Key, []any{p.Namespace, prefix, data}))
 }
 
 // placeholder stands for the name of a Secret until the key is known. No external Secret has such a name.

@@ -60,7 +60,7 @@ func (d *Difference) noteNewHosts(variable, saved, present string) {
 }
 
 // KeepVariables gives the template of saved the values of present, and returns the Secrets that it then needs. The project needs
-// only its Namespace and Key.
+// only its Namespace, Origin and Key.
 func (p *Project) KeepVariables(saved, present Variables, read StoredData) (d Difference, secrets []*unstructured.Unstructured, err error) {
 	d.Changed = keepSecretFiles(saved, present)
 	d.NewHosts = map[string]string{}

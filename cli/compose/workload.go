@@ -80,7 +80,7 @@ func (w *workload) complete(images, secrets, versions map[string]string) (corev1
 	return template, nil
 }
 
-func (w *workload) object(template corev1.PodTemplateSpec) object {
+func (w *workload) object(template corev1.PodTemplateSpec, hashSpec func(any) string) object {
 	meta := metav1.ObjectMeta{Labels: w.selector(), Annotations: maps.Clone(w.annotations)}
 	metav1.SetMetaDataAnnotation(&meta, ValuesInSecretsAnnotation, "true")
 	if !w.runsOnce() {
@@ -97,7 +97,7 @@ func (w *workload) object(template corev1.PodTemplateSpec) object {
 				JobTemplate: batchv1.JobTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: w.selector()}, Spec: spec}}
 			return named(&batchv1.CronJob{ObjectMeta: meta, Spec: scheduled}, "batch/v1", cronJob, w.name)
 		}
-		return named(&batchv1.Job{ObjectMeta: meta, Spec: spec}, "batch/v1", job, join(w.name, hash(nil, spec)))
+		return named(&batchv1.Job{ObjectMeta: meta, Spec: spec}, "batch/v1", job, join(w.name, hashSpec(spec)))
 	case daemonSet:
 		spec := appsv1.DaemonSetSpec{Template: template, Selector: selector, MinReadySeconds: w.minReady}
 		if w.surge > 0 {

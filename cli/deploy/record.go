@@ -36,6 +36,8 @@ type record struct {
 	pins map[string]string
 	// sources is nil for manifests, and for a project that only v0.4.0 has deployed.
 	sources *compose.Inputs
+	// origin is the namespace that holt namespace restore --into has first copied the project from, if any.
+	origin string
 	// stored is the ConfigMap that was read, or nil.
 	stored object
 }
@@ -73,7 +75,11 @@ func (c *record) object() object {
 	pins, _ := json.Marshal(c.pins) // strings always encode
 	remembered, _ := json.Marshal(c.sources)
 	// The command of v0.4.0 rejects a record without the key ready.
-	u.Object["data"] = map[string]any{"ready": "{}", "pins": string(pins), "sources": string(remembered)}
+	data := map[string]any{"ready": "{}", "pins": string(pins), "sources": string(remembered)}
+	if c.origin != "" {
+		data["origin"] = c.origin
+	}
+	u.Object["data"] = data
 	return u
 }
 
@@ -84,6 +90,7 @@ func (c *record) read(u object) error {
 		return fmt.Errorf("%s is not a valid holt deploy record: delete it, or choose another name with --name", keyOf(u))
 	}
 	c.stored = u
+	c.origin = field[string](u, "data.origin")
 	c.kinds.Insert(strings.Split(u.GetAnnotations()[kindsAnnotation], ",")...).Delete("")
 	c.namespaces.Insert(strings.Split(u.GetAnnotations()[namespacesAnnotation], ",")...).Delete("")
 	return nil

@@ -75,6 +75,7 @@ func (r *renderer) renderCompose(ctx context.Context) (err error) {
 	if err := live.forbidden[secretKind]; err != nil {
 		return explainForbidden(err)
 	}
+	r.files.compose.Origin = r.record.origin
 	// With the key of the last deploy, unchanged Secrets keep their names.
 	r.files.compose.Key = []byte(rand.Text())
 	if stored := live.objects[key{secretKind, r.files.namespace, compose.KeySecret}]; stored != nil {

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -91,15 +92,15 @@ func mergeInto(target, content map[string]any) {
 	}
 }
 
-// EditForCopy confines a project's record to its own namespace, and calls edit for each object in a project's saved releases. It
-// drops those for which edit returns false. u must still be in its original namespace. Other objects are left alone.
+// EditForCopy confines a project's record to its own namespace, and notes its origin. It calls edit for each object in a project's saved
+// releases, and drops those for which edit returns false. u must still be in its original namespace. Other objects are left alone.
 func EditForCopy(u *unstructured.Unstructured, edit func(*unstructured.Unstructured) bool) error {
 	if !is(u, configMapKind) || !strings.HasPrefix(u.GetName(), manager+"-") {
 		return nil
 	}
 	if u.GetLabels()[idLabel] != "" {
 		u.SetAnnotations(labels.Merge(u.GetAnnotations(), labels.Set{namespacesAnnotation: ""}))
-		return nil
+		return unstructured.SetNestedField(u.Object, cmp.Or(field[string](u, "data.origin"), u.GetNamespace()), "data", "origin")
 	}
 	packed, isHistory := field[map[string]any](u, "binaryData")[historyKey].(string)
 	if !isHistory {

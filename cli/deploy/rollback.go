@@ -118,7 +118,8 @@ func keepStableNames(v *version, running map[key]object) {
 // keepVariables gives the restored workloads the variables of their last good versions, and names those that differ. The Secrets
 // that they then need go into the first stage.
 func (p project) keepVariables(v *version, running map[key]object, live state, restores bool) error {
-	namer := &compose.Project{Namespace: p.record.namespace, Key: live.storedData(p.record)(secretKind.Kind, compose.KeySecret)[compose.KeyField]}
+	hashKey := live.storedData(p.record)(secretKind.Kind, compose.KeySecret)[compose.KeyField]
+	namer := &compose.Project{Namespace: p.record.namespace, Origin: p.record.origin, Key: hashKey}
 	for _, u := range v.objects() {
 		if !isStoppable(u) || running[keyOf(u)] == nil {
 			continue

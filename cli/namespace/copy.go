@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/cli/deploy"
 	"github.com/holt-project/holt/internal/contract/network/loadbalancer"
 )
@@ -44,7 +45,7 @@ type copier struct {
 
 func newCopier(p *plan) *copier {
 	c := &copier{plan: p, from: p.options.Namespace, to: p.options.target(), projects: deploy.Projects{}}
-	pairs := []string{"holt.local/" + c.from + "/", "holt.local/" + c.to + "/", "." + c.from + ".svc", "." + c.to + ".svc"}
+	pairs := compose.ReferencesInCopy(c.from, c.to)
 	original := deploy.ProjectsOf(p.source.saved.Objects)
 	for oldID, newID := range original.IDsIn(c.to) {
 		pairs = append(pairs, oldID, newID)
