@@ -1,10 +1,13 @@
 package namespace
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"io"
 	"regexp"
 	"slices"
@@ -14,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	kjson "k8s.io/apimachinery/pkg/util/json"
+	kyaml "k8s.io/apimachinery/pkg/util/yaml"
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/cli/apply"
@@ -30,6 +34,8 @@ var (
 	namespaceFields = []string{"namespace", corev1.LabelMetadataName, "meta.helm.sh/release-namespace"}
 	// privateVolumes are the types of a pod's volumes that reach no storage outside its namespace.
 	privateVolumes = []string{"name", "configMap", "secret", "projected", "downwardAPI", "emptyDir", "image", "persistentVolumeClaim", "ephemeral"}
+	// sourceComment is the line with which Helm names an object's template.
+	sourceComment = regexp.MustCompile(`(?m)^# Source: .*\n`)
 )
 
 // copier turns saved objects into those of a copy. Unless the restore is a copy, it leaves names as they are.
@@ -39,8 +45,6 @@ type copier struct {
 	// projects has the IDs that the projects have in the copy.
 	projects deploy.Projects
 	replacer *strings.Replacer
-	// namespaceLine matches the original's namespace in the YAML of a Helm release.
-	namespaceLine *regexp.Regexp
 }
 
 func newCopier(p *plan) *copier {
@@ -52,7 +56,6 @@ func newCopier(p *plan) *copier {
 		c.projects[newID] = original[oldID]
 	}
 	c.replacer = strings.NewReplacer(pairs...)
-	c.namespaceLine = regexp.MustCompile(`(?m)^([ -]*namespace: +["']?)` + regexp.QuoteMeta(c.from) + `(["']? *)$`)
 	return c
 }
 
@@ -181,7 +184,9 @@ func (c *copier) editHelmRelease(record []byte) ([]byte, error) {
 	}
 	for _, part := range append(mapsAt(release, "hooks"), release) {
 		if manifest, exists := part["manifest"].(string); exists {
-			part["manifest"] = c.confineManifest(manifest)
+			if part["manifest"], err = c.confineManifest(manifest); err != nil {
+				return nil, err
+			}
 		}
 	}
 	c.rewrite("", release)
@@ -194,20 +199,48 @@ func (c *copier) editHelmRelease(record []byte) ([]byte, error) {
 	return base64.StdEncoding.AppendEncode(nil, packed.Bytes()), nil
 }
 
-// confineManifest moves the objects of a release into the copy. It drops those that are outside the namespace, such as a ClusterRole,
-// because they stay the original's, and uninstalling the copy would delete them.
-func (c *copier) confineManifest(manifest string) string {
-	const separator = "\n---\n"
-	isOutside := func(document string) bool {
-		u := &unstructured.Unstructured{}
-		if yaml.Unmarshal([]byte(document), &u.Object) != nil || u.GetKind() == "" {
-			return false
+// confineManifest moves the objects of a release into the copy. It decodes them, because YAML has many ways to write a namespace, and
+// Helm would delete from the original any object whose namespace is missed.
+func (c *copier) confineManifest(manifest string) (string, error) {
+	var confined strings.Builder
+	documents := kyaml.NewYAMLReader(bufio.NewReader(strings.NewReader(manifest)))
+	for {
+		document, err := documents.Read()
+		if errors.Is(err, io.EOF) {
+			return confined.String(), nil
 		}
-		_, isNamespaced := c.plan.survey.resources[u.GroupVersionKind()]
-		return !isNamespaced || u.GetNamespace() != "" && u.GetNamespace() != c.from
+		if err != nil {
+			return "", err
+		}
+		var content map[string]any
+		if err := kyaml.Unmarshal(document, &content); err != nil {
+			return "", err
+		}
+		for _, inside := range c.objectsInside(content) {
+			encoded, err := yaml.Marshal(c.rewrite("", inside))
+			if err != nil {
+				return "", err
+			}
+			confined.WriteString("---\n" + sourceComment.FindString(string(document)) + string(encoded))
+		}
 	}
-	documents := slices.DeleteFunc(strings.Split(manifest, separator), isOutside)
-	return c.namespaceLine.ReplaceAllString(strings.Join(documents, separator), "${1}"+c.to+"${2}")
+}
+
+// objectsInside returns an object or the items of a List, except those outside the original's namespace, such as a ClusterRole. These
+// stay the original's, and uninstalling the copy would delete them.
+func (c *copier) objectsInside(content map[string]any) (inside []map[string]any) {
+	u := &unstructured.Unstructured{Object: content}
+	if u.IsList() {
+		for _, item := range mapsAt(content, "items") {
+			inside = append(inside, c.objectsInside(item)...)
+		}
+		return inside
+	}
+	_, isNamespaced := c.plan.survey.resources[u.GroupVersionKind()]
+	if isNamespaced && cmp.Or(u.GetNamespace(), c.from) == c.from {
+		inside = append(inside, content)
+	}
+	return inside
 }
 
 // rewrite replaces the references to the original in decoded JSON. It changes maps and lists in place.

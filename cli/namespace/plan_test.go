@@ -215,7 +215,12 @@ func TestACopySharesNothingWithTheOriginal(t *testing.T) {
 
 func TestHelmCannotReachTheOriginalThroughACopy(t *testing.T) {
 	manifest := "---\n# Source: a\napiVersion: v1\nkind: Secret\nmetadata:\n  namespace: \"shop\"\n  name: shop\n" +
-		"---\n# Source: b\napiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRole\n"
+		"---\n# Source: b\napiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRole\n" +
+		"---\n{apiVersion: v1, kind: Secret, metadata: {name: flow, namespace: shop}}\n" +
+		"---\napiVersion: v1\nkind: Secret\nmetadata:\n  name: commented\n  namespace: shop # a comment\n" +
+		"---\n" + `{"apiVersion": "v1", "kind": "List", "items": [` +
+		`{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "listed", "namespace": "shop"}}, ` +
+		`{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "foreign", "namespace": "other"}}]}`
 	var packed bytes.Buffer
 	writer := gzip.NewWriter(&packed)
 	fmt.Fprintf(writer, `{"name": "shop", "namespace": "shop", "manifest": %q}`, manifest)
@@ -229,7 +234,10 @@ func TestHelmCannotReachTheOriginalThroughACopy(t *testing.T) {
 	testkit.Must(t, err)
 	release, err := io.ReadAll(reader)
 	testkit.Must(t, err)
-	wantTexts(t, string(release), `"name":"shop"`, `"namespace":"staging"`, `namespace: \"staging\"\n  name: shop`, "!ClusterRole")
+	wantTexts(t, string(release), `"name":"shop"`, `"namespace":"staging"`, "# Source: a", "!ClusterRole", "!foreign", "!namespace: shop")
+	for _, name := range []string{"shop", "flow", "commented", "listed"} {
+		wantTexts(t, string(release), "name: "+name+`\n  namespace: staging`)
+	}
 }
 
 func TestChoosingTheSource(t *testing.T) {
