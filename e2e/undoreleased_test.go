@@ -198,7 +198,10 @@ func (u releasedUser) restoreLostNode() {
 
 // useReleasedCommands runs the release's commands for backups and the trash, with either binary.
 func (u releasedUser) useReleasedCommands(program string) {
-	run := func(arguments string, texts ...string) { u.t.Helper(); u.say(program+" "+arguments, texts...) }
+	run := func(arguments string, texts ...string) {
+		u.t.Helper()
+		u.say(program+" "+arguments, texts...)
+	}
 	copied := program + "-copy"
 	u.writeNote("shop", "files", "saved by "+program)
 	run("volume backup files -n shop", "files")
