@@ -170,7 +170,12 @@ func (p *plan) adviseOn(c *claimStep) {
 			"holt volume dump %[1]s -n %[3]s --backup %s | kubectl exec -i POD -n %s -- psql -U postgres",
 			name, formatTime(c.backup.Taken), p.options.Namespace, c.backup.ID, target))
 	}
-	if c.origin == fromPresent && p.survey.resumed == nil {
+	if c.origin == fromBackup && c.pv != nil && p.survey.trashed.Has(c.pv.Name) {
+		p.notef("The old volume of PVC %s is in the trash, and has newer data than its backup. To use that instead, stop its pods after the "+
+			"restore, and run: holt volume adopt %s %[1]s -n %[3]s --replace", name, c.pv.Name, target)
+	}
+	hasData := c.exists && field[string](p.live[keyOf(c.saved)].Object, "spec.volumeName") != ""
+	if c.origin == fromPresent && hasData && p.survey.resumed == nil {
 		p.notef("WARNING: PVC %s keeps its present data, which may not fit the restored workloads.", name)
 	}
 }

@@ -74,6 +74,12 @@ func (c *copier) edit(u object) (omitted string) {
 		if err := c.editSecret(u); err != nil {
 			return "Helm's record of the release cannot be read: " + err.Error()
 		}
+	case is(u, configMapKind) && u.GetLabels()["owner"] == "helm" && field[string](u.Object, "data.release") != "":
+		record, err := c.editHelmRelease([]byte(field[string](u.Object, "data.release"))) // HELM_DRIVER=configmap
+		if err != nil {
+			return "Helm's record of the release cannot be read: " + err.Error()
+		}
+		field[map[string]any](u.Object, "data")["release"] = string(record)
 	case is(u, configMapKind):
 		if err := deploy.EditForCopy(u, func(released object) bool { return c.edit(released) == "" }); err != nil {
 			return "the project's saved releases cannot be read: " + err.Error()
@@ -189,6 +195,10 @@ func (c *copier) editHelmRelease(record []byte) ([]byte, error) {
 			}
 		}
 	}
+	release["hooks"] = slices.DeleteFunc(field[[]any](release, "hooks"), func(hook any) bool {
+		fields, _ := hook.(map[string]any)
+		return fields["manifest"] == ""
+	})
 	c.rewrite("", release)
 	var packed bytes.Buffer
 	writer := gzip.NewWriter(&packed)
@@ -217,7 +227,11 @@ func (c *copier) confineManifest(manifest string) (string, error) {
 			return "", err
 		}
 		for _, inside := range c.objectsInside(content) {
-			encoded, err := yaml.Marshal(c.rewrite("", inside))
+			// With the same changes as the copy itself, no rollback brings back the original's hosts, ports or storage.
+			if omitted := c.edit(&unstructured.Unstructured{Object: inside}); omitted != "" {
+				continue
+			}
+			encoded, err := yaml.Marshal(inside)
 			if err != nil {
 				return "", err
 			}

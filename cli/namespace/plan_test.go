@@ -180,6 +180,13 @@ func TestAClaimGetsTheBestDataThatIsLeft(t *testing.T) {
 	f.want("data-db-0: its old volume pv-1")
 }
 
+func TestThePlanMentionsDataThatIsNewerThanThePoint(t *testing.T) {
+	f := newFixture(t)
+	f.want("!holt volume adopt")
+	f.survey.trashed = sets.New("pv-1")
+	f.want("data-db-0: backup b1", "holt volume adopt pv-1 data-db-0 -n shop --replace")
+}
+
 func TestGoingBackDeletesOnlyWhatItMay(t *testing.T) {
 	f := newFixture(t)
 	f.survey.isAdmin = false
@@ -216,6 +223,8 @@ func TestACopySharesNothingWithTheOriginal(t *testing.T) {
 func TestHelmCannotReachTheOriginalThroughACopy(t *testing.T) {
 	manifest := "---\n# Source: a\napiVersion: v1\nkind: Secret\nmetadata:\n  namespace: \"shop\"\n  name: shop\n" +
 		"---\n# Source: b\napiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRole\n" +
+		"---\r\napiVersion: v1\r\nkind: Secret\r\nmetadata:\r\n  name: windows\r\n  namespace: shop\r\n" +
+		"---\n{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: web}}\n" +
 		"---\n{apiVersion: v1, kind: Secret, metadata: {name: flow, namespace: shop}}\n" +
 		"---\napiVersion: v1\nkind: Secret\nmetadata:\n  name: commented\n  namespace: shop # a comment\n" +
 		"---\n" + `{"apiVersion": "v1", "kind": "List", "items": [` +
@@ -234,8 +243,8 @@ func TestHelmCannotReachTheOriginalThroughACopy(t *testing.T) {
 	testkit.Must(t, err)
 	release, err := io.ReadAll(reader)
 	testkit.Must(t, err)
-	wantTexts(t, string(release), `"name":"shop"`, `"namespace":"staging"`, "# Source: a", "!ClusterRole", "!foreign", "!namespace: shop")
-	for _, name := range []string{"shop", "flow", "commented", "listed"} {
+	wantTexts(t, string(release), `"name":"shop"`, `"namespace":"staging"`, "# Source: a", "!ClusterRole", "!foreign", "!Ingress", "!namespace: shop")
+	for _, name := range []string{"shop", "windows", "flow", "commented", "listed"} {
 		wantTexts(t, string(release), "name: "+name+`\n  namespace: staging`)
 	}
 }

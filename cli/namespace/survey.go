@@ -37,6 +37,8 @@ type survey struct {
 	sites []object
 	// adoptable names the saved volumes whose data is still there.
 	adoptable sets.Set[string]
+	// trashed names the volumes in the trash, which have newer data than a point does.
+	trashed sets.Set[string]
 	// backups has the newest intact backup of each saved volume that is not adoptable, by the volume's name.
 	backups map[string]holtapi.VolumeBackup
 }
@@ -187,6 +189,9 @@ func (r *restorer) surveySites(ctx context.Context, s *survey) error {
 func (r *restorer) surveyVolumes(ctx context.Context, s *survey) error {
 	if !r.isAdmin || r.isCopy() || r.OnlyMissing {
 		return nil
+	}
+	if r.source.point != nil {
+		s.trashed = r.volumes.TrashedVolumes(ctx)
 	}
 	live := byKey(s.objects)
 	var mu sync.Mutex

@@ -254,7 +254,8 @@ func (r *restorer) ownerRemains(ctx context.Context, s *step, ref metav1.OwnerRe
 	if r.isCopy() {
 		return false
 	}
-	if slices.ContainsFunc(s.stored.GetOwnerReferences(), func(present metav1.OwnerReference) bool { return present.UID == ref.UID }) {
+	isSame := func(present metav1.OwnerReference) bool { return present.UID == ref.UID }
+	if slices.ContainsFunc(s.stored.GetOwnerReferences(), isSame) {
 		return true
 	}
 	owner := &unstructured.Unstructured{}
@@ -264,7 +265,11 @@ func (r *restorer) ownerRemains(ctx context.Context, s *step, ref metav1.OwnerRe
 	if _, isNamespaced := r.survey.resources[owner.GroupVersionKind()]; isNamespaced {
 		owner.SetNamespace(r.target())
 	}
-	live, _ := r.applier.Get(ctx, owner) // after an error, it is safer to go without the owner
+	live, err := r.applier.Get(ctx, owner) // after most errors, it is safer to go without the owner
+	if apierrors.IsForbidden(err) {
+		// The restore cannot have deleted this owner, which existed a moment ago if the replaced object still had it.
+		return s.live != nil && slices.ContainsFunc(s.live.GetOwnerReferences(), isSame)
+	}
 	return live != nil && live.GetUID() == ref.UID && live.GetDeletionTimestamp() == nil
 }
 

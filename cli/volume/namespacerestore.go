@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/internal/contract/volumes/localvolume"
 	"github.com/holt-project/holt/internal/contract/volumes/selectednode"
@@ -32,6 +33,18 @@ func Unbound(saved *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim 
 
 // IsBindingAnnotation reports whether a claim's annotation is about its present volume, and so must not come from another claim.
 func IsBindingAnnotation(key string) bool { return describesBinding(key) }
+
+// TrashedVolumes returns the names of the volumes that the nodes report in the trash. It is empty if those cannot be read.
+func (c Cluster) TrashedVolumes(ctx context.Context) sets.Set[string] {
+	names := sets.New[string]()
+	disks, _ := c.survey(ctx) // after an error, it has no reports
+	for _, f := range disks.trash("", "") {
+		if !f.WasDiscarded() {
+			names.Insert(f.Volume)
+		}
+	}
+	return names
+}
 
 // CanAdopt reports whether the data of a saved built-in volume is still on the nodes, and free for a claim of its old name. It waits
 // for a deletion that is under way. It fails if the data may be on a node that is silent.
