@@ -48,7 +48,8 @@ func TestUndoReleased(t *testing.T) {
 		released := programs
 		released.Holt = releasedBinary(t, newestRelease)
 		location := t.TempDir()
-		size := harness.Size{Servers: 3, Agents: 1, Combined: true, AgentFlags: roomyAgents, ServerFlags: map[string]string{"backup-to": location}}
+		flags := map[string]string{"backup-to": location}
+		size := harness.Size{Servers: 3, Agents: 1, Combined: true, AgentFlags: roomyAgents, ServerFlags: flags}
 		u := newReleasedUser(t, ownClusterOf(t, released, size))
 		u.say(fmt.Sprintf("export LOCATION=%q; ln -s %q keyring.json", location, keys))
 		u.fill()

@@ -41,8 +41,9 @@ func (t *trial) trashVolumes(ctx context.Context, count int) error {
 	if err != nil {
 		return err
 	}
+	deleteAll := client.Request{Method: http.MethodDelete, Path: client.Path(harness.Claims, namespace, "", "")}
 	began := time.Now()
-	if err := t.cluster.API.Do(ctx, client.Request{Method: http.MethodDelete, Path: client.Path(harness.Claims, namespace, "", "")}, nil); err != nil {
+	if err := t.cluster.API.Do(ctx, deleteAll, nil); err != nil {
 		return err
 	}
 	if err := t.awaitNoVolumes(ctx); err != nil {
