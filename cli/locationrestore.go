@@ -136,7 +136,8 @@ func printRestoredLocation(out io.Writer, restored recovery.RestoredLocation) er
 		fmt.Fprintf(w, "%s\t%s\t%s\n", claim.Namespace, claim.Name, describeClaimBackup(claim))
 	}
 	if len(restored.Others) > 0 {
-		fmt.Fprintln(w, "\nThese PVCs have backups, but were created after their namespace was last saved, or deleted before. To restore one, run:")
+		fmt.Fprintln(w, "\nThese PVCs have backups, but were created after their namespace was last saved, or deleted before. To restore one,\n"+
+			"create its namespace if that is missing, and run:")
 	}
 	for _, claim := range restored.Others {
 		command := fmt.Sprintf("holt volume restore %s -n %s --backup %s", claim.Name, claim.Namespace, claim.Backup)

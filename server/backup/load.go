@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"time"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
@@ -14,7 +15,7 @@ import (
 //
 // There is no present state to compare the backup with, so Load amends it as if the data of every volume still existed.
 func (f *File) Load(ctx context.Context, store *fsm.Store, ring encryption.Ring, kubernetes string, leaveOut []fsm.Selection, floor uint64) error {
-	return f.load(ctx, store, ring, kubernetes, leaveOut, floor, amendAlone)
+	return f.load(ctx, store, ring, kubernetes, leaveOut, floor, amendAlone(f.Header.savedBy()))
 }
 
 // LoadAsSaved is Load without the amendments, for a caller that adds objects first, and then calls AmendLoaded.
@@ -42,29 +43,36 @@ func (f *File) load(ctx context.Context, store *fsm.Store, ring encryption.Ring,
 	return err
 }
 
-// amendAlone is the amender for a backup that has no present state to be compared with.
-func amendAlone(held map[fsm.Key][]byte) (map[fsm.Key][]byte, error) {
-	result, err := amendBackup(held, nil, amend.Options{})
-	return result.Changes, err
+// savedBy returns a time by which the state had been saved. Created is rounded down, so it may precede what happened just before.
+func (h Header) savedBy() time.Time { return h.Created.Add(time.Second) }
+
+// amendAlone returns the amender for a backup that has no present state to be compared with. See amend.Options for backTo.
+func amendAlone(backTo time.Time) amender {
+	return func(held map[fsm.Key][]byte) (map[fsm.Key][]byte, error) {
+		result, err := amendBackup(held, nil, amend.Options{BackTo: backTo})
+		return result.Changes, err
+	}
 }
 
 // AmendLoaded makes the changes that LoadAsSaved has left out. The objects get revisions above floor.
-func AmendLoaded(store *fsm.Store, floor uint64) error { return amendStore(store, floor, amend.Needs) }
+func AmendLoaded(store *fsm.Store, floor uint64, backTo time.Time) error {
+	return amendStore(store, floor, amend.Needs, backTo)
+}
 
 // AmendSurvivor does to the volumes of a recovered server what Load does to those of a backup, because that server may have
 // missed any number of writes. Its Jobs stay, because they are most likely still running. The objects get revisions above floor.
 func AmendSurvivor(store *fsm.Store, floor uint64) error {
-	return amendStore(store, floor, amend.ConcernsVolumes)
+	return amendStore(store, floor, amend.ConcernsVolumes, time.Time{})
 }
 
-func amendStore(store *fsm.Store, floor uint64, selected func(fsm.Key) bool) error {
+func amendStore(store *fsm.Store, floor uint64, selected func(fsm.Key) bool, backTo time.Time) error {
 	held := map[fsm.Key][]byte{}
 	for o := range store.View().All() {
 		if selected(o.Key) {
 			held[o.Key] = o.Raw
 		}
 	}
-	changes, err := amendAlone(held)
+	changes, err := amendAlone(backTo)(held)
 	if err != nil {
 		return err
 	}

@@ -79,14 +79,14 @@ func (r *Restorer) Restore(ctx context.Context, file io.Reader, options holtapi.
 		return holtapi.RestoreAnswer{}, ErrBusy
 	}
 	defer r.current.Store(nil)
-	body, err := r.open(file)
+	header, body, err := r.open(file)
 	if err != nil {
 		return holtapi.RestoreAnswer{}, err
 	}
 
 	var answer holtapi.RestoreAnswer
 	size, err := stageObjects(ctx, pacedLog{r.log}, id, body, func(held map[fsm.Key][]byte) (map[fsm.Key][]byte, error) {
-		return r.prepare(ctx, held, options, &answer)
+		return r.prepare(ctx, held, header.savedBy(), options, &answer)
 	})
 	if errors.Is(err, consensus.ErrUnknownOutcome) {
 		err = ErrInterrupted // whether or not that piece was committed, the state is as before
@@ -115,7 +115,7 @@ func (r *Restorer) Restore(ctx context.Context, file io.Reader, options holtapi.
 
 // Preview reads and verifies the file, and returns what a restore would do to volumes, role bindings and Jobs. It changes nothing.
 func (r *Restorer) Preview(ctx context.Context, file io.Reader) (holtapi.RestorePlan, error) {
-	body, err := r.open(file)
+	_, body, err := r.open(file)
 	if err != nil {
 		return holtapi.RestorePlan{}, err
 	}
@@ -127,22 +127,23 @@ func (r *Restorer) Preview(ctx context.Context, file io.Reader) (holtapi.Restore
 	return result.Plan, err
 }
 
-// open checks the file's header, and returns its body.
-func (r *Restorer) open(file io.Reader) (io.Reader, error) {
+// open checks the file's header, and returns it along with the body.
+func (r *Restorer) open(file io.Reader) (Header, io.Reader, error) {
 	f, err := Open(file)
 	if err != nil {
-		return nil, err
+		return Header{}, nil, err
 	}
 	if err := r.checkCompatible(f.Header); err != nil {
-		return nil, err
+		return Header{}, nil, err
 	}
-	return f.Body(r.saver.ring())
+	body, err := f.Body(r.saver.ring())
+	return f.Header, body, err
 }
 
 // prepare runs once the whole file has proved valid. It saves the present state, and then amends the backup. Saving can take
 // minutes, so it comes first, or else the amendments would miss the volumes of those minutes. Even if prepare fails, answer
 // has the file that it has saved.
-func (r *Restorer) prepare(ctx context.Context, held map[fsm.Key][]byte, options holtapi.RestoreOptions,
+func (r *Restorer) prepare(ctx context.Context, held map[fsm.Key][]byte, saveTime time.Time, options holtapi.RestoreOptions,
 	answer *holtapi.RestoreAnswer) (map[fsm.Key][]byte, error) {
 	saved, err := r.saver.Begin(ctx, false)
 	if err != nil {
@@ -158,7 +159,7 @@ func (r *Restorer) prepare(ctx context.Context, held map[fsm.Key][]byte, options
 			return nil, fmt.Errorf("%w in %s on server %s: %w; %s", ErrNotSaved, r.files.Path, saved.Server, err, adviceIfNotSaved(err))
 		}
 	}
-	result, err := r.amend(ctx, held, amend.Options{RoleBindings: options.RoleBindings})
+	result, err := r.amend(ctx, held, amend.Options{RoleBindings: options.RoleBindings, BackTo: saveTime})
 	answer.RestoreNotes = result.Plan.RestoreNotes
 	result.Plan.RestoreNotes = holtapi.RestoreNotes{}
 	answer.Volumes = &result.Plan

@@ -15,9 +15,11 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/network/podranges"
 	"github.com/holt-project/holt/internal/contract/volumes/copies"
+	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
 	"github.com/holt-project/holt/internal/contract/volumes/volumedata"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/savednamespace"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -42,12 +44,15 @@ var (
 	storageResources = []string{namespaces, nodes, volumeutil.Claims, volumeutil.Volumes, copies.Store,
 		volumeutil.Snapshots, volumeutil.SnapshotContents}
 	resources    = slices.Concat(storageResources, []string{pods, jobs, cronJobs, roleBindings, clusterRoleBindings, kinds.Definitions})
+	settingsKey  = fsm.Key{Resource: "configmaps", Namespace: volumebackup.SettingsNamespace, Name: volumebackup.SettingsName}
 	podRangesKey = fsm.Key{Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: podranges.ConfigMap}
 	registry     = sync.OnceValue(kinds.Builtin)
 )
 
 // Needs reports whether Backup needs the object with this key.
-func Needs(key fsm.Key) bool { return slices.Contains(resources, key.Resource) || key == podRangesKey }
+func Needs(key fsm.Key) bool {
+	return slices.Contains(resources, key.Resource) || key == podRangesKey || key == settingsKey
+}
 
 // ConcernsVolumes selects the objects that the rules about volumes need. If Backup gets only these, no other rule has any effect.
 func ConcernsVolumes(key fsm.Key) bool { return slices.Contains(storageResources, key.Resource) }
@@ -56,6 +61,8 @@ func ConcernsVolumes(key fsm.Key) bool { return slices.Contains(storageResources
 type Options struct {
 	// RoleBindings restores access that has been revoked since the backup.
 	RoleBindings bool
+	// BackTo is the time that the state goes back to. It is zero if the restore gives up no later recovery point.
+	BackTo time.Time
 }
 
 // Result is the outcome of Backup.
@@ -93,6 +100,9 @@ func Backup(stored map[fsm.Key][]byte, view *fsm.View, options Options, now time
 			a.crds[key.Name] = true
 			continue
 		}
+		if key == settingsKey {
+			continue
+		}
 		kind := registry().ByStore(key.Resource)
 		value, err := kind.Decode(raw)
 		if err != nil {
@@ -124,6 +134,13 @@ func Backup(stored map[fsm.Key][]byte, view *fsm.View, options Options, now time
 	}
 	a.compareWithPresent(now)
 	a.updateReports(now)
+	hasLocation := stored[settingsKey] != nil
+	if view != nil && !hasLocation {
+		_, hasLocation = view.Get(settingsKey)
+	}
+	if system := a.backup.namespaces[metav1.NamespaceSystem]; system != nil && hasLocation && !options.BackTo.IsZero() {
+		savednamespace.AddRewind(system, savednamespace.Rewind{To: options.BackTo.UTC(), At: now.UTC()})
+	}
 
 	changes := map[fsm.Key][]byte{}
 	for key := range before {

@@ -3,8 +3,10 @@ package amend_test
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
@@ -20,6 +22,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/backup/amend"
 	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server/objects/savednamespace"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -38,6 +41,27 @@ func checkRules(t *testing.T, tests []ruleTest) {
 				t.Errorf("restored %q with the effects %q, want %q with %q", summarize(view), kindsOf(result), test.restored, test.effects)
 			}
 		})
+	}
+}
+
+func TestARestoredStateSaysHowFarItWentBack(t *testing.T) {
+	then := time.Date(2026, 3, 1, 6, 0, 0, 0, time.UTC)
+	now := then.Add(time.Hour)
+	settings := &corev1.ConfigMap{ObjectMeta: meta(volumebackup.SettingsNamespace, volumebackup.SettingsName)}
+	for _, test := range []struct {
+		backup state
+		want   []savednamespace.Rewind
+	}{
+		{base(), nil}, // without a location, there are no recovery points
+		{append(base(), settings), []savednamespace.Rewind{{To: then, At: now}}},
+	} {
+		stored := test.backup.encode(t)
+		result, err := amend.Backup(stored, nil, amend.Options{BackTo: then}, now)
+		testkit.Must(t, err)
+		maps.Copy(stored, result.Changes)
+		if got := savednamespace.RewindsOf(viewOf(t, stored)); !slices.Equal(got, test.want) {
+			t.Errorf("got %v, want %v", got, test.want)
+		}
 	}
 }
 

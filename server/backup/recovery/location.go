@@ -158,11 +158,6 @@ func (request LocationRestore) restore(ctx context.Context, target Target, found
 	if err != nil {
 		return RestoredLocation{}, err
 	}
-	sources := totalloss.Sources{Catalog: store.Catalog.Contents(), At: request.At}
-	if err := store.Catalog.UndoPoints(ctx, sources.IsLate); err != nil {
-		done.Warnings = append(done.Warnings, fmt.Sprintf("the later recovery points could not be marked as undone (%v), so another "+
-			"recovery would use them; once the volumes are restored, run: holt namespace backup -A", err))
-	}
 	return done, nil
 }
 

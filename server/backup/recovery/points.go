@@ -98,7 +98,7 @@ func (choice BackupChoice) planRecovery(ctx context.Context, store volumes.Store
 	if err != nil {
 		return recoveryPlan{}, fmt.Errorf("compare the hosts of the namespaces: %w", err)
 	}
-	if err := backup.AmendLoaded(state, revisionFloor()); err != nil {
+	if err := backup.AmendLoaded(state, revisionFloor(), choice.At); err != nil {
 		return recoveryPlan{}, err
 	}
 	return recoveryPlan{Plan: totalloss.Match(state.View(), sources), namespaces: namespaces, moved: moved, hosts: hosts}, nil

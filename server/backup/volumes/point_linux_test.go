@@ -204,7 +204,8 @@ func TestGoingBackUndoesTheLaterPoints(t *testing.T) {
 		testkit.Must(t, err)
 		return w.points()[0].ID
 	}
-	good, bad := take(), take()
+	good := take()
+	bad := take()
 	wantUndone := func(goodIs, badIs bool) {
 		t.Helper()
 		points := w.contents().Points

@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
 	"github.com/holt-project/holt/server/objects/features"
+	"github.com/holt-project/holt/server/objects/savednamespace"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 	"github.com/holt-project/holt/server/transport/admin"
 )
@@ -50,7 +51,8 @@ func (t *term) servePoints(w http.ResponseWriter, r request) {
 // describePoint must only be called with a point that the user may see. If into is set, the grants are for that namespace.
 func (l *listing) describePoint(point catalog.Point, into types.UID) holtapi.RecoveryPoint {
 	listed := holtapi.RecoveryPoint{ID: point.ID, Namespace: point.Namespace, NamespaceUID: point.NamespaceUID, Taken: point.Taken,
-		Reason: point.Reason, Objects: point.Objects, Complete: l.contents.IsComplete(point), Undone: point.Undone}
+		Reason: point.Reason, Objects: point.Objects, Complete: l.contents.IsComplete(point)}
+	listed.Undone = l.contents.UndoneAt(point, savednamespace.RewindsOf(l.view))
 	listed.Foreign = !l.contents.Owns(namespaceUID(l.view, point.Namespace), point.NamespaceUID)
 	switch {
 	case l.contents.Repositories[point.Repository].Damage != "":

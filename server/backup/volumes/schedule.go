@@ -102,7 +102,8 @@ func (t *term) planNamespace(v fsm.View, contents *catalog.Contents, namespace *
 		planned[claim.UID] = claim
 	}
 	soon := volumebackup.FirstDelay(interval)
-	var hasVolumes, isOutdated bool
+	isOutdated := hasBase && !contents.UndoneAt(base, savednamespace.RewindsOf(v)).IsZero()
+	var hasVolumes bool
 	for claim := range claimsIn(v, namespace.Name) {
 		candidate, included := includedTarget(v, claim)
 		// A restore that has just released its claim still has an entry in failures, which would make a backup due at once.

@@ -20,7 +20,9 @@ func (f *fixture) wantLabel(id string, want volumedata.Label) {
 	}
 }
 
-func (f *fixture) namespaceUID() types.UID { return volumeutil.Namespace(f.Store.View(), "default").UID }
+func (f *fixture) namespaceUID() types.UID {
+	return volumeutil.Namespace(f.Store.View(), "default").UID
+}
 
 func TestARecordHasItsLabelFromTheStart(t *testing.T) {
 	f := imageFixture(t, "a")

@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/holtapi"
 	"github.com/holt-project/holt/server/backup/volumes/catalog"
+	"github.com/holt-project/holt/server/objects/savednamespace"
 )
 
 // Origin says where the objects of a namespace come from.
@@ -45,9 +46,10 @@ func ChoosePoints(view fsm.View, sources Sources) []Namespace {
 	for o := range view.List(namespaces, "") {
 		choices[o.Name] = Namespace{Name: o.Name, Origin: FromState}
 	}
+	rewinds := savednamespace.RewindsOf(view)
 	newestFirst := slices.SortedFunc(maps.Values(sources.Catalog.Points), catalog.NewestPointFirst)
 	for _, point := range newestFirst {
-		if choices[point.Namespace].Point.ID != "" || !sources.canUse(point) {
+		if choices[point.Namespace].Point.ID != "" || !sources.canUse(point, rewinds) {
 			continue
 		}
 		choice := Namespace{Name: point.Namespace, Origin: FromPoint, Point: point}
@@ -77,14 +79,11 @@ func ChoosePoints(view fsm.View, sources Sources) []Namespace {
 	return sorted
 }
 
-func (s Sources) canUse(point catalog.Point) bool {
-	return s.Catalog.IsComplete(point) && !s.IsLate(point) && !holtapi.WasUndone(point.Undone, s.At)
-}
-
-// IsLate reports whether At rules a point out. That includes its volumes, which would otherwise get backups from before its objects.
-func (s Sources) IsLate(point catalog.Point) bool {
-	isLate := func(claim catalog.PointClaim) bool { return !s.inTime(s.Catalog.Backups[claim.Backup].Taken) }
-	return !s.inTime(point.Taken) || slices.ContainsFunc(point.Claims, isLate)
+// canUse reports whether a point is complete, leads to the state, and is in time. That includes its volumes, which would otherwise get
+// backups from before its objects.
+func (s Sources) canUse(point catalog.Point, rewinds []savednamespace.Rewind) bool {
+	isLate := !s.At.IsZero() && s.Catalog.EndsAfter(point, s.At)
+	return s.Catalog.IsComplete(point) && !isLate && !holtapi.WasUndone(s.Catalog.UndoneAt(point, rewinds), s.At)
 }
 
 func (s Sources) inTime(taken time.Time) bool { return s.At.IsZero() || !taken.After(s.At) }

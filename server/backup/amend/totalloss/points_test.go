@@ -40,6 +40,9 @@ func TestWhichPointANamespaceGets(t *testing.T) {
 	backedUpAt4 := catalog.PointClaim{Name: "db", Volume: "pvc-db", Backup: "4"}
 	undoneAt4 := point(3, "shop")
 	undoneAt4.Undone = hour(4)
+	system := &corev1.Namespace{ObjectMeta: meta("", metav1.NamespaceSystem)}
+	savednamespace.AddRewind(system, savednamespace.Rewind{To: hour(2), At: hour(4)})
+	rewound := state{shop[0], system}
 	type points = []catalog.Point
 	for _, test := range []struct {
 		name   string
@@ -51,6 +54,8 @@ func TestWhichPointANamespaceGets(t *testing.T) {
 		{"the last complete one", shop, points{point(1, "shop"), point(2, "shop"), point(3, "shop", lacking)}, 0, "point 2"},
 		{"not one that a restore has undone", shop, points{point(1, "shop"), undoneAt4}, 0, "point 1"},
 		{"unless the time is before that restore", shop, points{point(1, "shop"), undoneAt4}, 3, "point 3"},
+		{"not one that a restore of the state has undone", rewound, points{point(1, "shop"), point(3, "shop")}, 0, "point 1"},
+		{"one from after that restore", rewound, points{point(3, "shop"), point(7, "shop")}, 0, "point 7"},
 		{"none", shop, nil, 0, "state "},
 		{"the last in time", shop, points{point(1, "shop"), point(7, "shop")}, 6, "point 1"},
 		{"one whose volume is too late", shop, points{point(1, "shop"), point(3, "shop", backedUpAt4)}, 3, "point 1"},

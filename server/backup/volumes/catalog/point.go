@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/workloads/images"
 	"github.com/holt-project/holt/internal/restic"
+	"github.com/holt-project/holt/server/objects/savednamespace"
 )
 
 const (
@@ -48,7 +49,7 @@ type Point struct {
 	// Finished says that the location has the blobs, and that each volume has had its attempt.
 	Finished bool         `json:"finished,omitempty"`
 	Claims   []PointClaim `json:"claims,omitempty"`
-	// Undone is when a restore took the namespace back to an earlier time. Its volumes' later backups do not fit this point's objects.
+	// Undone is when a restore of the namespace went back to an earlier time. Its volumes' later backups do not fit this point's objects.
 	Undone time.Time `json:"undone,omitzero"`
 }
 
@@ -175,6 +176,24 @@ func (c *Catalog) UpdatePoint(ctx context.Context, id string, edit func(*Point))
 		points[id] = point
 		return c.write(ctx, pointPrefix+id+suffix, point)
 	})
+}
+
+// UndoneAt returns when a point was undone, by a restore of its namespace or by one of the state's rewinds, or the zero time.
+func (c *Contents) UndoneAt(p Point, rewinds []savednamespace.Rewind) time.Time {
+	if !p.Undone.IsZero() {
+		return p.Undone
+	}
+	for _, rewind := range rewinds {
+		if p.Taken.Before(rewind.At) && c.EndsAfter(p, rewind.To) {
+			return rewind.At
+		}
+	}
+	return time.Time{}
+}
+
+// EndsAfter reports whether a point's objects, or any of its volumes, were saved after a time.
+func (c *Contents) EndsAfter(p Point, t time.Time) bool {
+	return p.Taken.After(t) || slices.ContainsFunc(p.Claims, func(claim PointClaim) bool { return c.Backups[claim.Backup].Taken.After(t) })
 }
 
 // UndoPoints marks the selected points as undone now, unless they already are.
