@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -66,6 +67,8 @@ func (u undoer) startCopy(namespace, out string) {
 // container has restarted, or if the rows differ.
 func (u undoer) watch(db *undoDatabase) (wantUntouched func()) {
 	u.t.Helper()
+	// After a pod has been replaced, its EndpointSlices have a label that expires by itself.
+	u.typeLine(fmt.Sprintf(`held=$(kubectl get endpointslices -o name -n %s -l %s); [ -z "$held" ]`, db.namespace, appsleep.Label))
 	resources := strings.Fields(u.run("kubectl api-resources --namespaced --verbs=watch -o name"))
 	// Events expire, and the leader notes its scheduled backups on the PVCs.
 	resources = slices.DeleteFunc(resources, func(name string) bool {
