@@ -91,7 +91,7 @@ func (s *scene) bringBackVolumes() {
 	testkit.Must(s.t, err)
 	commands := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return strings.HasPrefix(line, "#") })
 	want := []string{"holt volume adopt " + s.name + " data -n gone --node a", "holt volume restore erased -n gone --backup good"}
-	if !slices.Equal(commands, want) || !strings.Contains(fmt.Sprint(lines), "holt volume dump dumped -n gone --backup dump") {
+	if !slices.Equal(commands, want) || !strings.Contains(fmt.Sprint(lines), "holt volume restore dumped -n gone --backup dump") {
 		s.t.Errorf("got:\n%s", strings.Join(lines, "\n"))
 	}
 }
