@@ -54,7 +54,7 @@ func TestNextSteps(t *testing.T) {
 			claim := s.boundClaim()
 			s.locked(func() { s.denied = true })
 			testkit.Must(s.t, s.replacing(s.context(), claim, func() error { return nil }))
-			if !strings.Contains(s.notes.String(), "a cluster administrator can bring") {
+			if !strings.Contains(s.notes.String(), "a cluster administrator may find its old data") {
 				s.t.Errorf("the notes are %q", s.notes.String())
 			}
 		},
