@@ -87,7 +87,7 @@ func (r undoHelmRelease) asACopy() {
 
 	// Without the flag, the copy has no custom resource until Helm creates it. That upgrade also starts the database.
 	preview := undoHelmRelease{r.undoer, r.db.copiedTo("preview"), " -n preview"}
-	r.show("holt namespace restore shop --into preview --yes", "pass --custom-resources")
+	r.show("holt namespace restore shop --into preview --yes", "Left out:\n  greeting/readers")
 	r.want("kubectl get pods,greetings -o name -n preview", "")
 	preview.upgrade()
 	preview.uninstall()
