@@ -60,6 +60,12 @@ func TestAnAdoptedVolumeEqualsAProvisionedOne(t *testing.T) {
 			data.Volume = second.name
 			data.Label = volumedata.LabelOf(want)
 			second.use(data, "a")
+			var namespace corev1.Namespace
+			testkit.Must(t, api.Get(t.Context(), namespaces, "", second.name, &namespace))
+			want.Annotations[volumedata.NamespaceAnnotation] = string(namespace.UID)
+			testkit.Await(t, "the volume names its new namespace", func() bool {
+				return second.stored(second.name).pv.Annotations[volumedata.NamespaceAnnotation] == string(namespace.UID)
+			})
 			got := second.stored(second.name).pv
 			delete(got.Annotations, localvolume.MadeAnnotation) // an agent adds it to a provisioned volume
 
