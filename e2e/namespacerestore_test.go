@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/contract/volumes/restorejournal"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -108,6 +109,15 @@ func TestRestoreANamespace(t *testing.T) {
 	s.write("staging", "db-0", "rows", "a test")
 	s.wantRows("shop", "db-0", "rows", "apple bread")
 
+	// An administrator takes over the unfinished restore of a namespace's admin, and keeps its way back.
+	unfinished := restorejournal.Journal{ID: "1", Stage: restorejournal.Workloads, From: "shop", Point: "34cd", Undo: "12ab"}
+	kubectl(t, s.c, "create", "-n", "shop", "configmap", restorejournal.ConfigMap)
+	kubectl(t, s.c, "annotate", "-n", "shop", "configmap", restorejournal.ConfigMap, restorejournal.Annotation+"="+unfinished.Encode())
+	if out := s.holt("namespace", "restore", "shop", "--yes"); !strings.Contains(out, "holt namespace restore shop --point 12ab") {
+		t.Errorf("the takeover has printed:\n%s", out)
+	}
+	s.wantRestored("shop")
+
 	s.deploy("v2")
 	kubectl(t, s.c, "delete", "-n", "shop", "service/db")
 	s.holt("namespace", "restore", "shop", "--only-missing", "--yes")
@@ -170,7 +180,7 @@ func (s *undoShop) wantRestored(namespace string) {
 }
 
 // holt runs a command as the administrator, unless the arguments have another kubeconfig.
-func (s *undoShop) holt(args ...string) {
+func (s *undoShop) holt(args ...string) string {
 	s.t.Helper()
 	began := time.Now()
 	cmd := exec.CommandContext(within(s.t, 4*bound), programs.Holt, args...)
@@ -178,6 +188,7 @@ func (s *undoShop) holt(args ...string) {
 	out, err := cmd.CombinedOutput()
 	s.t.Logf("$ holt %s (%.1f s)\n%s", strings.Join(args, " "), time.Since(began).Seconds(), out)
 	testkit.Must(s.t, err)
+	return string(out)
 }
 
 func (s *undoShop) file(name, text string) string {

@@ -20,6 +20,7 @@ import (
 	"github.com/holt-project/holt/cli/urls"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/volumes/restorejournal"
+	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
@@ -126,23 +127,22 @@ func (r *restorer) checkPlanIsCurrent(ctx context.Context) error {
 	if live.UID != r.namespace.UID || hasMovedOn {
 		return fmt.Errorf("the namespace %s has changed since the plan was made; run the command again", r.target())
 	}
+	r.namespace = live
 	return nil
 }
 
 // backUpPresent writes the journal first. Otherwise a repeated command could take the new point for its source. The stage stays
 // Backup until the pods are about to stop, so that a repeated command also saves what they have written since.
 func (r *restorer) backUpPresent(ctx context.Context) error {
-	if r.NoBackup {
-		return nil
-	}
-	replaced, err := r.readJournal(ctx, r.namespace)
+	replaced, err := r.readUnfinished(ctx)
 	if err != nil {
 		return err
 	}
-	// The namespace is in the middle of another restore, which has already saved what was there before.
-	if replaced != nil && replaced.Stage == restorejournal.Volumes {
-		r.journal.Undo = replaced.Undo
-		return r.advance(ctx, restorejournal.Volumes)
+	if replaced != nil {
+		return r.takeOver(ctx, replaced)
+	}
+	if r.NoBackup {
+		return nil
 	}
 	if err := r.advance(ctx, restorejournal.Backup); err != nil {
 		return err
@@ -157,6 +157,26 @@ func (r *restorer) backUpPresent(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// takeOver replaces an unfinished restore, whose point already has the namespace as it was. A new point would lack workloads, and yet
+// pass for the way back. Only the volumes are saved again, because pods may have written to them since.
+func (r *restorer) takeOver(ctx context.Context, replaced *journal) error {
+	r.journal.Undo = replaced.Undo
+	all, err := r.list(ctx, claimKind)
+	if err != nil {
+		return err
+	}
+	for _, claim := range all {
+		hasData := field[string](claim.Object, "spec.volumeName") != "" && claim.GetAnnotations()[transfer.IncompleteAnnotation] == ""
+		if r.NoBackup || !hasData {
+			continue
+		}
+		if _, err := r.volumes.Backup(ctx, r.target(), claim.GetName()); err != nil {
+			r.Note(fmt.Sprintf("Warning: what was written to PVC %s since the unfinished restore began is not saved: %v", claim.GetName(), err))
+		}
+	}
+	return r.advance(ctx, restorejournal.Volumes)
 }
 
 func (r *restorer) restoreImages(ctx context.Context) error {

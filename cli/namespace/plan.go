@@ -303,11 +303,7 @@ func (p *plan) noteLimits() {
 	if len(withheld) > 0 {
 		p.notef("You may not read these resources, so they stay as they are: %s.", strings.Join(sets.List(withheld), ", "))
 	}
-	unfinished := decodeJournal(saved.Namespace.Annotations)
-	if u := byKey(saved.Objects)[key{configMapKind, journalName}]; u != nil && unfinished == nil {
-		unfinished = decodeJournal(u.GetAnnotations())
-	}
-	if unfinished != nil && unfinished.Stage != restorejournal.Backup && unfinished.Stage != restorejournal.Ready {
+	if unfinishedIn(&saved.Namespace, byKey(saved.Objects)[key{configMapKind, journalName}]) != nil {
 		p.notef("WARNING: the namespace was saved in the middle of another restore, so workloads may be missing. Consider an earlier --point.")
 	}
 	if !p.options.isCopy() {

@@ -187,6 +187,19 @@ func TestThePlanMentionsDataThatIsNewerThanThePoint(t *testing.T) {
 	f.want("data-db-0: backup b1", "holt volume adopt pv-1 data-db-0 -n shop --replace")
 }
 
+func TestATakeoverNamesThePointFromBeforeTheUnfinishedRestore(t *testing.T) {
+	f := newFixture(t)
+	f.survey.namespace = &corev1.Namespace{}
+	for undo, want := range map[string]string{"12ab": "The recovery point 12ab has the state from before", "x; reboot": "CANNOT be undone"} {
+		for _, stage := range []restorejournal.Stage{restorejournal.Volumes, restorejournal.Workloads} {
+			ofUser := journalMap("shop")
+			annotate(ofUser, restorejournal.Annotation, restorejournal.Journal{ID: "1", Stage: stage, From: "shop", Point: "p0", Undo: undo}.Encode())
+			f.survey.objects = []object{ofUser}
+			f.want(want, "!a new recovery point", "!reboot")
+		}
+	}
+}
+
 func TestGoingBackDeletesOnlyWhatItMay(t *testing.T) {
 	f := newFixture(t)
 	f.survey.isAdmin = false

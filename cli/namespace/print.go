@@ -99,6 +99,13 @@ func (p *plan) headline(now time.Time) string {
 	if !o.isCopy() {
 		text = fmt.Sprintf("This restores the existing namespace %s from %s.\nAll of its pods stop.", o.Namespace, from)
 	}
+	if unfinished := unfinishedIn(p.survey.namespace, p.live[key{configMapKind, journalName}]); unfinished != nil {
+		text += " This replaces another restore, which has not finished."
+		if unfinished.Undo == "" {
+			return text + "\nNo recovery point has the state from just before that one, so this CANNOT be undone."
+		}
+		return text + "\nThe recovery point " + unfinished.Undo + " has the state from before that one."
+	}
 	if o.NoBackup {
 		return text + " Its present state is NOT saved."
 	}

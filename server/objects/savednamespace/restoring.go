@@ -35,7 +35,7 @@ func HalfRestored(v fsm.View, name string) *UnfinishedRestore {
 	}
 	next := "if the restore was interrupted, have a cluster administrator resume it"
 	j, _ := restorejournal.Decode(namespace.Value.GetAnnotations())
-	if j.ID == "" || j.Stage == restorejournal.Ready { // the namespace's admin may have begun another restore since
+	if !j.IsHalfDone() {
 		j = UsersJournal(v, name)
 		next = fmt.Sprintf("if nobody has begun a restore, delete its ConfigMap %s; if the restore was interrupted, "+
 			"have the namespace's admin resume it", restorejournal.ConfigMap)
