@@ -27,19 +27,19 @@ const (
 
 // isPublic reports whether an object exposes a host or a port outside the cluster.
 func isPublic(u object) bool {
-	isLoadBalancer := is(u, serviceKind) && field[string](u, "spec.type") == string(corev1.ServiceTypeLoadBalancer)
-	return isLoadBalancer || is(u, ingressKind, gatewayKind, routeKind)
+	isLoadBalancer := is(u, apply.Service) && field[string](u, "spec.type") == string(corev1.ServiceTypeLoadBalancer)
+	return isLoadBalancer || is(u, apply.Ingress, apply.Gateway, routeKind)
 }
 
 func isNodePort(u object) bool {
-	return is(u, serviceKind) && field[string](u, "spec.type") == string(corev1.ServiceTypeNodePort)
+	return is(u, apply.Service) && field[string](u, "spec.type") == string(corev1.ServiceTypeNodePort)
 }
 
 // hostsAndPorts returns the hosts or ports that an object holds, and that another object may therefore have to wait for.
 func hostsAndPorts(u object) (all []string) {
 	switch {
 	case !isPublic(u):
-	case is(u, ingressKind):
+	case is(u, apply.Ingress):
 		return ingress.Hosts(typed[networkingv1.Ingress](u.Object))
 	case is(u, routeKind):
 		for _, host := range field[[]any](u, "spec.hostnames") {
@@ -81,11 +81,11 @@ func (e *executor) observeAddress(ctx context.Context, present state, u object) 
 		}
 	}
 	hasAddress := len(field[[]any](live, "status.loadBalancer.ingress")) > 0
-	if is(live, serviceKind) { // a published port need not be in use
+	if is(live, apply.Service) { // a published port need not be in use
 		isUnanswered := slices.ContainsFunc(o.why.Findings, func(f holtapi.Finding) bool { return f.Problem == problem.NoPublishedBackend })
 		o.ready = hasAddress && !isUnanswered
 	} else {
-		o.ready = diagnosed && !o.faulty && (hasAddress || !is(live, ingressKind))
+		o.ready = diagnosed && !o.faulty && (hasAddress || !is(live, apply.Ingress))
 	}
 	if o.faulty && awaitsCertificate(o.why.Findings[0]) {
 		o.grace = certificateGrace

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/holtapi"
 )
@@ -19,8 +20,8 @@ func TestALostPodHoldsNoSiteUpWhileOthersServe(t *testing.T) {
 
 func TestPastTrafficHoldsNoDeployUp(t *testing.T) {
 	s := serving(t, webAndWorker)
-	s.setStatus(s.state().ofKind(ingressKind)[0], "{loadBalancer: {ingress: [{ip: 192.0.2.1}]}}")
-	site := s.state().ofKind(ingressKind)[0]
+	s.setStatus(s.state().ofKind(apply.Ingress)[0], "{loadBalancer: {ingress: [{ip: 192.0.2.1}]}}")
+	site := s.state().ofKind(apply.Ingress)[0]
 	for _, ofTraffic := range []bool{true, false} {
 		d := s.connect(&strings.Builder{}, nil)
 		d.Diagnose = func(context.Context, *client.Client, string, string, string) (holtapi.Diagnosis, error) {
@@ -31,7 +32,7 @@ func TestPastTrafficHoldsNoDeployUp(t *testing.T) {
 		if err != nil || address.ready != ofTraffic {
 			t.Errorf("OfTraffic is %t, and the site is ready: %t (%v)", ofTraffic, address.ready, err)
 		}
-		if o := e.examine(t.Context(), workload{live: newObject(statefulSetKind, "shop", "db")}); o.faulty == ofTraffic {
+		if o := e.examine(t.Context(), workload{live: newObject(apply.StatefulSet, "shop", "db")}); o.faulty == ofTraffic {
 			t.Errorf("OfTraffic is %t, and the workload is faulty: %t", ofTraffic, o.faulty)
 		}
 		if o, _ := d.diagnose(t.Context(), site); !o.faulty {

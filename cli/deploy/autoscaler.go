@@ -23,7 +23,7 @@ func (v *version) autoscaled() sets.Set[key] {
 	targets := sets.New[key]()
 	for _, u := range objects {
 		if is(u, autoscalerKind) {
-			kind := schema.GroupKind{Group: deploymentKind.Group, Kind: field[string](u, "spec.scaleTargetRef.kind")}
+			kind := schema.GroupKind{Group: apply.Deployment.Group, Kind: field[string](u, "spec.scaleTargetRef.kind")}
 			targets.Insert(key{kind, u.GetNamespace(), field[string](u, "spec.scaleTargetRef.name")})
 		}
 	}
@@ -49,7 +49,7 @@ func (s *step) keepReplicas() {
 func (e *executor) endAutoscaling(ctx context.Context, pruned []object) error {
 	desired := byKey(objectsOf(e.plan.steps()))
 	for _, old := range pruned {
-		target := key{deploymentKind, old.GetNamespace(), serviceOf(old)}
+		target := key{apply.Deployment, old.GetNamespace(), serviceOf(old)}
 		live := e.state().objects[target]
 		if !is(old, autoscalerKind) || desired[target] == nil || live == nil || isScaledToZero(live) {
 			continue

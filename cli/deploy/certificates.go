@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/cli/apply"
 )
 
 // issuerPrefixes begin the annotations of a Secret that ACME or cert-manager has written, and would write under another name too.
@@ -41,13 +43,13 @@ func (p *planner) checkCertificates(ctx context.Context, get func(context.Contex
 func secretsByHost(objects []object) map[string]object {
 	secrets := map[string]object{}
 	for _, u := range objects {
-		if !is(u, ingressKind) {
+		if !is(u, apply.Ingress) {
 			continue
 		}
 		for _, entry := range typed[networkingv1.Ingress](u.Object).Spec.TLS {
 			for _, host := range entry.Hosts {
 				if entry.SecretName != "" {
-					secrets[host] = newObject(secretKind, u.GetNamespace(), entry.SecretName)
+					secrets[host] = newObject(apply.Secret, u.GetNamespace(), entry.SecretName)
 				}
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/holtapi"
@@ -67,7 +68,7 @@ func (d *Deployed) planForData(ctx context.Context, p *planner) error {
 func (p *planner) checkDeleted(namespace string, deleted []holtapi.DeletedClaim, newClaims sets.Set[key], allowsEmpty bool) (errs []error) {
 	for _, claim := range deleted {
 		name := namespace + "/" + claim.Name
-		if !newClaims.Has(key{claimKind, namespace, claim.Name}) || slices.Contains(p.project.history.RemovedClaims, name) {
+		if !newClaims.Has(key{apply.Claim, namespace, claim.Name}) || slices.Contains(p.project.history.RemovedClaims, name) {
 			continue
 		}
 		if allowsEmpty || !claim.InTrash {
@@ -92,10 +93,10 @@ func (p *planner) checkDeleted(namespace string, deleted []holtapi.DeletedClaim,
 func (p *planner) newClaims() sets.Set[key] {
 	all := sets.New[key]()
 	for _, s := range p.steps() {
-		if is(s.object, claimKind) && startsEmpty(s.object) {
+		if is(s.object, apply.Claim) && startsEmpty(s.object) {
 			all.Insert(keyOf(s.object))
 		}
-		if is(s.object, statefulSetKind) {
+		if is(s.object, apply.StatefulSet) {
 			all.Insert(templateClaims(s.object, s.live)...)
 		}
 	}
@@ -123,7 +124,7 @@ func templateClaims(u, live object) (all []key) {
 	first := ptr.Deref(spec.Ordinals, appsv1.StatefulSetOrdinals{}).Start
 	for _, template := range spec.VolumeClaimTemplates {
 		for i := range min(ptr.Deref(spec.Replicas, 1), maxReplicas) {
-			all = append(all, key{claimKind, u.GetNamespace(), fmt.Sprintf("%s-%s-%d", template.Name, u.GetName(), first+i)})
+			all = append(all, key{apply.Claim, u.GetNamespace(), fmt.Sprintf("%s-%s-%d", template.Name, u.GetName(), first+i)})
 		}
 	}
 	return all
@@ -132,7 +133,7 @@ func templateClaims(u, live object) (all []key) {
 // endangeredNamespaces returns the namespaces in which the plan may change existing data for good.
 func (p *planner) endangeredNamespaces() sets.Set[string] {
 	hasData := sets.New[string]()
-	for _, claim := range p.live.ofKind(claimKind) {
+	for _, claim := range p.live.ofKind(apply.Claim) {
 		if isBound(claim) {
 			hasData.Insert(claim.GetNamespace())
 		}
@@ -148,10 +149,10 @@ func (p *planner) endangeredNamespaces() sets.Set[string] {
 
 // endangersData reports whether a step runs a migration, or opens a volume that has data with another image than before.
 func (s *step) endangersData(live state) bool {
-	if s.applies == nil || s.action == leavesAlone || s.outcome != "" || podSpec(s.object) == nil {
+	if s.applies == nil || s.action == leavesAlone || s.outcome != "" || apply.PodSpec(s.object) == nil {
 		return false
 	}
-	isTask := is(s.object, jobKind) || hasFinished(s.live)
+	isTask := is(s.object, apply.Job) || hasFinished(s.live)
 	if isTask && s.mayMigrate() {
 		return true
 	}
@@ -159,7 +160,7 @@ func (s *step) endangersData(live state) bool {
 		return false
 	}
 	claims := mountedClaims(s.object)
-	if is(s.object, statefulSetKind) {
+	if is(s.object, apply.StatefulSet) {
 		claims = append(claims, templateClaims(s.object, s.live)...)
 	}
 	return slices.ContainsFunc(claims, func(claim key) bool { return isBound(live.objects[claim]) })
@@ -210,12 +211,12 @@ func removedClaims(removal *plan, before state) []string {
 	for _, u := range objectsOf(removal.steps(), deletes) {
 		claims := mountedClaims(u)
 		deletesItsClaims := false
-		if is(u, statefulSetKind) {
+		if is(u, apply.StatefulSet) {
 			claims = append(claims, templateClaims(u, nil)...)
 			deletesItsClaims = field[string](u, "spec.persistentVolumeClaimRetentionPolicy.whenDeleted") == "Delete"
 		}
 		claims = slices.DeleteFunc(claims, func(claim key) bool { return before.objects[claim] != nil && !deletesItsClaims })
-		if is(u, claimKind) {
+		if is(u, apply.Claim) {
 			claims = append(claims, keyOf(u))
 		}
 		for _, claim := range claims {
@@ -229,6 +230,6 @@ func removedClaims(removal *plan, before state) []string {
 func (h *history) forgetRemovedClaims(live state) {
 	h.RemovedClaims = slices.DeleteFunc(h.RemovedClaims, func(claim string) bool {
 		namespace, name, _ := strings.Cut(claim, "/")
-		return live.objects[key{claimKind, namespace, name}] != nil
+		return live.objects[key{apply.Claim, namespace, name}] != nil
 	})
 }

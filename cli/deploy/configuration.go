@@ -22,8 +22,8 @@ import (
 
 // keySecret returns the Secret whose key goes into that hash. Without a key, a reader of pods could test guesses of a password.
 func keySecret(live state, c *record) object {
-	u := newObject(secretKind, c.namespace, c.name)
-	value := live.storedData(c)(secretKind.Kind, c.name)[compose.KeyField]
+	u := newObject(apply.Secret, c.namespace, c.name)
+	value := live.storedData(c)(apply.Secret.Kind, c.name)[compose.KeyField]
 	if value == nil {
 		value = []byte(rand.Text())
 	}
@@ -37,7 +37,7 @@ func withConfiguration(objects []object, live state, c *record) []object {
 		encodeStringData(u)
 	}
 	used := uses(slices.DeleteFunc(slices.Clone(objects), func(u object) bool { return !followsConfiguration(u) }))
-	isUsedSecret := func(u object) bool { return is(u, secretKind) && used[keyOf(u)] != "" }
+	isUsedSecret := func(u object) bool { return is(u, apply.Secret) && used[keyOf(u)] != "" }
 	if slices.ContainsFunc(objects, isUsedSecret) {
 		objects = apply.Sorted(append(objects, keySecret(live, c)))
 	}
@@ -49,7 +49,7 @@ func withConfiguration(objects []object, live state, c *record) []object {
 // so neither a later deploy nor a rollback could remove it. It leaves a malformed Secret for the API to reject.
 func encodeStringData(u object) {
 	texts, found, err := unstructured.NestedStringMap(u.Object, "stringData")
-	if !is(u, secretKind) || !found || err != nil {
+	if !is(u, apply.Secret) || !found || err != nil {
 		return
 	}
 	if u.Object["data"] == nil {
@@ -66,24 +66,24 @@ func encodeStringData(u object) {
 }
 
 // followsConfiguration leaves out Jobs, which must not run again because a password has changed.
-func followsConfiguration(u object) bool { return isWorkload(u) && !is(u, jobKind) }
+func followsConfiguration(u object) bool { return isWorkload(u) && !is(u, apply.Job) }
 
 // stampConfiguration sets podconfig.VersionAnnotation in the workloads among the objects, from the others among them.
 func stampConfiguration(objects []object, c *record) {
 	sources := byKey(objects)
 	var secret []byte
-	if u := sources[key{secretKind, c.namespace, c.name}]; u != nil {
+	if u := sources[key{apply.Secret, c.namespace, c.name}]; u != nil {
 		secret = dataOf(u)[compose.KeyField]
 	}
 	for _, u := range objects {
 		content := map[string]map[string][]byte{}
 		var hashKey []byte
 		for k := range uses([]object{u}) {
-			if sources[k] == nil || k.kind == secretKind && secret == nil {
+			if sources[k] == nil || k.kind == apply.Secret && secret == nil {
 				continue
 			}
 			content[k.String()] = dataOf(sources[k])
-			if k.kind == secretKind {
+			if k.kind == apply.Secret {
 				hashKey = secret
 			}
 		}
@@ -93,7 +93,7 @@ func stampConfiguration(objects []object, c *record) {
 		hash := hmac.New(sha256.New, hashKey)
 		_ = json.NewEncoder(hash).Encode(content) // maps of bytes always encode
 		pod := &unstructured.Unstructured{Object: podTemplate(u)}
-		if is(u, podKind) {
+		if is(u, apply.Pod) {
 			pod = u
 		}
 		pod.SetAnnotations(labels.Merge(pod.GetAnnotations(), labels.Set{podconfig.VersionAnnotation: hex.EncodeToString(hash.Sum(nil)[:8])}))

@@ -87,8 +87,8 @@ func (d *Deployed) open(ctx context.Context) error {
 	}
 	d.history = &history{namespace: d.record.namespace, name: d.record.name + ".releases"}
 	live := d.state()
-	if live.forbidden[configMapKind] != nil {
-		return explainForbidden(live.forbidden[configMapKind])
+	if live.forbidden[apply.ConfigMap] != nil {
+		return explainForbidden(live.forbidden[apply.ConfigMap])
 	}
 	if err := d.history.read(live); err != nil {
 		d.say("Warning: %s is damaged, so the earlier deploys cannot be restored: %v", keyOf(d.history.key()), err)
@@ -134,7 +134,7 @@ func namespacesOf(objects []object) []string {
 // serviceName returns the name by which the user knows a workload. A Compose service's Job has a suffix.
 func serviceName(u object) string {
 	name := u.GetLabels()[compose.ServiceLabel]
-	if is(u, jobKind) && strings.HasPrefix(u.GetName(), name+"-") {
+	if is(u, apply.Job) && strings.HasPrefix(u.GetName(), name+"-") {
 		return name
 	}
 	return u.GetName()
@@ -147,7 +147,7 @@ func stageOf(u object) int {
 
 // workloads returns the live workloads of the named services, or all of them, in the order of their stages.
 func (p project) workloads(live state, services []string) ([]object, error) {
-	all := slices.DeleteFunc(live.members(p.record), func(u object) bool { return podSpec(u) == nil })
+	all := slices.DeleteFunc(live.members(p.record), func(u object) bool { return apply.PodSpec(u) == nil })
 	slices.SortFunc(all, func(a, b object) int {
 		return cmp.Or(cmp.Compare(stageOf(a), stageOf(b)), cmp.Compare(a.GetName(), b.GetName()))
 	})

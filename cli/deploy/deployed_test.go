@@ -14,6 +14,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/testkit"
 )
@@ -39,8 +40,8 @@ func (s *shop) serve(out io.Writer) Options {
 			answer = map[string]any{"metadata": map[string]any{"resourceVersion": "1"}, "items": s.state().where(func(u object) bool {
 				return u.GetKind() == kinds[last] && (parent == "/api/v1/" || path.Base(parent) == u.GetNamespace())
 			})}
-		case s.objects[key{configMapKind, "shop", last}] != nil:
-			answer = s.objects[key{configMapKind, "shop", last}]
+		case s.objects[key{apply.ConfigMap, "shop", last}] != nil:
+			answer = s.objects[key{apply.ConfigMap, "shop", last}]
 		default:
 			w.WriteHeader(http.StatusNotFound)
 		}
@@ -61,7 +62,7 @@ func (s *shop) find(out io.Writer) *Deployed {
 
 func TestADamagedRecordIsNotTakenForAMissingOne(t *testing.T) {
 	s := newShop(t)
-	s.apply(newObject(configMapKind, "shop", s.record.name))
+	s.apply(newObject(apply.ConfigMap, "shop", s.record.name))
 	testkit.Must(t, os.WriteFile(s.dir+"/a.yaml", []byte("{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}"), 0o600))
 	o := s.serve(io.Discard)
 	files, err := Load(t.Context(), Source{Path: s.dir, Name: "shop", Namespace: "shop", API: o.API})
@@ -104,5 +105,5 @@ func TestRemoveKeepsTheOwnerOfAClaimInAnotherNamespace(t *testing.T) {
 // A StatefulSet may replace a broken pod before the deploy evicts it, and the new pod has the same name.
 func TestAnObjectThatHasBeenReplacedCountsAsDeleted(t *testing.T) {
 	e := newShop(t).find(io.Discard).newExecutor(&plan{}, "")
-	testkit.Must(t, e.deleteAll(t.Context(), []object{newObject(podKind, "shop", "db-0")}, metav1.DeletePropagationBackground))
+	testkit.Must(t, e.deleteAll(t.Context(), []object{newObject(apply.Pod, "shop", "db-0")}, metav1.DeletePropagationBackground))
 }

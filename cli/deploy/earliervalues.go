@@ -120,7 +120,7 @@ func versionsBySource(objects []object) map[key]sets.Set[string] {
 
 // versionOf returns the podconfig version of a workload's pods.
 func versionOf(u object) string {
-	if is(u, podKind) {
+	if is(u, apply.Pod) {
 		return podconfig.VersionOf(&typed[corev1.Pod](u.Object).ObjectMeta)
 	}
 	return podconfig.VersionOf(&templateOf(u).ObjectMeta)

@@ -140,7 +140,7 @@ func (e *executor) writeAll(ctx context.Context, steps []*step) error {
 
 // rank orders the objects of a stage. Workloads follow the policies and bindings that their pods need, and an alias follows its target.
 func rank(u object) int {
-	if podSpec(u) != nil || aliasTarget(u) != "" {
+	if apply.PodSpec(u) != nil || aliasTarget(u) != "" {
 		return 2*apply.Rank(u) + 1
 	}
 	return 2 * apply.Rank(u)

@@ -56,7 +56,7 @@ func newShop(t *testing.T) *shop {
 
 func (s *shop) state() state { return newState(slices.Collect(maps.Values(s.objects))) }
 
-func (s *shop) deployment(name string) object { return s.objects[key{deploymentKind, "shop", name}] }
+func (s *shop) deployment(name string) object { return s.objects[key{apply.Deployment, "shop", name}] }
 
 // compose returns the version of a Compose file, or of the named services in it.
 func (s *shop) compose(text string, services ...string) *version {
@@ -195,7 +195,7 @@ func (s *shop) apply(u object) {
 	} else {
 		s.uids++
 		stored.SetUID(types.UID(fmt.Sprint(s.uids)))
-		if is(u, deploymentKind) && !hasReplicas(u) {
+		if is(u, apply.Deployment) && !hasReplicas(u) {
 			stored = withReplicas(stored, int64(1))
 		}
 	}

@@ -33,8 +33,8 @@ const (
 
 // restorableKinds are the kinds that a rollback may write. They hold neither data nor Secret values, grant no rights, and the
 // role edit may write all of them. That matters because this role can also change the history that an administrator rolls back to.
-var restorableKinds = []schema.GroupKind{deploymentKind, statefulSetKind, daemonSetKind, cronJobKind, serviceKind, ingressKind,
-	policyKind, routeKind, configMapKind, autoscalerKind, {Group: "policy", Kind: "PodDisruptionBudget"}}
+var restorableKinds = []schema.GroupKind{apply.Deployment, apply.StatefulSet, apply.DaemonSet, apply.CronJob, apply.Service, apply.Ingress,
+	policyKind, routeKind, apply.ConfigMap, autoscalerKind, {Group: "policy", Kind: "PodDisruptionBudget"}}
 
 // history is the ConfigMap with a project's last good deploys. Its exported fields are stored as compressed JSON.
 type history struct {
@@ -82,7 +82,7 @@ type release struct {
 	Omitted []string `json:"omitted,omitempty"`
 }
 
-func (h *history) key() object { return newObject(configMapKind, h.namespace, h.name) }
+func (h *history) key() object { return newObject(apply.ConfigMap, h.namespace, h.name) }
 
 func (r *release) objects() []object { return slices.Concat(r.Stages...) }
 
@@ -141,7 +141,7 @@ func (h *history) mayRestore(u object) bool { return is(u, restorableKinds...) &
 // isInReach reports whether a user who can change the history could write an object too.
 func (h *history) isInReach(u object) bool {
 	// Some of Holt's own ConfigMaps and Secrets are protected from the role edit.
-	isHolts := is(u, configMapKind, secretKind) && strings.HasPrefix(u.GetName(), "holt-")
+	isHolts := is(u, apply.ConfigMap, apply.Secret) && strings.HasPrefix(u.GetName(), "holt-")
 	return u.GetNamespace() == h.namespace && !isHolts
 }
 
@@ -296,7 +296,7 @@ func (h *history) newRelease(p *planner, live state) release {
 		for _, u := range stage {
 			if h.mayRestore(u) {
 				latest.Stages[i] = append(latest.Stages[i], u)
-			} else if !p.isCompose && !is(u, jobKind) && !is(u, neverPruned...) && u.GetName() != p.project.record.name {
+			} else if !p.isCompose && !is(u, apply.Job) && !is(u, neverPruned...) && u.GetName() != p.project.record.name {
 				latest.Omitted = append(latest.Omitted, keyOf(u).String())
 			}
 		}

@@ -51,8 +51,8 @@ func (d *Deployed) confirmDiscard(ctx context.Context, p *plan, live state) erro
 		}
 	}
 	switch {
-	case live.forbidden[podKind] != nil && len(p.replacements()) > 0: // neither their data nor their exit could be seen
-		return explainForbidden(live.forbidden[podKind])
+	case live.forbidden[apply.Pod] != nil && len(p.replacements()) > 0: // neither their data nor their exit could be seen
+		return explainForbidden(live.forbidden[apply.Pod])
 	case len(atRisk) == 0 || d.DryRun:
 		return nil
 	case d.ConfirmDiscard == nil:
@@ -101,7 +101,7 @@ func (d *Deployed) checkPlannedVolumes(ctx context.Context, objects []object, pl
 // With an error, the list may be incomplete.
 func (d *Deployed) unkeptVolumes(ctx context.Context, change replacement, pods []*corev1.Pod) ([]string, error) {
 	live := change.live
-	if !is(live, deploymentKind, daemonSetKind) || !isComposeService(live) || len(pods) == 0 || acceptsDiscard(change.next) {
+	if !is(live, apply.Deployment, apply.DaemonSet) || !isComposeService(live) || len(pods) == 0 || acceptsDiscard(change.next) {
 		return nil, nil
 	}
 	volumes, err := d.images.VolumesOf(ctx, pods)
@@ -162,7 +162,7 @@ func (d *Deployed) printRescue(change replacement, dir string, present state) {
 	claim := claimAt(change.next, dir)
 	switch {
 	case claim == "":
-	case present.objects[key{claimKind, live.GetNamespace(), claim}] != nil:
+	case present.objects[key{apply.Claim, live.GetNamespace(), claim}] != nil:
 		d.say("From now on, the service sees the data in the existing PVC %s there.", claim)
 	default:
 		d.say("Then deploy with --discard-image-volumes and run holt project stop. An administrator can now import the data, before holt project start:")

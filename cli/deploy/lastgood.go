@@ -20,7 +20,7 @@ import (
 // restores from the first one what no release has, such as a Secret. They last until the original is restored or a release is saved.
 
 func isGoodCopy(u object) bool {
-	return is(u, configMapKind, secretKind) && u.GetAnnotations()[podconfig.CopyOfAnnotation] != ""
+	return is(u, apply.ConfigMap, apply.Secret) && u.GetAnnotations()[podconfig.CopyOfAnnotation] != ""
 }
 
 func originalOf(goodCopy object) key {
@@ -33,7 +33,7 @@ func (s state) goodCopies(c *record) []object {
 
 // mayCopy reports whether a live object has values that a rollback may write, and whether the API would let it.
 func (h *history) mayCopy(live object) bool {
-	return is(live, configMapKind, secretKind) && h.isInReach(live) && !field[bool](live, "immutable")
+	return is(live, apply.ConfigMap, apply.Secret) && h.isInReach(live) && !field[bool](live, "immutable")
 }
 
 // newCopy returns a copy of a live object. Its name is random, so that nobody can have created it before.

@@ -6,6 +6,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 )
@@ -18,7 +19,7 @@ func (s *shop) withLogin(name, values string) *version {
 }
 
 func (s *shop) login() string {
-	return fmt.Sprintf("%s", dataOf(s.objects[key{secretKind, "shop", "login"}]))
+	return fmt.Sprintf("%s", dataOf(s.objects[key{apply.Secret, "shop", "login"}]))
 }
 
 func TestASecretGoesBackToItsLastGoodValues(t *testing.T) {
@@ -71,7 +72,7 @@ func TestWhichSecretsAreNotRestored(t *testing.T) {
 			s := newShop(t)
 			files := func(values string) *version {
 				v := s.withLogin("login", values)
-				change(byKey(v.objects())[key{secretKind, "shop", "login"}])
+				change(byKey(v.objects())[key{apply.Secret, "shop", "login"}])
 				return v
 			}
 			s.deploy(files("a: good"))
@@ -96,7 +97,7 @@ func TestARollbackLeavesTheKeysOfOthersAlone(t *testing.T) {
 	s := newShop(t)
 	s.deploy(s.withLogin("login", "a: good, shared: good, token: expired"))
 	s.fail(s.withLogin("login", "a: bad, shared: good"))
-	s.objects[key{secretKind, "shop", "login"}].SetManagedFields([]metav1.ManagedFieldsEntry{
+	s.objects[key{apply.Secret, "shop", "login"}].SetManagedFields([]metav1.ManagedFieldsEntry{
 		{Manager: manager, FieldsV1: metav1.NewFieldsV1(`{"f:data":{"f:a":{},"f:shared":{}}}`)},
 		{Manager: "renewer", FieldsV1: metav1.NewFieldsV1(`{"f:data":{".":{},"f:shared":{},"f:token":{}}}`)},
 	})
@@ -114,10 +115,10 @@ func TestEachVersionKeepsItsValuesUntilTheRollback(t *testing.T) {
 	// withheld lists the keys that each version gets from a copy, with the values there.
 	withheld := func() (all []string) {
 		for _, version := range versions {
-			earlier, _ := podconfig.For(s.applied[key{secretKind, "shop", "login"}].GetAnnotations(), version)
+			earlier, _ := podconfig.For(s.applied[key{apply.Secret, "shop", "login"}].GetAnnotations(), version)
 			var values []string
 			for _, name := range earlier.Keys {
-				values = append(values, name+"="+string(dataOf(s.objects[key{secretKind, "shop", earlier.Copy}])[name]))
+				values = append(values, name+"="+string(dataOf(s.objects[key{apply.Secret, "shop", earlier.Copy}])[name]))
 			}
 			all = append(all, fmt.Sprint(values))
 		}
@@ -160,7 +161,7 @@ func TestAConfigMapThatNoReleaseHasGoesBackToo(t *testing.T) {
 	s.deploy(s.manifests(web))
 	failed := s.fail(s.manifests(web, fmt.Sprintf(settings, "adopted", "bad"), fmt.Sprintf(settings, "extra", "bad")))
 	expect(t, s.revert(failed), "change ConfigMap shop/adopted", "prune ConfigMap shop/extra")
-	expect(t, fmt.Sprintf("%s", dataOf(s.objects[key{configMapKind, "shop", "adopted"}])), "map[a:good]")
+	expect(t, fmt.Sprintf("%s", dataOf(s.objects[key{apply.ConfigMap, "shop", "adopted"}])), "map[a:good]")
 }
 
 func TestThePodsThatAFirstDeployTakesOverKeepTheirValues(t *testing.T) {
@@ -172,6 +173,6 @@ func TestThePodsThatAFirstDeployTakesOverKeepTheirValues(t *testing.T) {
   metadata: {name: web-1, namespace: shop, labels: {pod-template-hash: abc}, ownerReferences: [{uid: %q, controller: true}]}}`, s.deployment("web").GetUID()))
 	s.objects[keyOf(pod)] = pod
 	s.fail(s.withLogin("login", "a: bad"))
-	earlier, _ := podconfig.For(s.objects[key{secretKind, "shop", "login"}].GetAnnotations(), "abc")
+	earlier, _ := podconfig.For(s.objects[key{apply.Secret, "shop", "login"}].GetAnnotations(), "abc")
 	expect(t, earlier.Keys, "[a]")
 }

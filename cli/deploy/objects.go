@@ -10,26 +10,14 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/holt-project/holt/cli/apply"
 )
 
 var (
-	podKind         = schema.GroupKind{Kind: "Pod"}
-	nodeKind        = schema.GroupKind{Kind: "Node"}
-	serviceKind     = schema.GroupKind{Kind: "Service"}
-	secretKind      = schema.GroupKind{Kind: "Secret"}
-	configMapKind   = schema.GroupKind{Kind: "ConfigMap"}
-	claimKind       = schema.GroupKind{Kind: "PersistentVolumeClaim"}
-	deploymentKind  = schema.GroupKind{Group: "apps", Kind: "Deployment"}
-	replicaSetKind  = schema.GroupKind{Group: "apps", Kind: "ReplicaSet"}
-	statefulSetKind = schema.GroupKind{Group: "apps", Kind: "StatefulSet"}
-	daemonSetKind   = schema.GroupKind{Group: "apps", Kind: "DaemonSet"}
-	revisionKind    = schema.GroupKind{Group: "apps", Kind: "ControllerRevision"}
-	jobKind         = schema.GroupKind{Group: "batch", Kind: "Job"}
-	cronJobKind     = schema.GroupKind{Group: "batch", Kind: "CronJob"}
-	ingressKind     = schema.GroupKind{Group: "networking.k8s.io", Kind: "Ingress"}
-	policyKind      = schema.GroupKind{Group: ingressKind.Group, Kind: "NetworkPolicy"}
-	gatewayKind     = schema.GroupKind{Group: "gateway.networking.k8s.io", Kind: "Gateway"}
-	routeKind       = schema.GroupKind{Group: gatewayKind.Group, Kind: "HTTPRoute"}
+	nodeKind   = schema.GroupKind{Kind: "Node"}
+	policyKind = schema.GroupKind{Group: apply.Ingress.Group, Kind: "NetworkPolicy"}
+	routeKind  = schema.GroupKind{Group: apply.Gateway.Group, Kind: "HTTPRoute"}
 )
 
 // key identifies an object regardless of its API version.
@@ -72,17 +60,7 @@ func typed[T any](content map[string]any) *T {
 	return value
 }
 
-// podSpec returns the pod spec of a pod, a workload or a revision without copying it. It is nil for other objects.
-func podSpec(u object) map[string]any {
-	for _, path := range []string{"spec", "spec.template.spec", "spec.jobTemplate.spec.template.spec", "data.spec.template.spec"} {
-		if spec := field[map[string]any](u, path); spec["containers"] != nil {
-			return spec
-		}
-	}
-	return nil
-}
-
-func typedPodSpec(u object) *corev1.PodSpec { return typed[corev1.PodSpec](podSpec(u)) }
+func typedPodSpec(u object) *corev1.PodSpec { return typed[corev1.PodSpec](apply.PodSpec(u)) }
 
 // imageField is the place of an image's name in an object. Writing to parent changes the object.
 type imageField struct {
@@ -93,7 +71,7 @@ type imageField struct {
 // imageFields returns the images of an object's containers, init containers and image volumes.
 func imageFields(u object) []imageField {
 	var all []imageField
-	spec := podSpec(u)
+	spec := apply.PodSpec(u)
 	for _, container := range slices.Concat(mapsIn(spec["initContainers"]), mapsIn(spec["containers"])) {
 		all = append(all, imageField{container, "image"})
 	}
@@ -123,7 +101,7 @@ func isRecreated(u object) bool { return field[string](u, "spec.strategy.type") 
 func mountedClaims(u object) (all []key) {
 	for _, v := range typedPodSpec(u).Volumes {
 		if v.PersistentVolumeClaim != nil {
-			all = append(all, key{claimKind, u.GetNamespace(), v.PersistentVolumeClaim.ClaimName})
+			all = append(all, key{apply.Claim, u.GetNamespace(), v.PersistentVolumeClaim.ClaimName})
 		}
 	}
 	return all
@@ -153,9 +131,9 @@ func overlap[T comparable](a, b []T) bool {
 // podTemplate returns the pod template of a workload or a revision without copying it.
 func podTemplate(u object) map[string]any {
 	switch kindOf(u) {
-	case cronJobKind:
+	case apply.CronJob:
 		return field[map[string]any](u, "spec.jobTemplate.spec.template")
-	case revisionKind:
+	case apply.ControllerRevision:
 		return field[map[string]any](u, "data.spec.template")
 	}
 	return field[map[string]any](u, "spec.template")
@@ -175,7 +153,7 @@ func setTemplate(u object, template *corev1.PodTemplateSpec) {
 
 // podObject returns just enough of a pod to name, patch or delete it.
 func podObject(pod *corev1.Pod) object {
-	u := newObject(podKind, pod.Namespace, pod.Name)
+	u := newObject(apply.Pod, pod.Namespace, pod.Name)
 	u.SetUID(pod.UID)
 	u.SetResourceVersion(pod.ResourceVersion)
 	return u
@@ -195,7 +173,7 @@ func aliasTarget(service object) string {
 func dataOf(u object) map[string][]byte {
 	binary := typed[corev1.ConfigMap](u.Object).BinaryData
 	texts := field[map[string]any](u, "data")
-	if is(u, secretKind) {
+	if is(u, apply.Secret) {
 		binary = typed[corev1.Secret](u.Object).Data
 		texts = field[map[string]any](u, "stringData")
 	}

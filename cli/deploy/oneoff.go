@@ -13,6 +13,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
@@ -135,5 +136,5 @@ func (d *Deployed) deleteOneOff(ctx context.Context, u object) error {
 
 // oneOffs returns the objects of the one-off commands that are running, or whose holt was killed.
 func (p project) oneOffs(live state) []object {
-	return live.where(func(u object) bool { return is(u, podKind, policyKind) && u.GetLabels()[oneOffLabel] == p.name })
+	return live.where(func(u object) bool { return is(u, apply.Pod, policyKind) && u.GetLabels()[oneOffLabel] == p.name })
 }

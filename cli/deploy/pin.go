@@ -35,7 +35,7 @@ func (r *renderer) pinField(ctx context.Context, u object, f imageField) (err er
 			return nil
 		}
 		r.say("Note: the nodes have different platforms, so %s runs only on %s.", apply.Name(u), b.Architecture)
-		return unstructured.SetNestedField(podSpec(u), b.Architecture, "nodeSelector", corev1.LabelArchStable)
+		return unstructured.SetNestedField(apply.PodSpec(u), b.Architecture, "nodeSelector", corev1.LabelArchStable)
 	}
 	name, pushed := images.Parse(image)
 	if pushed && name.Digest == "" {

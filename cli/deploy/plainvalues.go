@@ -6,6 +6,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/contract/workloads/composepod"
 	"github.com/holt-project/holt/internal/holtapi"
@@ -19,7 +20,7 @@ func hasValuesInSecrets(u object) bool {
 }
 
 func mayHavePlainValues(u object) bool {
-	return u != nil && is(u, deploymentKind, daemonSetKind) && isComposeService(u) && !hasValuesInSecrets(u)
+	return u != nil && is(u, apply.Deployment, apply.DaemonSet) && isComposeService(u) && !hasValuesInSecrets(u)
 }
 
 // hidePlainValues removes them from the details of a plan, which often end up in the log of a CI job.
@@ -70,7 +71,7 @@ func (p *planner) findPlainRevisions() {
 			continue
 		}
 		for _, child := range p.live.children[s.live.GetUID()] {
-			isOld := is(child, replicaSetKind, revisionKind) && !hasValuesInSecrets(child)
+			isOld := is(child, apply.ReplicaSet, apply.ControllerRevision) && !hasValuesInSecrets(child)
 			if isOld && p.files.MayShowValues(s.live.GetName(), templateOf(child)) {
 				p.leftovers = append(p.leftovers, &step{action: prunes, object: child, live: child, reason: reason})
 			}
@@ -83,7 +84,7 @@ func (p *planner) findPlainRevisions() {
 func (p *plan) keepCurrentRevisions(live state) {
 	for _, l := range p.leftovers {
 		owner := metav1.GetControllerOf(l.live)
-		if owner == nil || !is(l.live, replicaSetKind, revisionKind) {
+		if owner == nil || !is(l.live, apply.ReplicaSet, apply.ControllerRevision) {
 			continue
 		}
 		workload := live.service(l.live.GetNamespace(), owner.Name)
@@ -103,7 +104,7 @@ func (p *plan) withoutPlainWorkloads(neighbors []object) []object {
 	for _, s := range p.steps() {
 		if mayHavePlainValues(s.live) && hasValuesInSecrets(s.object) {
 			neighbors = slices.DeleteFunc(neighbors, func(other object) bool {
-				return other.GetUID() == s.live.GetUID() || is(other, podKind) && metav1.IsControlledBy(other, s.live)
+				return other.GetUID() == s.live.GetUID() || is(other, apply.Pod) && metav1.IsControlledBy(other, s.live)
 			})
 		}
 	}

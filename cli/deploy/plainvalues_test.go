@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
 func TestThePlanHidesTheCommandsOfV040(t *testing.T) {
 	version := func(annotations ...string) object {
-		u := newObject(deploymentKind, "shop", "db")
+		u := newObject(apply.Deployment, "shop", "db")
 		all := map[string]string{}
 		for _, name := range annotations {
 			all[name] = "1"

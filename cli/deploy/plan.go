@@ -237,7 +237,7 @@ func (p *planner) draftStep(s *step) error {
 	case isStoppable(s.live) && isStopped(s.live) && !s.staysAtZero():
 		s.after = append(s.after, resumption(s))
 	}
-	if p.files != nil && is(u, jobKind) && s.action != changes {
+	if p.files != nil && is(u, apply.Job) && s.action != changes {
 		p.supersede(s)
 	}
 	return nil
@@ -245,7 +245,7 @@ func (p *planner) draftStep(s *step) error {
 
 // mustReplace reports whether the live object has to be deleted and created again.
 func (p *planner) mustReplace(s *step) bool {
-	if is(s.object, jobKind) {
+	if is(s.object, apply.Job) {
 		s.reason = p.rerunReason(s.live)
 		if s.reason != "" || hasFailed(s.live) || s.live.GetDeletionTimestamp() != nil {
 			return true

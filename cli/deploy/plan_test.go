@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 	"github.com/holt-project/holt/internal/testkit"
@@ -81,7 +82,7 @@ func TestAServiceIsNotMovedAwayFromItsData(t *testing.T) {
 func TestARecreatedClaimStaysInItsProject(t *testing.T) {
 	s := newShop(t)
 	s.deploy(s.compose(webAndDB))
-	s.objects[key{claimKind, "shop", "data"}].SetManagedFields(nil)
+	s.objects[key{apply.Claim, "shop", "data"}].SetManagedFields(nil)
 	p, err := s.planRemoval(s.state(), true)
 	testkit.Must(t, err)
 	expect(t, printed(p, true), "delete PersistentVolumeClaim shop/data: with all its data")
@@ -99,7 +100,7 @@ func TestStopStartAndRemoveFollowDependsOn(t *testing.T) {
 	testkit.Must(t, err)
 	expect(t, order(p, stops), "deployment/web, deployment/db")
 	s.write(p)
-	expect(t, s.objects[key{podKind, "shop", "web-1"}].GetAnnotations(), "holt.dev/skip-pause")
+	expect(t, s.objects[key{apply.Pod, "shop", "web-1"}].GetAnnotations(), "holt.dev/skip-pause")
 
 	p, err = s.planStart(s.state(), []string{"web"})
 	testkit.Must(t, err)
@@ -192,7 +193,7 @@ func TestPodsThatCannotBeListedDoNotCountAsStopped(t *testing.T) {
 	s := newShop(t)
 	s.deploy(s.compose(webAndDB))
 	live := s.state()
-	live.forbidden = map[schema.GroupKind]error{podKind: errors.New("pods are forbidden")}
+	live.forbidden = map[schema.GroupKind]error{apply.Pod: errors.New("pods are forbidden")}
 	p, err := s.planStop(live, nil)
 	testkit.Must(t, err)
 	expect(t, (&Deployed{}).confirmDiscard(t.Context(), p, live), "pods are forbidden")

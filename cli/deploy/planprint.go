@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/contract/workloads/podconfig"
 	"github.com/holt-project/holt/internal/holtapi"
@@ -58,13 +59,13 @@ func summarize(steps []*step, isCompose bool) (lines []line) {
 	var subjects []string
 	for _, s := range steps {
 		subject := keyOf(s.object).String()
-		if isCompose && is(s.object, secretKind, configMapKind, replicaSetKind, revisionKind) {
+		if isCompose && is(s.object, apply.Secret, apply.ConfigMap, apply.ReplicaSet, apply.ControllerRevision) {
 			continue
 		}
 		if isCompose {
 			subject = cmp.Or(serviceOf(s.object), subject)
 		}
-		if groups[subject] == nil || podSpec(s.object) != nil { // a service has the place of its workload
+		if groups[subject] == nil || apply.PodSpec(s.object) != nil { // a service has the place of its workload
 			subjects = append(slices.DeleteFunc(subjects, func(other string) bool { return other == subject }), subject)
 		}
 		groups[subject] = append(groups[subject], s)
@@ -87,7 +88,7 @@ func summarize(steps []*step, isCompose bool) (lines []line) {
 }
 
 func lineFor(subject string, steps []*step) line {
-	main := steps[max(0, slices.IndexFunc(steps, func(s *step) bool { return podSpec(s.object) != nil }))]
+	main := steps[max(0, slices.IndexFunc(steps, func(s *step) bool { return apply.PodSpec(s.object) != nil }))]
 	at := slices.IndexFunc(steps, func(s *step) bool { return s.action == restarts })
 	if at >= 0 && main.action == leavesAlone {
 		main = steps[at]
@@ -108,7 +109,7 @@ func lineFor(subject string, steps []*step) line {
 			l.details = append(l.details, s.reason)
 		case isSideChange && is(s.object, autoscalerKind):
 			l.details = append(l.details, "autoscaling")
-		case isSideChange && podSpec(s.object) == nil:
+		case isSideChange && apply.PodSpec(s.object) == nil:
 			l.details = append(l.details, "network")
 		}
 		if l.action == leavesAlone && len(l.details) > 0 {

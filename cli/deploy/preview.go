@@ -103,10 +103,10 @@ func (d *Deployed) tryChanges(ctx context.Context, v *version, live state) {
 		switch present := live.get(u); {
 		case present == nil:
 			return true
-		case is(u, serviceKind):
+		case is(u, apply.Service):
 			return isHeadless(u) == isHeadless(present)
 		}
-		return v.isCompose || !is(u, apply.Namespace, jobKind, podKind, replicaSetKind)
+		return v.isCompose || !is(u, apply.Namespace, apply.Job, apply.Pod, apply.ReplicaSet)
 	})
 	results := make([]object, len(doubtful))
 	failures := make([]error, len(doubtful))
@@ -132,11 +132,11 @@ func (d *Deployed) tryChanges(ctx context.Context, v *version, live state) {
 
 // keepsOldPods reports whether the API accepts a change, but nothing would restart the containers with it.
 func keepsOldPods(live, changed object) bool {
-	if is(live, podKind) {
+	if is(live, apply.Pod) {
 		hasSameConfiguration := live.GetAnnotations()[podconfig.VersionAnnotation] == changed.GetAnnotations()[podconfig.VersionAnnotation]
-		return !hasSameConfiguration || !reflect.DeepEqual(podSpec(live), podSpec(changed))
+		return !hasSameConfiguration || !reflect.DeepEqual(apply.PodSpec(live), apply.PodSpec(changed))
 	}
-	return is(live, replicaSetKind) && !reflect.DeepEqual(podTemplate(live), podTemplate(changed))
+	return is(live, apply.ReplicaSet) && !reflect.DeepEqual(podTemplate(live), podTemplate(changed))
 }
 
 func (p *planner) previewRequest() (request holtapi.PlanRequest) {

@@ -29,7 +29,7 @@ func (p *planner) findLeftovers() error {
 		case p.scope != nil && !p.scope.Has(keyOf(live)):
 		case p.files != nil && servesAny(live, sets.New(p.files.Inactive...)):
 			p.leftovers = append(p.leftovers, &step{action: keeps, object: live, live: live, reason: keptForProfile})
-		case p.rollback != nil && is(live, jobKind):
+		case p.rollback != nil && is(live, apply.Job):
 			p.leftovers = append(p.leftovers, &step{action: prunes, object: live, live: live, reason: "only its failed Job"})
 		default:
 			p.leftovers = append(p.leftovers, &step{action: prunes, object: live, live: live})
@@ -52,11 +52,11 @@ func (p *planner) findLeftovers() error {
 func (p *planner) checkBackends() error {
 	pruned := byKey(p.toPrune())
 	for _, site := range p.objects() {
-		if p.skipsTrials || !is(site, ingressKind) { // a route may name a Service in another namespace
+		if p.skipsTrials || !is(site, apply.Ingress) { // a route may name a Service in another namespace
 			continue
 		}
 		for _, path := range declaredPaths(site) {
-			if service := pruned[key{serviceKind, site.GetNamespace(), path.service}]; service != nil {
+			if service := pruned[key{apply.Service, site.GetNamespace(), path.service}]; service != nil {
 				return fmt.Errorf("%s leads to %s, which is no longer in your files: change the site too, or add --no-guard to prune the Service anyway",
 					apply.Name(site), apply.Name(service))
 			}
@@ -82,7 +82,7 @@ func (p *planner) checkName(common []object) error {
 	if p.isNamed {
 		return nil
 	}
-	longRunning := func(u object) bool { return podSpec(u) != nil && !is(u, jobKind) }
+	longRunning := func(u object) bool { return apply.PodSpec(u) != nil && !is(u, apply.Job) }
 	sharesWorkload := slices.ContainsFunc(common, longRunning)
 	for _, old := range p.toPrune() {
 		if len(common) == 0 || (longRunning(old) && !sharesWorkload) {
@@ -101,8 +101,10 @@ func (p *planner) checkClaims(removed, members []object) error {
 			continue
 		}
 		for _, u := range objectsOf(p.steps(), creates) {
-			isPredecessor := func(other object) bool { return is(other, jobKind) && overlap(mountedClaims(other), mountedClaims(u)) }
-			hasSharedBefore := is(u, jobKind) && slices.ContainsFunc(members, isPredecessor)
+			isPredecessor := func(other object) bool {
+				return is(other, apply.Job) && overlap(mountedClaims(other), mountedClaims(u))
+			}
+			hasSharedBefore := is(u, apply.Job) && slices.ContainsFunc(members, isPredecessor)
 			if overlap(mountedClaims(old), mountedClaims(u)) && !hasSharedBefore {
 				return fmt.Errorf("%s would start on a volume that %s still uses: first run %s",
 					apply.Name(u), apply.Name(old), p.project.command("delete --cascade=foreground", old))

@@ -20,7 +20,7 @@ import (
 )
 
 // composeKinds are the kinds that a Compose project can have.
-var composeKinds = []schema.GroupKind{apply.Namespace, secretKind, configMapKind, serviceKind, ingressKind, policyKind}
+var composeKinds = []schema.GroupKind{apply.Namespace, apply.Secret, apply.ConfigMap, apply.Service, apply.Ingress, policyKind}
 
 // reader reads each kind of a project's namespaces once, and knows the objects from then on.
 type reader struct {
@@ -44,7 +44,7 @@ func (r *reader) state() state {
 
 // load reads the kinds of a record, and those that any project needs to judge its workloads.
 func (r *reader) load(ctx context.Context, c *record) error {
-	kinds := slices.Concat(neighborKinds, []schema.GroupKind{configMapKind, policyKind})
+	kinds := slices.Concat(neighborKinds, []schema.GroupKind{apply.ConfigMap, policyKind})
 	for name := range c.kinds {
 		kinds = append(kinds, schema.ParseGroupKind(name))
 	}
@@ -93,12 +93,12 @@ func (r *reader) composeCluster(ctx context.Context, c *record) (compose.Cluster
 	live := r.state()
 	return compose.Cluster{
 		LacksRules:  !*r.hasRules,
-		Claims:      allOf[corev1.PersistentVolumeClaim](live, claimKind, c.namespace),
-		Services:    allOf[corev1.Service](live, serviceKind, c.namespace),
-		Deployments: allOf[appsv1.Deployment](live, deploymentKind, c.namespace),
-		DaemonSets:  allOf[appsv1.DaemonSet](live, daemonSetKind, c.namespace),
-		Jobs:        allOf[batchv1.Job](live, jobKind, c.namespace),
-		CronJobs:    allOf[batchv1.CronJob](live, cronJobKind, c.namespace),
+		Claims:      allOf[corev1.PersistentVolumeClaim](live, apply.Claim, c.namespace),
+		Services:    allOf[corev1.Service](live, apply.Service, c.namespace),
+		Deployments: allOf[appsv1.Deployment](live, apply.Deployment, c.namespace),
+		DaemonSets:  allOf[appsv1.DaemonSet](live, apply.DaemonSet, c.namespace),
+		Jobs:        allOf[batchv1.Job](live, apply.Job, c.namespace),
+		CronJobs:    allOf[batchv1.CronJob](live, apply.CronJob, c.namespace),
 	}, nil
 }
 

@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 )
 
@@ -64,7 +65,7 @@ func (c *record) add(u object) {
 }
 
 func (c *record) object() object {
-	u := newObject(configMapKind, c.namespace, c.name)
+	u := newObject(apply.ConfigMap, c.namespace, c.name)
 	u.SetLabels(map[string]string{idLabel: c.id()})
 	otherNamespaces := c.namespaces.Clone().Delete(c.namespace)
 	u.SetAnnotations(map[string]string{

@@ -53,9 +53,9 @@ func (p project) planRemoval(live state, withVolumes bool) (*plan, error) {
 	var workloads, others, kept []*step
 	for _, s := range result.leftovers {
 		switch {
-		case withVolumes && (is(s.live, claimKind) || is(s.live, statefulSetKind) && s.action == keeps):
+		case withVolumes && (is(s.live, apply.Claim) || is(s.live, apply.StatefulSet) && s.action == keeps):
 			s.reason = "with all its data"
-		case is(s.live, claimKind):
+		case is(s.live, apply.Claim):
 			s.reason = "--volumes is not set"
 			fallthrough
 		case s.action == keeps:
@@ -66,7 +66,7 @@ func (p project) planRemoval(live state, withVolumes bool) (*plan, error) {
 		s.removes = []object{s.live}
 		s.replacesPods = true
 		s.before = skipPauses(live, s.live)
-		if podSpec(s.live) != nil {
+		if apply.PodSpec(s.live) != nil {
 			workloads = append(workloads, s)
 		} else {
 			others = append(others, s)

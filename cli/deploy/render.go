@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/cli/imagebuild"
 )
@@ -72,13 +73,13 @@ func (r *renderer) renderCompose(ctx context.Context) (err error) {
 		return err
 	}
 	live := r.state()
-	if err := live.forbidden[secretKind]; err != nil {
+	if err := live.forbidden[apply.Secret]; err != nil {
 		return explainForbidden(err)
 	}
 	r.files.compose.Origin = r.record.origin
 	// With the key of the last deploy, unchanged Secrets keep their names.
 	r.files.compose.Key = []byte(rand.Text())
-	if stored := live.objects[key{secretKind, r.files.namespace, compose.KeySecret}]; stored != nil {
+	if stored := live.objects[key{apply.Secret, r.files.namespace, compose.KeySecret}]; stored != nil {
 		r.files.compose.Key = dataOf(stored)[compose.KeyField]
 	}
 	v := r.version

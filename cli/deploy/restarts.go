@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/podrules/podutil"
@@ -61,7 +62,7 @@ func (p *planner) restartAddressHolders() {
 	}
 	renamed := sets.New[string]()
 	for _, s := range p.steps() {
-		if p.isCompose && s.live != nil && is(s.object, serviceKind) && isHeadless(s.object) != isHeadless(s.live) {
+		if p.isCompose && s.live != nil && is(s.object, apply.Service) && isHeadless(s.object) != isHeadless(s.live) {
 			renamed.Insert(serviceOf(s.object))
 		}
 	}
@@ -87,7 +88,7 @@ func (p *plan) followBackends(project project, live state, dependencies map[stri
 	var late []*step
 	for _, proxy := range project.runningServices(live) {
 		isLeftBehind := func(backend string) bool {
-			name := names[key{serviceKind, proxy.GetNamespace(), backend}]
+			name := names[key{apply.Service, proxy.GetNamespace(), backend}]
 			workload := live.service(proxy.GetNamespace(), backend)
 			if name == nil || workload == nil || !isHeadless(name) || !p.givesNewPods(workload) {
 				return false
@@ -115,7 +116,7 @@ func (p *plan) givesNewPods(workload object) bool {
 
 func (p project) runningServices(live state) []object {
 	return slices.DeleteFunc(live.members(p.record), func(u object) bool {
-		return !is(u, deploymentKind, daemonSetKind) || !isComposeService(u) || !rolledOut(u) || len(live.activePods(u)) == 0 || hasFinished(u)
+		return !is(u, apply.Deployment, apply.DaemonSet) || !isComposeService(u) || !rolledOut(u) || len(live.activePods(u)) == 0 || hasFinished(u)
 	})
 }
 
@@ -140,7 +141,7 @@ func evictBrokenPods(steps []*step, live state) {
 		}
 		var broken []*corev1.Pod
 		switch {
-		case is(s.live, statefulSetKind) && replacesAllPods(s.object):
+		case is(s.live, apply.StatefulSet) && replacesAllPods(s.object):
 			broken = slices.DeleteFunc(w.oldPods, podutil.Ready)
 		case s.action == leavesAlone && othersStart && isComposeService(s.live):
 			broken = slices.DeleteFunc(w.pods, func(pod *corev1.Pod) bool { return !isInBackOff(pod) })

@@ -44,7 +44,7 @@ func ProjectsOf(objects []*unstructured.Unstructured) Projects {
 	all := Projects{}
 	for _, u := range objects {
 		name, hasPrefix := strings.CutPrefix(u.GetName(), manager+"-")
-		if id := u.GetLabels()[idLabel]; hasPrefix && id != "" && is(u, configMapKind) {
+		if id := u.GetLabels()[idLabel]; hasPrefix && id != "" && is(u, apply.ConfigMap) {
 			all[id] = name
 		}
 	}
@@ -95,7 +95,7 @@ func mergeInto(target, content map[string]any) {
 // EditForCopy confines a project's record to its own namespace, and notes its origin. It calls edit for each object in a project's saved
 // releases, and drops those for which edit returns false. u must still be in its original namespace. Other objects are left alone.
 func EditForCopy(u *unstructured.Unstructured, edit func(*unstructured.Unstructured) bool) error {
-	if !is(u, configMapKind) || !strings.HasPrefix(u.GetName(), manager+"-") {
+	if !is(u, apply.ConfigMap) || !strings.HasPrefix(u.GetName(), manager+"-") {
 		return nil
 	}
 	if u.GetLabels()[idLabel] != "" {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/cli/apply"
 )
 
 // retire prunes the leftovers on which a site may still depend, and checks the sites without them. It takes the release back if they
@@ -51,7 +53,7 @@ func (e *executor) retire(ctx context.Context, p *planner, scope siteScope) erro
 func (p *planner) retirable() []object {
 	good := byKey(p.project.history.running().objects())
 	return slices.DeleteFunc(p.toPrune(), func(u object) bool {
-		return good[keyOf(u)] == nil || !is(u, deploymentKind, statefulSetKind, daemonSetKind, serviceKind, policyKind)
+		return good[keyOf(u)] == nil || !is(u, apply.Deployment, apply.StatefulSet, apply.DaemonSet, apply.Service, policyKind)
 	})
 }
 
@@ -59,7 +61,7 @@ func (p *planner) retirable() []object {
 func (p *planner) keepAddresses(restored []object, live state) {
 	for _, u := range restored {
 		before := p.live.get(u)
-		if is(u, serviceKind) && before != nil && live.get(u) == nil && field[string](before, "spec.clusterIP") != "" {
+		if is(u, apply.Service) && before != nil && live.get(u) == nil && field[string](before, "spec.clusterIP") != "" {
 			spec := field[map[string]any](u, "spec")
 			spec["clusterIP"] = field[string](before, "spec.clusterIP")
 			spec["clusterIPs"] = field[[]any](before, "spec.clusterIPs")

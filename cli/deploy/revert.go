@@ -105,14 +105,14 @@ func (p *planner) revertedVersion(reached []*step, live state) (*version, error)
 	p.keepAddresses(v.objects(), live)
 	if !p.isCompose {
 		v.created = sets.KeySet(byKey(objectsOf(reached, creates))).Intersection(sets.KeySet(uses(v.objects())))
-		sources := slices.DeleteFunc(p.live.members(p.project.record), func(u object) bool { return !is(u, secretKind, configMapKind) })
+		sources := slices.DeleteFunc(p.live.members(p.project.record), func(u object) bool { return !is(u, apply.Secret, apply.ConfigMap) })
 		stampConfiguration(append(sources, v.objects()...), p.project.record)
 	} else if !v.rollback.StableNames {
 		keepStableNames(v, byKey(p.objects()))
 	}
 	inVersion := byKey(v.objects())
 	for _, s := range reached {
-		isRestored := h.mayRestore(s.object) || inVersion[keyOf(s.object)] != nil || p.isCompose && is(s.object, secretKind)
+		isRestored := h.mayRestore(s.object) || inVersion[keyOf(s.object)] != nil || p.isCompose && is(s.object, apply.Secret)
 		if s.action == changes && (!isRestored || s.optsOut()) {
 			v.remarks = append(v.remarks, fmt.Sprintf("Warning: %s keeps its new version.", apply.Name(s.object)))
 		}
@@ -137,7 +137,7 @@ func (p *planner) revertScope(reached []*step, live state) sets.Set[key] {
 	for _, s := range reached {
 		present := live.get(s.object)
 		switch {
-		case podSpec(s.object) == nil:
+		case apply.PodSpec(s.object) == nil:
 			scope.Insert(keyOf(s.object))
 		case s.optsOut():
 			optedOut = append(optedOut, s.object)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/testkit"
@@ -34,7 +35,7 @@ func TestARejectedReleaseGoesBackAsAWhole(t *testing.T) {
 	next := edited(webAndWorker, "app:1", "app:2", "MODE: old", "MODE: new", "shop.test", "new.test", "volumes: {data", "  mailer: {image: a}\nvolumes: {data")
 	expect(t, s.revert(s.fail(s.compose(next))), "change web: image, variables", "change worker: image", "prune mailer", "! db")
 	expect(t, s.variable("web", "MODE"), "old")
-	expect(t, hostsAndPorts(s.state().ofKind(ingressKind)[0]), "shop.test", "! new.test")
+	expect(t, hostsAndPorts(s.state().ofKind(apply.Ingress)[0]), "shop.test", "! new.test")
 	expect(t, printed(&s.planOf(webAndWorker).plan, true), "No service changes")
 }
 
@@ -84,7 +85,7 @@ func TestWhenNothingGoesBack(t *testing.T) {
 
 	s = serving(t, webAndWorker)
 	failed := s.fail(s.compose(next))
-	s.remove(s.state().ofKind(claimKind)[0])
+	s.remove(s.state().ofKind(apply.Claim)[0])
 	_, err := failed.revertedVersion(failed.steps(), s.state())
 	expect(t, err, "needs the PersistentVolumeClaim shop/data")
 
@@ -98,7 +99,7 @@ func TestWhenNothingGoesBack(t *testing.T) {
 func TestWhichStepsMayMigrateData(t *testing.T) {
 	withJob := edited(webAndWorker, "volumes: {data", "  migrate: {image: \"tool:1\", deploy: {mode: replicated-job}}\nvolumes: {data")
 	s := serving(t, withJob)
-	s.setStatus(s.state().ofKind(jobKind)[0], `{conditions: [{type: Complete, status: "True"}]}`)
+	s.setStatus(s.state().ofKind(apply.Job)[0], `{conditions: [{type: Complete, status: "True"}]}`)
 	for files, want := range map[string]string{
 		edited(withJob, "app:1", "app:2"):               "[]",
 		edited(withJob, "db:1", "db:2"):                 "[db]",
@@ -274,7 +275,9 @@ func TestAFailedRolloutIsTakenBackIfTheSitesAreWorse(t *testing.T) {
 func TestAJobThatHasRunAgainCountsUntilTheNextRelease(t *testing.T) {
 	withJob := edited(webAndWorker, "volumes: {data", "  migrate: {image: \"tool:1\", deploy: {mode: replicated-job}}\nvolumes: {data")
 	s := serving(t, withJob)
-	complete := func() { s.setStatus(s.state().ofKind(jobKind)[0], `{conditions: [{type: Complete, status: "True"}]}`) }
+	complete := func() {
+		s.setStatus(s.state().ofKind(apply.Job)[0], `{conditions: [{type: Complete, status: "True"}]}`)
+	}
 	complete()
 	rerun := s.plan(s.compose(withJob, "migrate"))
 	testkit.Must(t, s.connect(io.Discard, nil).newExecutor(&rerun.plan, "").noteMigrations(t.Context(), rerun.steps()))

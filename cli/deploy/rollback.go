@@ -53,7 +53,7 @@ func (p project) restoredVersion(live state, o RollbackOptions) (*version, error
 	if !target.Compose && len(v.stages) > 0 {
 		// A release does not include the Secrets, so those get the values of the last good deploy.
 		v.stages[0] = append(v.stages[0], p.restoredFromCopies(target, live)...)
-		secrets := slices.DeleteFunc(live.members(p.record), func(u object) bool { return !is(u, secretKind) })
+		secrets := slices.DeleteFunc(live.members(p.record), func(u object) bool { return !is(u, apply.Secret) })
 		stampConfiguration(append(secrets, v.objects()...), p.record)
 	}
 	if target.Compose && !target.StableNames {
@@ -94,7 +94,7 @@ func (r *release) restorable(objects []object, live state) (restored []object) {
 }
 
 func (r *release) hadFinished(u object) bool {
-	return is(u, deploymentKind) && slices.Contains(r.Finished, u.GetName())
+	return is(u, apply.Deployment) && slices.Contains(r.Finished, u.GetName())
 }
 
 // keepStableNames keeps a release from before the stable addresses from taking them away again, which would cut off the proxies.
@@ -103,10 +103,10 @@ func keepStableNames(v *version, running map[key]object) {
 		desired := byKey(stage)
 		for _, u := range stage {
 			alias := running[keyOf(u)]
-			if !is(u, serviceKind) || alias == nil || serviceOf(alias) != serviceOf(u) {
+			if !is(u, apply.Service) || alias == nil || serviceOf(alias) != serviceOf(u) {
 				continue
 			}
-			if address := running[key{serviceKind, u.GetNamespace(), aliasTarget(alias)}]; address != nil {
+			if address := running[key{apply.Service, u.GetNamespace(), aliasTarget(alias)}]; address != nil {
 				desired[keyOf(alias)] = alias.DeepCopy()
 				desired[keyOf(address)] = address.DeepCopy()
 			}
@@ -118,7 +118,7 @@ func keepStableNames(v *version, running map[key]object) {
 // keepVariables gives the restored workloads the variables of their last good versions, and names those that differ. The Secrets
 // that they then need go into the first stage.
 func (p project) keepVariables(v *version, running map[key]object, live state, restores bool) error {
-	hashKey := live.storedData(p.record)(secretKind.Kind, compose.KeySecret)[compose.KeyField]
+	hashKey := live.storedData(p.record)(apply.Secret.Kind, compose.KeySecret)[compose.KeyField]
 	namer := &compose.Project{Namespace: p.record.namespace, Origin: p.record.origin, Key: hashKey}
 	for _, u := range v.objects() {
 		if !isStoppable(u) || running[keyOf(u)] == nil {
@@ -146,7 +146,7 @@ func (p project) keepVariables(v *version, running map[key]object, live state, r
 func (v *version) checkHostsRemain(workload object, newHosts map[string]string, running map[key]object) error {
 	restored := byKey(v.objects())
 	for _, host := range slices.Sorted(maps.Keys(newHosts)) {
-		service := key{serviceKind, workload.GetNamespace(), host}
+		service := key{apply.Service, workload.GetNamespace(), host}
 		if running[service] != nil && restored[service] == nil {
 			return fmt.Errorf("the variable %s of %s names the service %s, which the rollback would remove: "+
 				"add --to %d --restore-variables, or deploy the earlier files", newHosts[host], workload.GetName(), host, v.rollback.Number)
@@ -211,12 +211,12 @@ func deletesClaimsWhenScaled(u object) bool {
 // content, so that the next deploy does not run them again. A failed Job would run again anyway, and would be reported as a
 // problem until then.
 func (p *planner) rollbackMayPrune(live object) bool {
-	if is(live, jobKind) {
+	if is(live, apply.Job) {
 		return hasFailed(live) && live.GetNamespace() == p.project.record.namespace
 	}
-	if is(live, secretKind) && p.created.Has(keyOf(live)) {
+	if is(live, apply.Secret) && p.created.Has(keyOf(live)) {
 		return p.project.history.isInReach(live)
 	}
-	isContent := p.isCompose && is(live, configMapKind)
+	isContent := p.isCompose && is(live, apply.ConfigMap)
 	return p.project.history.mayRestore(live) && !isContent && !hasFinished(live)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -126,7 +127,7 @@ func TestARollbackToAnOldReleaseKeepsTheStableAddresses(t *testing.T) {
 	s.deploy(old)
 	s.deploy(s.compose(webAndDB))
 	s.rollback(RollbackOptions{})
-	if s.image("db") != "db:0" || s.objects[key{serviceKind, "shop", aliasTarget(s.objects[key{serviceKind, "shop", "db"}])}] == nil {
+	if s.image("db") != "db:0" || s.objects[key{apply.Service, "shop", aliasTarget(s.objects[key{apply.Service, "shop", "db"}])}] == nil {
 		t.Errorf("got %v", s.objects)
 	}
 }
@@ -139,7 +140,7 @@ func TestARollbackToAPartlyMigratedReleaseKeepsTheStableAddresses(t *testing.T) 
 	s.deploy(s.compose(edited(webAndDB, "web:1", "web:2"), "web"))
 	s.deploy(s.compose(webAndDB))
 	s.rollback(RollbackOptions{})
-	expect(t, s.image("db")+" "+aliasTarget(s.objects[key{serviceKind, "shop", "db"}]), "db:0 db-vip")
+	expect(t, s.image("db")+" "+aliasTarget(s.objects[key{apply.Service, "shop", "db"}]), "db:0 db-vip")
 }
 
 func TestAForgedHistoryCausesNoPanic(t *testing.T) {
@@ -147,7 +148,7 @@ func TestAForgedHistoryCausesNoPanic(t *testing.T) {
 	s.deploy(s.compose(webAndDB))
 	s.history.Releases[0].Finished = []string{"web"}
 	s.history.Releases[0].Compose = false
-	s.history.Releases[0].Stages = [][]object{{newObject(deploymentKind, "shop", "web")}}
+	s.history.Releases[0].Stages = [][]object{{newObject(apply.Deployment, "shop", "web")}}
 	v, err := s.restoredVersion(s.state(), RollbackOptions{To: 1})
 	testkit.Must(t, err)
 	s.plan(v).previewRequest()

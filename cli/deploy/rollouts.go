@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 )
@@ -19,12 +20,12 @@ import (
 // This file says what the status of a live workload means.
 
 func isWorkload(u object) bool {
-	return is(u, deploymentKind, statefulSetKind, daemonSetKind, replicaSetKind, jobKind, podKind)
+	return is(u, apply.Deployment, apply.StatefulSet, apply.DaemonSet, apply.ReplicaSet, apply.Job, apply.Pod)
 }
 
 // observed reports whether the object's status reflects its current spec.
 func observed(u object) bool {
-	return is(u, jobKind, podKind) || field[int64](u, "status.observedGeneration") >= u.GetGeneration()
+	return is(u, apply.Job, apply.Pod) || field[int64](u, "status.observedGeneration") >= u.GetGeneration()
 }
 
 // rolledOut reports whether a rollout has finished, or has gone as far as its update strategy allows.
@@ -36,19 +37,19 @@ func rolledOut(u object) bool {
 		return false
 	case isAsleep(u) && want > 0: // it falls asleep only after a rollout has finished or was rejected, and a change of its spec wakes it
 		return !isRejected(u)
-	case is(u, replicaSetKind):
+	case is(u, apply.ReplicaSet):
 		return statusCount(u, "replicas") == want && statusCount(u, "availableReplicas") == want
-	case is(u, deploymentKind):
+	case is(u, apply.Deployment):
 		return statusCount(u, "updatedReplicas") == want && statusCount(u, "replicas") == want && statusCount(u, "availableReplicas") == want
-	case is(u, statefulSetKind):
+	case is(u, apply.StatefulSet):
 		held := field[int64](u, "spec.updateStrategy.rollingUpdate.partition")
 		updated := onDelete || statusCount(u, "updatedReplicas") >= want-held
 		// A surplus pod may still run the old version, and it counts as a replica until it has stopped.
 		return updated && statusCount(u, "replicas") == want && statusCount(u, "availableReplicas") == want
-	case is(u, daemonSetKind):
+	case is(u, apply.DaemonSet):
 		want = statusCount(u, "desiredNumberScheduled")
 		return statusCount(u, "numberAvailable") >= want && (onDelete || statusCount(u, "updatedNumberScheduled") >= want)
-	case is(u, jobKind):
+	case is(u, apply.Job):
 		return hasCondition(u, "Complete")
 	}
 	return hasCondition(u, "Ready") || field[string](u, "status.phase") == string(corev1.PodSucceeded)
@@ -59,9 +60,9 @@ func isAsleep(u object) bool { return sleepPhase(u) == appsleep.Asleep }
 
 func sleepPhase(u object) appsleep.Phase {
 	switch {
-	case is(u, deploymentKind):
+	case is(u, apply.Deployment):
 		return appsleep.StatusOf(typed[appsv1.Deployment](u.Object)).Phase
-	case is(u, statefulSetKind):
+	case is(u, apply.StatefulSet):
 		return appsleep.StatusOf(typed[appsv1.StatefulSet](u.Object)).Phase
 	}
 	return ""
@@ -86,9 +87,9 @@ func hasOldPods(u object) bool {
 	switch {
 	case isAsleep(u): // a StatefulSet does not count the pods that are stopping as updated
 		return false
-	case is(u, deploymentKind, statefulSetKind):
+	case is(u, apply.Deployment, apply.StatefulSet):
 		return statusCount(u, "replicas") > statusCount(u, "updatedReplicas")
-	case is(u, daemonSetKind):
+	case is(u, apply.DaemonSet):
 		return statusCount(u, "currentNumberScheduled") > statusCount(u, "updatedNumberScheduled")
 	}
 	return false
@@ -100,7 +101,7 @@ func isStuckInPause(u object) bool {
 	if !isPaused(u) || !observed(u) {
 		return false
 	}
-	return is(u, jobKind) || hasOldPods(u) || statusCount(u, "updatedReplicas") == 0
+	return is(u, apply.Job) || hasOldPods(u) || statusCount(u, "updatedReplicas") == 0
 }
 
 // worst returns the pod with the most restarts, and of these the newest.

@@ -3,6 +3,8 @@ package deploy
 import (
 	"maps"
 	"slices"
+
+	"github.com/holt-project/holt/cli/apply"
 )
 
 // routeOnceReady holds back the sites and Services that take requests away from working pods, until their new backends are ready.
@@ -64,16 +66,16 @@ func (p *planner) takesOverRequests(s *step) bool {
 	switch {
 	case s.action == leavesAlone:
 		return false
-	case is(s.object, serviceKind):
+	case is(s.object, apply.Service):
 		return s.action == changes && !isHeadless(s.object) && !p.changesItsClients(s) && p.leavesServingPods(s)
-	case !is(s.object, ingressKind, routeKind):
+	case !is(s.object, apply.Ingress, routeKind):
 		return false
 	case s.live == nil:
 		return slices.ContainsFunc(p.live.members(p.project.record), func(site object) bool { return sharesHost(site, s.object) })
 	}
 	changed := byKey(objectsOf(p.steps(), changes, replaces))
 	hasChanged := func(path declaredPath) bool {
-		return changed[key{serviceKind, s.live.GetNamespace(), path.service}] != nil
+		return changed[key{apply.Service, s.live.GetNamespace(), path.service}] != nil
 	}
 	return !slices.ContainsFunc(declaredPaths(s.live), hasChanged)
 }
@@ -96,13 +98,13 @@ func (p *planner) leavesServingPods(service *step) bool {
 }
 
 func sharesHost(a, b object) bool {
-	return is(a, ingressKind, routeKind) && is(b, ingressKind, routeKind) && overlap(hostsAndPorts(a), hostsAndPorts(b))
+	return is(a, apply.Ingress, routeKind) && is(b, apply.Ingress, routeKind) && overlap(hostsAndPorts(a), hostsAndPorts(b))
 }
 
 // leadsToAny reports whether an object is a Service or a site that leads to one of the workloads, through the desired Services.
 func leadsToAny(u object, workloads []object, desired state) bool {
 	var paths []declaredPath
-	if is(u, ingressKind, routeKind) {
+	if is(u, apply.Ingress, routeKind) {
 		paths = declaredPaths(u)
 	}
 	return slices.ContainsFunc(workloads, func(workload object) bool {

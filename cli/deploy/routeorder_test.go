@@ -16,7 +16,7 @@ func TestASiteTakesOverRequestsOnlyOnceItsNewBackendIsReady(t *testing.T) {
 		stageOf := func(isIt func(*step) bool) int {
 			return slices.IndexFunc(p.plan.stages, func(stage []*step) bool { return slices.ContainsFunc(stage, isIt) })
 		}
-		site := stageOf(func(s *step) bool { return is(s.object, ingressKind) && s.action != leavesAlone })
+		site := stageOf(func(s *step) bool { return is(s.object, apply.Ingress) && s.action != leavesAlone })
 		backend := stageOf(func(s *step) bool { return apply.Name(s.object) == "deployment/api" })
 		if waits := site > backend; waits != wantsToWait {
 			t.Errorf("the site for %s is in the stage %d, and its backend in %d", host, site, backend)

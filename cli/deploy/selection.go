@@ -73,7 +73,7 @@ func (s selection) filter(files *compose.Project, stages [][]object) {
 		return
 	}
 	workloads := s.workloads(files)
-	kept := sets.New(key{secretKind, files.Namespace, compose.KeySecret})
+	kept := sets.New(key{apply.Secret, files.Namespace, compose.KeySecret})
 	for _, u := range slices.Concat(stages...) {
 		isShared := is(u, apply.Namespace, policyKind) && serviceOf(u) == ""
 		if isShared || servesAny(u, workloads) {
@@ -91,13 +91,13 @@ func (s selection) filter(files *compose.Project, stages [][]object) {
 // that services can share.
 func serviceOf(u object) string {
 	switch {
-	case is(u, serviceKind) && aliasTarget(u) != "":
+	case is(u, apply.Service) && aliasTarget(u) != "":
 		return strings.TrimSuffix(aliasTarget(u), "-vip")
-	case is(u, serviceKind):
+	case is(u, apply.Service):
 		return typed[corev1.Service](u.Object).Spec.Selector[compose.ServiceLabel]
 	case is(u, policyKind):
 		return typed[networkingv1.NetworkPolicy](u.Object).Spec.PodSelector.MatchLabels[compose.ServiceLabel]
-	case podSpec(u) != nil, is(u, autoscalerKind):
+	case apply.PodSpec(u) != nil, is(u, autoscalerKind):
 		return u.GetLabels()[compose.ServiceLabel]
 	}
 	return ""
@@ -111,7 +111,7 @@ func servesAny(u object, workloads sets.Set[string]) bool {
 				return p.Backend.Service != nil && p.Backend.Service.Name == compose.ServiceName(workload, "site")
 			})
 		}
-		if is(u, ingressKind) && slices.ContainsFunc(typed[networkingv1.Ingress](u.Object).Spec.Rules, isItsSite) {
+		if is(u, apply.Ingress) && slices.ContainsFunc(typed[networkingv1.Ingress](u.Object).Spec.Rules, isItsSite) {
 			return true
 		}
 		if aliasTarget(u) == compose.ServiceName(workload, "vip") { // a long name has been shortened

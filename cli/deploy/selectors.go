@@ -6,13 +6,15 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/holt-project/holt/cli/apply"
 )
 
 // bridgeSelectors lets a Service lead to both versions of a rolling update that changes the labels which it selects.
 func (p *planner) bridgeSelectors() {
 	steps := p.steps()
 	for _, service := range steps {
-		if service.action != changes || !is(service.object, serviceKind) {
+		if service.action != changes || !is(service.object, apply.Service) {
 			continue
 		}
 		for _, s := range steps {
@@ -39,10 +41,10 @@ func (p *planner) bridgeSelector(service, workload *step) {
 	bridge := service.applies.DeepCopy()
 	maps.DeleteFunc(field[map[string]any](bridge, "spec.selector"), func(name string, _ any) bool { return !shared.Has(name) })
 	isCaught := func(u object) bool {
-		if is(u, podKind) {
+		if is(u, apply.Pod) {
 			return metav1.GetControllerOf(u) == nil && labels.SelectorFromSet(shared).Matches(labels.Set(u.GetLabels()))
 		}
-		return (isStoppable(u) || is(u, jobKind)) && keyOf(u) != keyOf(workload.object) && selects(bridge, u) && !selects(service.object, u)
+		return (isStoppable(u) || is(u, apply.Job)) && keyOf(u) != keyOf(workload.object) && selects(bridge, u) && !selects(service.object, u)
 	}
 	if !slices.ContainsFunc(p.objects(), isCaught) && len(p.live.where(isCaught)) == 0 {
 		service.applies = bridge

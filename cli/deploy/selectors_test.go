@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/holt-project/holt/cli/apply"
 )
 
 func TestAServiceLeadsToBothVersionsWhileItsLabelsChange(t *testing.T) {
@@ -19,7 +21,7 @@ func TestAServiceLeadsToBothVersionsWhileItsLabelsChange(t *testing.T) {
 		}
 		s.deploy(files("v1"))
 		s.addPod("web", "phase: Running")
-		s.objects[key{podKind, "shop", "web-1"}].SetLabels(map[string]string{"app": "web", "version": "v1"})
+		s.objects[key{apply.Pod, "shop", "web-1"}].SetLabels(map[string]string{"app": "web", "version": "v1"})
 		step := s.plan(files("v2")).steps()[0]
 		if step.appliesLast == nil {
 			return "only " + selectorOf(step.applies).String()

@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/contract/workloads/appsleep"
@@ -86,7 +87,7 @@ func (p *planner) siteScope() (scope siteScope) {
 	members := p.live.members(p.project.record)
 	for _, u := range members {
 		isSuccessor := func(other object) bool { return sharesHost(u, other) }
-		if is(u, ingressKind, routeKind) && (!slices.Contains(p.toPrune(), u) || slices.ContainsFunc(p.objects(), isSuccessor)) {
+		if is(u, apply.Ingress, routeKind) && (!slices.Contains(p.toPrune(), u) || slices.ContainsFunc(p.objects(), isSuccessor)) {
 			scope.sites = append(scope.sites, u)
 		}
 	}
@@ -97,7 +98,7 @@ func (p *planner) siteScope() (scope siteScope) {
 	}
 	for _, u := range inOrder(byKey(append(members, p.objects()...))) {
 		isSelected := func(workload object) bool { return selects(u, workload) }
-		if is(u, serviceKind) && !slices.ContainsFunc(spared, isSelected) {
+		if is(u, apply.Service) && !slices.ContainsFunc(spared, isSelected) {
 			scope.services = append(scope.services, u)
 		}
 	}
@@ -133,7 +134,7 @@ func (d *Deployed) stoppingInUse(ctx context.Context, scope siteScope, workloads
 	for _, namespace := range namespacesOf(workloads) {
 		check, _ := d.askSites(ctx, scope, namespace, 0) // after an error, all pods count as in use
 		for _, name := range check.UnusedPods {
-			unused.Insert(key{podKind, namespace, name})
+			unused.Insert(key{apply.Pod, namespace, name})
 		}
 	}
 	return scope.stoppingBehind(workloads, live, unused)
@@ -321,5 +322,5 @@ func (s *step) startsUnprobedPods() bool {
 
 // changesService reports whether a step creates or changes a long-running workload.
 func (s *step) changesService() bool {
-	return isWorkload(s.object) && !is(s.object, jobKind) && s.action != leavesAlone && s.action != deletes
+	return isWorkload(s.object) && !is(s.object, apply.Job) && s.action != leavesAlone && s.action != deletes
 }

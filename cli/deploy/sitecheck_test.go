@@ -18,6 +18,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/holtapi"
@@ -38,7 +39,7 @@ func (s *shop) connect(out io.Writer, site *nodestats.Outcome) *Deployed {
 	}
 	mux.HandleFunc("GET /", http.NotFound)
 	mux.HandleFunc("PATCH /", func(w http.ResponseWriter, r *http.Request) {
-		patched := newObject(deploymentKind, "shop", "patched")
+		patched := newObject(apply.Deployment, "shop", "patched")
 		testkit.Must(s.t, json.NewDecoder(r.Body).Decode(&patched.Object))
 		patched.SetUID("patched")
 		testkit.Must(s.t, json.NewEncoder(w).Encode(patched))
@@ -47,7 +48,7 @@ func (s *shop) connect(out io.Writer, site *nodestats.Outcome) *Deployed {
 		requests, err := strconv.Atoi(r.FormValue("requests"))
 		testkit.Must(s.t, err)
 		check := holtapi.SiteCheck{UnusedPods: s.unusedPods}
-		for name, host := range map[string]string{s.state().ofKind(ingressKind)[0].GetName(): "shop.test", "foreign": "foreign.test"} {
+		for name, host := range map[string]string{s.state().ofKind(apply.Ingress)[0].GetName(): "shop.test", "foreign": "foreign.test"} {
 			path := sampled(always(*site), nil, requests, 0)
 			path.Target = nodestats.Target{Kind: "Ingress", Namespace: "shop", Name: name, Host: host, Path: "/"}
 			check.Paths = append(check.Paths, path)
@@ -95,7 +96,7 @@ func TestAPathWithOnlyVisitorsMayLeadToAnExemptService(t *testing.T) {
 	s := serving(t, webAndWorker)
 	next := edited(webAndWorker, "app:1", "app:2")
 	visited := sampled(nil, always(""), 0, 0)
-	visited.Target = nodestats.Target{Kind: "Ingress", Namespace: "shop", Name: s.state().ofKind(ingressKind)[0].GetName()}
+	visited.Target = nodestats.Target{Kind: "Ingress", Namespace: "shop", Name: s.state().ofKind(apply.Ingress)[0].GetName()}
 	expect(t, s.planOf(next).siteScope().has(visited), "true")
 	expect(t, s.planOf(withUpdateConfig(next, "web", "failure_action: continue")).siteScope().has(visited), "false")
 }
@@ -160,7 +161,7 @@ func (f writerFunc) Write(text []byte) (int, error) {
 func TestTheBaselineIsNotThatOfARejectedReleaseThatIsStopping(t *testing.T) {
 	s := serving(t, webAndWorker)
 	s.addPod("worker", "phase: Running")
-	s.objects[key{podKind, "shop", "worker-1"}].SetDeletionTimestamp(new(metav1.Now()))
+	s.objects[key{apply.Pod, "shop", "worker-1"}].SetDeletionTimestamp(new(metav1.Now()))
 	site := nodestats.NotFound
 	recoverOnceWaiting := writerFunc(func() { site = "" })
 	d := s.connect(recoverOnceWaiting, &site)
@@ -207,7 +208,7 @@ func TestOnlyOldPodsBehindAProxyDelayTheCheck(t *testing.T) {
 	p := s.planOf(edited(webAndWorker, "app:1", "app:2"))
 	for _, service := range []string{"web", "worker", "db"} {
 		s.addPod(service, "phase: Running")
-		s.objects[key{podKind, "shop", service + "-1"}].SetDeletionTimestamp(new(metav1.Now()))
+		s.objects[key{apply.Pod, "shop", service + "-1"}].SetDeletionTimestamp(new(metav1.Now()))
 	}
 	d := s.connect(io.Discard, new(nodestats.Outcome))
 	expect(t, d.stoppingInUse(t.Context(), p.siteScope(), p.changedServices()), "[worker]")

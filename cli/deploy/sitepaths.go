@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/contract/nodes/nodestats"
 	"github.com/holt-project/holt/internal/sites/ingress"
 )
@@ -19,7 +20,7 @@ import (
 type declaredPath struct{ host, path, service string }
 
 func declaredPaths(site object) []declaredPath {
-	if is(site, ingressKind) {
+	if is(site, apply.Ingress) {
 		return ingressPaths(typed[networkingv1.Ingress](site.Object))
 	}
 	return routePaths(typed[gatewayv1.HTTPRoute](site.Object))
@@ -80,7 +81,7 @@ func (d declaredPath) is(target nodestats.Target) bool {
 
 // leadsTo reports whether a path of a site has the workload as its backend.
 func (d declaredPath) leadsTo(workload, site object, live state) bool {
-	service := live.objects[key{serviceKind, site.GetNamespace(), d.service}]
+	service := live.objects[key{apply.Service, site.GetNamespace(), d.service}]
 	return service != nil && selects(service, workload)
 }
 
@@ -91,7 +92,7 @@ func isSiteOf(site object, target nodestats.Target) bool {
 // declaredBefore reports whether any site had a host and path when the plan was made.
 func (p *planner) declaredBefore(target nodestats.Target) bool {
 	return slices.ContainsFunc(p.live.members(p.project.record), func(site object) bool {
-		return is(site, ingressKind, routeKind) && slices.ContainsFunc(declaredPaths(site), func(path declaredPath) bool { return path.is(target) })
+		return is(site, apply.Ingress, routeKind) && slices.ContainsFunc(declaredPaths(site), func(path declaredPath) bool { return path.is(target) })
 	})
 }
 
@@ -102,9 +103,9 @@ func (s siteScope) requests(target nodestats.Target, live state) bool {
 		return false
 	}
 	site := live.get(s.sites[at])
-	workloads := slices.Concat(live.ofKind(deploymentKind), live.ofKind(statefulSetKind))
+	workloads := slices.Concat(live.ofKind(apply.Deployment), live.ofKind(apply.StatefulSet))
 	return slices.ContainsFunc(declaredPaths(site), func(path declaredPath) bool {
-		isItsService := func(u object) bool { return keyOf(u) == key{serviceKind, site.GetNamespace(), path.service} }
+		isItsService := func(u object) bool { return keyOf(u) == key{apply.Service, site.GetNamespace(), path.service} }
 		isSleepingBackend := func(u object) bool { return path.leadsTo(u, site, live) && isAsleep(u) }
 		return path.is(target) && slices.ContainsFunc(s.services, isItsService) && !slices.ContainsFunc(workloads, isSleepingBackend)
 	})
@@ -123,7 +124,7 @@ func (s siteScope) stoppingBehind(workloads []object, live state, unused sets.Se
 			continue
 		}
 		isStopping := func(pod *corev1.Pod) bool {
-			return pod.DeletionTimestamp != nil && !unused.Has(key{podKind, pod.Namespace, pod.Name})
+			return pod.DeletionTimestamp != nil && !unused.Has(key{apply.Pod, pod.Namespace, pod.Name})
 		}
 		if slices.ContainsFunc(live.podsOf(present), isStopping) {
 			names = append(names, serviceName(u))

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/holtapi"
 )
@@ -28,9 +29,9 @@ func TestADeployOfASleepingApp(t *testing.T) {
 		live := parseWorkload(t, "Deployment", "spec: {replicas: 1}, status: {observedGeneration: 1, conditions: ["+c.conditions+"]}")
 		live.SetGeneration(c.generation)
 		live.SetAnnotations(map[string]string{guard.Annotation: "1m"})
-		current := newObject(replicaSetKind, "shop", "web-2")
+		current := newObject(apply.ReplicaSet, "shop", "web-2")
 		current.SetAnnotations(map[string]string{guard.StateAnnotation: string(c.verdict)})
-		w := workload{live: live, revisions: []object{current, newObject(replicaSetKind, "shop", "web-1")}}
+		w := workload{live: live, revisions: []object{current, newObject(apply.ReplicaSet, "shop", "web-1")}}
 		o := quietExecutor(io.Discard).observe(t.Context(), &step{object: live}, w)
 		if o.state != c.want || o.ready != (c.want != "") {
 			t.Errorf("%s: got %+v", name, o)
@@ -40,7 +41,7 @@ func TestADeployOfASleepingApp(t *testing.T) {
 
 func TestARejectedAppThatSleepsNeedsNoRollback(t *testing.T) {
 	live := parseWorkload(t, "Deployment", "spec: {replicas: 1}, status: {conditions: ["+asleep+"]}")
-	revisions := []object{newObject(replicaSetKind, "shop", "web-2"), newObject(replicaSetKind, "shop", "web-1")}
+	revisions := []object{newObject(apply.ReplicaSet, "shop", "web-2"), newObject(apply.ReplicaSet, "shop", "web-1")}
 	var out strings.Builder
 	Options{Out: &out}.explain(t.Context(), workload{live: live, revisions: revisions}, holtapi.Diagnosis{})
 	if got := out.String(); !strings.Contains(got, "is asleep, and has not been replaced") || strings.Contains(got, "have stopped") {

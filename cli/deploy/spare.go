@@ -17,12 +17,13 @@ import (
 )
 
 // neverPruned are the kinds that hold data, or whose deletion would delete objects that do.
-var neverPruned = []schema.GroupKind{apply.Namespace, apply.Definition, claimKind, {Kind: "PersistentVolume"},
+var neverPruned = []schema.GroupKind{apply.Namespace, apply.Definition, apply.Claim, {Kind: "PersistentVolume"},
 	{Group: "snapshot.storage.k8s.io", Kind: "VolumeSnapshot"}, {Group: "snapshot.storage.k8s.io", Kind: "VolumeSnapshotContent"}}
 
 // neighborKinds may use a leftover, or be deleted along with it. Owners must come before their dependents, because cascade
 // follows owner references in a single pass.
-var neighborKinds = []schema.GroupKind{deploymentKind, statefulSetKind, daemonSetKind, cronJobKind, jobKind, replicaSetKind, revisionKind, podKind, claimKind}
+var neighborKinds = []schema.GroupKind{apply.Deployment, apply.StatefulSet, apply.DaemonSet, apply.CronJob, apply.Job,
+	apply.ReplicaSet, apply.ControllerRevision, apply.Pod, apply.Claim}
 
 // protectLeftovers keeps the leftovers that hold data or are still in use, also by a release in the history. It never takes that
 // back, so a second call cannot cause an object to be pruned that the plan promised to keep.
@@ -52,7 +53,7 @@ func (p *plan) protectLeftovers(live state, h *history) error {
 	usedEarlier := uses(h.composeObjects())
 	for _, l := range p.leftovers {
 		l.keepIf(used[keyOf(l.live)])
-		namesTheirSecrets := len(usedEarlier) > 0 && is(l.live, secretKind) && l.live.GetName() == compose.KeySecret
+		namesTheirSecrets := len(usedEarlier) > 0 && is(l.live, apply.Secret) && l.live.GetName() == compose.KeySecret
 		if usedEarlier[keyOf(l.live)] != "" || namesTheirSecrets {
 			l.keepIf("a rollback would need it")
 		}
@@ -75,14 +76,14 @@ func holdsData(old object, neighbors []object) string {
 		return "it may hold data" + next
 	}
 	// Leave out pods, because a PVC that a pod owns is an ephemeral volume, which is meant to go with the pod.
-	persistent := slices.DeleteFunc(slices.Clone(neighbors), func(u object) bool { return is(u, podKind) })
+	persistent := slices.DeleteFunc(slices.Clone(neighbors), func(u object) bool { return is(u, apply.Pod) })
 	deleted := cascade(persistent, old)
 	for _, u := range persistent {
 		if !deleted.Has(u.GetUID()) {
 			continue
 		}
 		deletesItsClaims := field[string](u, "spec.persistentVolumeClaimRetentionPolicy.whenDeleted") == "Delete"
-		if is(u, claimKind) || deletesItsClaims {
+		if is(u, apply.Claim) || deletesItsClaims {
 			return "its PVCs would be deleted with it" + next
 		}
 	}
@@ -128,7 +129,7 @@ func isRequiredBy(objects []object, source key) bool {
 
 // references returns the Secrets and ConfigMaps that a pod needs.
 func references(namespace string, spec *corev1.PodSpec) (all []key) {
-	for _, kind := range []schema.GroupKind{secretKind, configMapKind} {
+	for _, kind := range []schema.GroupKind{apply.Secret, apply.ConfigMap} {
 		for _, name := range podrules.References(&corev1.Pod{Spec: *spec}, strings.ToLower(kind.Kind)+"s") {
 			all = append(all, key{kind, namespace, name})
 		}

@@ -68,7 +68,7 @@ func (s state) members(c *record) []object {
 	id := c.id()
 	return s.where(func(u object) bool {
 		// Holt recreates a PVC with its labels when it restores or replaces the volume, but not in the name of holt deploy.
-		isOwn := wasApplied(u) || is(u, claimKind) && metav1.GetControllerOf(u) == nil
+		isOwn := wasApplied(u) || is(u, apply.Claim) && metav1.GetControllerOf(u) == nil
 		isInReach := u.GetNamespace() == "" || c.namespaces.Has(u.GetNamespace())
 		return u.GetLabels()[partOfLabel] == id && isOwn && isInReach && u.GetDeletionTimestamp() == nil
 	})
@@ -97,11 +97,11 @@ type workload struct {
 
 func (s state) workload(live object) workload {
 	w := workload{live: live}
-	if is(live, podKind) {
+	if is(live, apply.Pod) {
 		w.pods = append(w.pods, typed[corev1.Pod](live.Object))
 		return w
 	}
-	all := slices.DeleteFunc(slices.Clone(s.children[live.GetUID()]), func(u object) bool { return !is(u, replicaSetKind, revisionKind) })
+	all := slices.DeleteFunc(slices.Clone(s.children[live.GetUID()]), func(u object) bool { return !is(u, apply.ReplicaSet, apply.ControllerRevision) })
 	slices.SortFunc(all, func(a, b object) int { return cmp.Compare(revisionNumber(b), revisionNumber(a)) })
 	if !observed(live) || len(all) > 0 && !isCurrentRevision(live, all[0]) {
 		return w
@@ -112,7 +112,7 @@ func (s state) workload(live object) workload {
 		switch {
 		case pod.DeletionTimestamp != nil:
 			w.terminating = true
-		case podrules.HasEnded(pod) && !is(live, jobKind): // it has finished, or its controller replaces it
+		case podrules.HasEnded(pod) && !is(live, apply.Job): // it has finished, or its controller replaces it
 		case len(w.revisions) == 0 || strings.HasSuffix(w.revisions[0].GetName(), hash):
 			w.pods = append(w.pods, pod)
 		default:
@@ -133,9 +133,9 @@ func isCurrentRevision(live, newest object) bool {
 // podsOf returns the pods of all revisions of a workload, in the order of their names.
 func (s state) podsOf(live object) (pods []*corev1.Pod) {
 	for _, child := range s.children[live.GetUID()] {
-		if is(child, podKind) {
+		if is(child, apply.Pod) {
 			pods = append(pods, typed[corev1.Pod](child.Object))
-		} else if is(child, replicaSetKind) {
+		} else if is(child, apply.ReplicaSet) {
 			pods = append(pods, s.podsOf(child)...)
 		}
 	}
@@ -163,7 +163,7 @@ func (s state) remainingPod(live object) object {
 
 // service returns the Deployment or DaemonSet of a Compose service, or nil.
 func (s state) service(namespace, workload string) object {
-	return cmp.Or(s.objects[key{deploymentKind, namespace, workload}], s.objects[key{daemonSetKind, namespace, workload}])
+	return cmp.Or(s.objects[key{apply.Deployment, namespace, workload}], s.objects[key{apply.DaemonSet, namespace, workload}])
 }
 
 // storedData gives package compose the data of a project's Secrets and ConfigMaps.

@@ -78,7 +78,7 @@ func (d *Deployed) Status(ctx context.Context) (Status, error) {
 		}
 	}
 	_ = together(members, func(i int, u object) error {
-		if podSpec(u) != nil || isPublic(u) {
+		if apply.PodSpec(u) != nil || isPublic(u) {
 			o, _ := d.diagnose(ctx, u)
 			diagnoses[i] = o.why
 		}
@@ -86,10 +86,10 @@ func (d *Deployed) Status(ctx context.Context) (Status, error) {
 	})
 	for i, u := range members {
 		switch {
-		case is(u, jobKind) && slices.ContainsFunc(members, func(other object) bool { return isLaterRun(other, u) }):
-		case podSpec(u) != nil:
+		case is(u, apply.Job) && slices.ContainsFunc(members, func(other object) bool { return isLaterRun(other, u) }):
+		case apply.PodSpec(u) != nil:
 			s.addService(live, u, diagnoses[i])
-		case is(u, claimKind):
+		case is(u, apply.Claim):
 			s.Volumes = append(s.Volumes, u.GetName())
 		case isNodePort(u):
 			s.URLs = append(s.URLs, urls.Of(ctx, d.cluster, u)...)
@@ -107,7 +107,7 @@ func (d *Deployed) Status(ctx context.Context) (Status, error) {
 
 // isLaterRun reports whether u is a newer Job of the same service.
 func isLaterRun(u, job object) bool {
-	return is(u, jobKind) && serviceName(u) == serviceName(job) && u.GetCreationTimestamp().After(job.GetCreationTimestamp().Time)
+	return is(u, apply.Job) && serviceName(u) == serviceName(job) && u.GetCreationTimestamp().After(job.GetCreationTimestamp().Time)
 }
 
 func (s *Status) addService(live state, u object, d holtapi.Diagnosis) {
@@ -135,7 +135,7 @@ func (s *Status) addProblem(live object, d holtapi.Diagnosis) {
 		return
 	}
 	f := d.Findings[at]
-	if is(live, jobKind) && hasFailed(live) {
+	if is(live, apply.Job) && hasFailed(live) {
 		f.Next = nextAfterFailedJob
 	}
 	s.Problems = append(s.Problems, Problem{Object: apply.Name(live), Reason: f.Reason(), Next: f.Next})

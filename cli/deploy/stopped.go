@@ -6,6 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 )
 
@@ -14,7 +15,7 @@ import (
 const stoppedAnnotation = "holt.dev/stopped"
 
 func isStoppable(u object) bool {
-	return is(u, deploymentKind, statefulSetKind, daemonSetKind, cronJobKind)
+	return is(u, apply.Deployment, apply.StatefulSet, apply.DaemonSet, apply.CronJob)
 }
 
 func hasReplicas(u object) bool { return field[map[string]any](u, "spec")["replicas"] != nil }
@@ -41,18 +42,18 @@ func predatesStages(u object) bool { return u.GetAnnotations()[compose.StageAnno
 
 // isComposeService also recognizes the Deployments of v0.3.0.
 func isComposeService(u object) bool {
-	containers := mapsIn(podSpec(u)["containers"])
+	containers := mapsIn(apply.PodSpec(u)["containers"])
 	hasOwnLabel := u.GetLabels()[compose.ServiceLabel] == u.GetName() && len(containers) == 1 && containers[0]["name"] == u.GetName()
-	return !predatesStages(u) || hasOwnLabel && podSpec(u)["enableServiceLinks"] == false
+	return !predatesStages(u) || hasOwnLabel && apply.PodSpec(u)["enableServiceLinks"] == false
 }
 
 // stopPatch returns the merge patch that stops a workload.
 func stopPatch(live object) map[string]any {
 	patch := annotationPatch(map[string]any{stoppedAnnotation: strconv.FormatInt(field[int64](live, "spec.replicas"), 10)})
 	switch {
-	case is(live, cronJobKind):
+	case is(live, apply.CronJob):
 		patch["spec"] = map[string]any{"suspend": true}
-	case is(live, daemonSetKind):
+	case is(live, apply.DaemonSet):
 		patch["spec"] = nodeSelectorPatch("true")
 	default:
 		patch["spec"] = map[string]any{"replicas": int64(0)}
@@ -64,9 +65,9 @@ func stopPatch(live object) map[string]any {
 func startPatch(live object) map[string]any {
 	patch := annotationPatch(map[string]any{stoppedAnnotation: nil, parkedAnnotation: nil})
 	switch {
-	case is(live, cronJobKind):
+	case is(live, apply.CronJob):
 		patch["spec"] = map[string]any{"suspend": false}
-	case is(live, daemonSetKind):
+	case is(live, apply.DaemonSet):
 		patch["spec"] = nodeSelectorPatch(nil)
 	default:
 		replicas, _ := strconv.ParseInt(live.GetAnnotations()[stoppedAnnotation], 10, 32) // 0 if it was scaled by hand

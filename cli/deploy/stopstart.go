@@ -43,7 +43,7 @@ func (p project) planStop(live state, services []string) (*plan, error) {
 		case isDone(u):
 			continue
 		case !isStoppable(u):
-			if !is(u, jobKind) || statusCount(u, "active") > 0 {
+			if !is(u, apply.Job) || statusCount(u, "active") > 0 {
 				result.note("Warning: %s keeps running, because it could not be started again. To stop it, delete it.", apply.Name(u))
 			}
 			continue
@@ -54,7 +54,7 @@ func (p project) planStop(live state, services []string) (*plan, error) {
 		steps = append(steps, s)
 	}
 	for _, u := range p.oneOffs(live) { // they may still be using the volumes
-		if is(u, podKind) && !podrules.HasEnded(typed[corev1.Pod](u.Object)) {
+		if is(u, apply.Pod) && !podrules.HasEnded(typed[corev1.Pod](u.Object)) {
 			result.note("Warning: a one-off command keeps running. To stop it, run: %s", p.command("delete", u))
 		}
 	}

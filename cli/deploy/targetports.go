@@ -17,7 +17,7 @@ func (p *planner) warnOfMovedPorts() {
 	}
 	steps := p.steps()
 	for _, service := range steps {
-		if service.action != changes || !is(service.object, serviceKind) {
+		if service.action != changes || !is(service.object, apply.Service) {
 			continue
 		}
 		for _, s := range steps {

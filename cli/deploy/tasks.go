@@ -57,7 +57,7 @@ func isParked(live object) bool {
 
 // hasFinished reports whether a Deployment has run to its end. live may be nil.
 func hasFinished(live object) bool {
-	if live == nil || !is(live, deploymentKind) {
+	if live == nil || !is(live, apply.Deployment) {
 		return false
 	}
 	return isParked(live) || composepod.HasFinished(typed[appsv1.Deployment](live.Object))
@@ -65,9 +65,9 @@ func hasFinished(live object) bool {
 
 func isSuperseded(job object) bool { return job.GetAnnotations()[supersededAnnotation] != "" }
 
-func isUnfinishedJob(u object) bool { return is(u, jobKind) && !rolledOut(u) && !hasFailed(u) }
+func isUnfinishedJob(u object) bool { return is(u, apply.Job) && !rolledOut(u) && !hasFailed(u) }
 
-func isDone(live object) bool { return hasFinished(live) || is(live, jobKind) && rolledOut(live) }
+func isDone(live object) bool { return hasFinished(live) || is(live, apply.Job) && rolledOut(live) }
 
 // seenClaims returns the entries of seenClaimsAnnotation, or nil.
 func seenClaims(live object) []string {
@@ -141,7 +141,7 @@ func (p *planner) staysFinished(s *step) bool {
 	if p.rollback != nil {
 		return p.rollback.hadFinished(s.object)
 	}
-	if is(s.live, jobKind) {
+	if is(s.live, apply.Job) {
 		return s.live.GetAnnotations()[parkedAnnotation] != ""
 	}
 	if p.files == nil || !hasFinished(s.live) || !mayFinish(s.object) || p.rerunReason(s.live) != "" {
@@ -166,11 +166,11 @@ func (p *planner) doesSameWork(old, present object) bool {
 // followPreviousJob finds the version that a new Job follows. If v0.4.0 has run that, and only the translation has changed, the new Job
 // does not run.
 func (p *planner) followPreviousJob(s *step) {
-	if p.files == nil || !is(s.object, jobKind) {
+	if p.files == nil || !is(s.object, apply.Job) {
 		return
 	}
 	for _, job := range p.live.members(p.project.record) {
-		if is(job, jobKind) && serviceName(job) == serviceName(s.object) && !isSuperseded(job) {
+		if is(job, apply.Job) && serviceName(job) == serviceName(s.object) && !isSuperseded(job) {
 			s.previous = job
 		}
 	}
@@ -182,7 +182,7 @@ func (p *planner) followPreviousJob(s *step) {
 }
 
 func mayFinish(u object) bool {
-	return is(u, deploymentKind) && composepod.MayFinish(templateOf(u).Annotations)
+	return is(u, apply.Deployment) && composepod.MayFinish(templateOf(u).Annotations)
 }
 
 // park keeps a task from running the template that it gets.
@@ -192,7 +192,7 @@ func park(s *step) {
 	s.applies = s.object.DeepCopy()
 	s.applies.SetAnnotations(labels.Merge(s.object.GetAnnotations(), labels.Set{parkedAnnotation: "true"}))
 	count := "replicas"
-	if is(s.object, jobKind) {
+	if is(s.object, apply.Job) {
 		count = "completions"
 	}
 	_ = unstructured.SetNestedField(s.applies.Object, int64(0), "spec", count) // the API rejects a spec that is no map
@@ -207,7 +207,7 @@ func skippedOutcome(u object) string {
 func (p *planner) supersede(s *step) {
 	for _, job := range p.live.members(p.project.record) {
 		switch {
-		case !is(job, jobKind) || serviceName(job) != serviceName(s.object) || job.GetName() == s.object.GetName():
+		case !is(job, apply.Job) || serviceName(job) != serviceName(s.object) || job.GetName() == s.object.GetName():
 		case isUnfinishedJob(job):
 			s.removes = append(s.removes, job)
 			p.note("Warning: %s has not finished, and will be stopped before %s starts.", apply.Name(job), apply.Name(s.object))
@@ -219,7 +219,7 @@ func (p *planner) supersede(s *step) {
 
 // settleTask runs a finished service again if there is a reason, and has each task that runs record its PVCs.
 func (p *planner) settleTask(s *step) {
-	isTask := is(s.object, jobKind) || mayFinish(s.object)
+	isTask := is(s.object, apply.Job) || mayFinish(s.object)
 	if p.files == nil || !isTask || s.outcome != "" {
 		return
 	}

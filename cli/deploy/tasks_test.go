@@ -4,6 +4,8 @@ import (
 	"io"
 	"slices"
 	"testing"
+
+	"github.com/holt-project/holt/cli/apply"
 )
 
 const seeded = `
@@ -84,18 +86,18 @@ func TestAJobOfV040DoesNotRunAgainForANewTranslation(t *testing.T) {
 	job := old.objects()[len(old.objects())-1]
 	job.SetName("seed-old")
 	job.SetAnnotations(nil)
-	mapsIn(podSpec(job)["containers"])[0]["env"] = []any{map[string]any{"name": "HOST", "value": "db"}}
+	mapsIn(apply.PodSpec(job)["containers"])[0]["env"] = []any{map[string]any{"name": "HOST", "value": "db"}}
 	s.deploy(old)
 	s.setStatus(job, `{conditions: [{type: Complete, status: "True"}]}`)
 	expect(t, printed(&s.plan(s.compose(edited(text, "HOST: db", "HOST: other"))).plan, true), "change seed: variables, runs again")
 
 	expect(t, s.deploy(s.compose(text)), "does not run again")
-	jobs := s.state().ofKind(jobKind)
+	jobs := s.state().ofKind(apply.Job)
 	expect(t, jobs[0], "completions:0", "! seed-old")
 	s.setStatus(jobs[0], `{conditions: [{type: Complete, status: "True"}]}`)
 	expect(t, s.deploy(s.compose(text)), "No service changes")
 	expect(t, s.deploy(s.compose(text, "seed")), "replace seed: runs again")
-	expect(t, s.state().ofKind(jobKind)[0], "! completions:0")
+	expect(t, s.state().ofKind(apply.Job)[0], "! completions:0")
 }
 
 func TestAServiceThatMustBeHealthyMustNotFinish(t *testing.T) {
@@ -117,11 +119,11 @@ func TestOneVersionOfAJobRunsAtATime(t *testing.T) {
 	text := edited(seeded, `"seed:1",`, `"seed:1", deploy: {mode: replicated-job},`)
 	s := newShop(t)
 	s.deploy(s.compose(text))
-	s.setStatus(s.state().ofKind(jobKind)[0], `{conditions: [{type: Complete, status: "True"}]}`)
+	s.setStatus(s.state().ofKind(apply.Job)[0], `{conditions: [{type: Complete, status: "True"}]}`)
 	s.fail(s.compose(edited(text, "seed:1", "seed:2")))
 	p := s.fail(s.compose(text))
 	expect(t, printed(&p.plan, true), "runs again because another version has run since")
-	for _, job := range s.state().ofKind(jobKind) {
+	for _, job := range s.state().ofKind(apply.Job) {
 		expect(t, job, "seed:1")
 	}
 }

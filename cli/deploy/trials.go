@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 )
@@ -20,11 +21,11 @@ import (
 // rolls reports whether a workload starts a new pod before it stops an old one. u may lack the API's defaults.
 func rolls(u object) bool {
 	isZero := func(surge any) bool { return surge == int64(0) || surge == "0%" }
-	if is(u, daemonSetKind) {
+	if is(u, apply.DaemonSet) {
 		surge := field[any](u, "spec.updateStrategy.rollingUpdate.maxSurge")
 		return surge != nil && !isZero(surge)
 	}
-	return is(u, deploymentKind) && !isRecreated(u) && !isZero(field[any](u, "spec.strategy.rollingUpdate.maxSurge"))
+	return is(u, apply.Deployment) && !isRecreated(u) && !isZero(field[any](u, "spec.strategy.rollingUpdate.maxSurge"))
 }
 
 // chosenGuard returns the value of guard.Annotation that the user has set in the files or on the live object, or "".
@@ -52,7 +53,7 @@ func (s *step) optsOut() bool { return s.chosenGuard() == "false" }
 // setDefaultGuard adds the default annotation to what a step applies, or removes it. The step's object stays as it is, so the
 // annotation is in no release, and never makes two releases differ.
 func (s *step) setDefaultGuard(isOn bool) {
-	if s.applies == nil || !is(s.object, deploymentKind) || !rolls(s.object) || s.chosenGuard() != "" {
+	if s.applies == nil || !is(s.object, apply.Deployment) || !rolls(s.object) || s.chosenGuard() != "" {
 		return
 	}
 	annotations := map[string]string{}
@@ -72,7 +73,7 @@ func (s *step) setDefaultGuard(isOn bool) {
 // warnIfUnguarded says so if a service would get the default guard, but the servers are too old for it.
 func (p *planner) warnIfUnguarded() {
 	wouldBeGuarded := func(s *step) bool {
-		return s.replacesPods && is(s.object, deploymentKind) && rolls(s.object) && s.chosenGuard() == ""
+		return s.replacesPods && is(s.object, apply.Deployment) && rolls(s.object) && s.chosenGuard() == ""
 	}
 	if !p.hasVerdicts && !p.skipsTrials && slices.ContainsFunc(p.steps(), wouldBeGuarded) {
 		p.notes = append(p.notes, "Warning: this release is not guarded, because some servers are too old for that. Upgrade them first.")
@@ -81,7 +82,7 @@ func (p *planner) warnIfUnguarded() {
 
 // isTried reports whether the cluster will compare a step's new version with pods of the old one.
 func (s *step) isTried() bool {
-	if s.live == nil || !is(s.object, deploymentKind) || !rolls(s.object) || s.optsOut() || !isServing(s.live) {
+	if s.live == nil || !is(s.object, apply.Deployment) || !rolls(s.object) || s.optsOut() || !isServing(s.live) {
 		return false
 	}
 	isGuarded := s.chosenGuard() != "" || guard.IsRequested(cmp.Or(s.applies, s.live).GetAnnotations())
@@ -99,7 +100,7 @@ func (s *step) mayMigrate() bool {
 	switch {
 	case s.applies == nil || s.action == leavesAlone || isSkipped || !isWorkload(s.object):
 		return false
-	case is(s.object, jobKind):
+	case is(s.object, apply.Job):
 		return s.action != changes || isUnfinishedJob(s.live)
 	case s.live == nil:
 		return false
@@ -144,7 +145,7 @@ func (p *planner) tryPortsFirst() {
 // isRunningWorker reports whether a step changes a workload without a port that can wait for the trials of others. Jobs, and the
 // workloads that are new or down, cannot, because the one on trial may need them.
 func (p *planner) isRunningWorker(s *step) bool {
-	isRunning := s.live != nil && (isServing(s.live) || is(s.live, cronJobKind))
+	isRunning := s.live != nil && (isServing(s.live) || is(s.live, apply.CronJob))
 	return isRunning && s.action == changes && isStoppable(s.object) && !p.hasPort(s.object)
 }
 
@@ -175,7 +176,7 @@ func (p *planner) hasPort(workload object) bool {
 // selects reports whether an object is a Service that leads to the pods of a workload. It converts neither of them, because it is
 // called for every pair.
 func selects(u, workload object) bool {
-	if !is(u, serviceKind) || u.GetNamespace() != workload.GetNamespace() {
+	if !is(u, apply.Service) || u.GetNamespace() != workload.GetNamespace() {
 		return false
 	}
 	selector := field[map[string]any](u, "spec.selector")

@@ -32,7 +32,7 @@ func serving(t *testing.T, files string) *shop {
 }
 
 func (s *shop) startAll() {
-	for _, u := range s.state().ofKind(deploymentKind) {
+	for _, u := range s.state().ofKind(apply.Deployment) {
 		s.setStatus(u, "{replicas: 1, updatedReplicas: 1, availableReplicas: 1}")
 	}
 }

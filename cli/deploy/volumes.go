@@ -26,7 +26,7 @@ func (p *planner) checkData() error {
 		}
 	}
 	for _, old := range p.toPrune() {
-		if !is(old, jobKind, replicaSetKind, revisionKind) {
+		if !is(old, apply.Job, apply.ReplicaSet, apply.ControllerRevision) {
 			p.noteClaimsBesides(old, stillMounted)
 		}
 	}

@@ -213,7 +213,7 @@ func goal(u object) string {
 	switch {
 	case isPaused(u):
 		return "paused"
-	case is(u, jobKind):
+	case is(u, apply.Job):
 		return "complete"
 	}
 	return "ready"

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/holt-project/holt/cli/apply"
 )
 
 func TestWhenAWaitEnds(t *testing.T) {
@@ -41,7 +43,7 @@ func TestWhenAWaitEnds(t *testing.T) {
 			lives := map[object]life{}
 			began := time.Now()
 			for _, l := range c.lives {
-				u := newObject(deploymentKind, "a", "b")
+				u := newObject(apply.Deployment, "a", "b")
 				objects = append(objects, u)
 				lives[u] = l
 			}
@@ -58,7 +60,7 @@ func TestWhenAWaitEnds(t *testing.T) {
 
 func TestAWorkloadThatIsStillStartingIsNotBlamed(t *testing.T) {
 	observed := func(name string, o observation) *waiter {
-		w := &waiter{object: newObject(deploymentKind, "a", name)}
+		w := &waiter{object: newObject(apply.Deployment, "a", name)}
 		w.update(o)
 		return w
 	}

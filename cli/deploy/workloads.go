@@ -83,7 +83,7 @@ func (e *executor) noteIfHeld(live object) {
 }
 
 func (e *executor) observeStop(live state, u object) observation {
-	if is(u, cronJobKind) {
+	if is(u, apply.CronJob) {
 		return observation{ready: true, state: "is suspended"}
 	}
 	pod := live.remainingPod(u)
@@ -100,7 +100,7 @@ func (e *executor) track(ctx context.Context, s *step, live state) (observation,
 	if err := e.verify(ctx, s, present); err != nil {
 		return observation{}, err
 	}
-	if is(present, cronJobKind) {
+	if is(present, apply.CronJob) {
 		return observation{ready: true, state: "is resumed"}, nil
 	}
 	done := e.progress[s]
@@ -118,7 +118,7 @@ func (e *executor) track(ctx context.Context, s *step, live state) (observation,
 	}
 	done.isStarting = done.isStarting || o.restarts > 0 || observed(present) && !o.ready
 	done.restarts = o.restarts
-	if done.isStarting && !is(present, jobKind) && o.state == "" {
+	if done.isStarting && !is(present, apply.Job) && o.state == "" {
 		o.steady = steady
 		hasHadItsTrial := isComposeService(present) && time.Duration(field[int64](present, "spec.minReadySeconds"))*time.Second > steady
 		if hasHadItsTrial {
@@ -172,7 +172,7 @@ func (e *executor) observe(ctx context.Context, s *step, w workload) (o observat
 	if s.action == changes && (s.replacesPods || isRejected(s.live)) && !e.plan.skipsTrials {
 		o.evidence = w.trialEvidence(s.earlierTrials)
 	}
-	isGuarded := !e.plan.skipsTrials && guard.IsRequested(w.live.GetAnnotations()) && is(w.live, deploymentKind) && rolls(w.live)
+	isGuarded := !e.plan.skipsTrials && guard.IsRequested(w.live.GetAnnotations()) && is(w.live, apply.Deployment) && rolls(w.live)
 	o.isReplacing = isGuarded && len(w.oldPods) > 0
 	o.updated = int64(len(w.pods))
 	o.restarts = w.restartCount()
@@ -204,7 +204,7 @@ func (e *executor) pausedByHand(live object) observation {
 		Next:    "resume it, and then deploy again",
 		Command: e.command("rollout resume", live),
 	}
-	if is(live, jobKind) {
+	if is(live, apply.Job) {
 		finding.Command = e.command("patch", live) + ` -p '{"spec":{"suspend":false}}'`
 	}
 	return failure(live, "paused", finding)
@@ -231,17 +231,17 @@ func (e *executor) examine(ctx context.Context, w workload) (o observation) {
 	unready := slices.DeleteFunc(slices.Clone(w.pods), podutil.Ready)
 	failed := hasFailed(w.live)
 	switch {
-	case failed || is(w.live, jobKind):
+	case failed || is(w.live, apply.Job):
 		o, _ = e.diagnose(ctx, w.live)
 		o.failed = failed
-		if failed && o.faulty && is(w.live, jobKind) {
+		if failed && o.faulty && is(w.live, apply.Job) {
 			o.why.Findings[0].Next = nextAfterFailedJob
 		}
 		return o
 	case len(unready) > 0:
 		o, _ = e.diagnose(ctx, podObject(worst(unready)))
 	case len(w.pods) > 0 && w.guardState() == guard.Trying: // only the verdict is missing
-	case is(w.live, deploymentKind) && len(w.revisions) > 0:
+	case is(w.live, apply.Deployment) && len(w.revisions) > 0:
 		o, _ = e.diagnose(ctx, w.revisions[0])
 	default:
 		o, _ = e.diagnose(ctx, w.live)

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/workloads/guard"
 	"github.com/holt-project/holt/internal/contract/workloads/revisions"
@@ -39,9 +40,9 @@ func TestANewPodThatHasCrashedMustOutliveItsLastRun(t *testing.T) {
 func TestADeploySaysThatATrialWasSkipped(t *testing.T) {
 	live := parseWorkload(t, "Deployment", "spec: {replicas: 1}, status: {replicas: 1, updatedReplicas: 1, availableReplicas: 1}")
 	live.SetAnnotations(map[string]string{guard.Annotation: guard.Automatic})
-	current := newObject(replicaSetKind, "shop", "web-2")
+	current := newObject(apply.ReplicaSet, "shop", "web-2")
 	current.SetAnnotations(map[string]string{guard.StateAnnotation: string(guard.Skipped), guard.EvidenceAnnotation: "no room"})
-	w := workload{live: live, revisions: []object{current, newObject(replicaSetKind, "shop", "web-1")}}
+	w := workload{live: live, revisions: []object{current, newObject(apply.ReplicaSet, "shop", "web-1")}}
 	o := quietExecutor(io.Discard).observe(t.Context(), &step{action: changes, object: live, live: live, replacesPods: true}, w)
 	expect(t, o.evidence, "warning: it has rolled out without a trial: no room")
 }
@@ -49,10 +50,10 @@ func TestADeploySaysThatATrialWasSkipped(t *testing.T) {
 func TestAReadyPodOnTrialIsNoFault(t *testing.T) {
 	live := parseWorkload(t, "Deployment", "spec: {replicas: 1}, status: {replicas: 2, updatedReplicas: 1, availableReplicas: 2}")
 	live.SetAnnotations(map[string]string{guard.Annotation: "5m"})
-	current := newObject(replicaSetKind, "shop", "web-2")
+	current := newObject(apply.ReplicaSet, "shop", "web-2")
 	current.SetAnnotations(map[string]string{guard.StateAnnotation: string(guard.Trying)})
 	pod := &corev1.Pod{Status: corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}}}
-	w := workload{live: live, revisions: []object{current, newObject(replicaSetKind, "shop", "web-1")}, pods: []*corev1.Pod{pod}}
+	w := workload{live: live, revisions: []object{current, newObject(apply.ReplicaSet, "shop", "web-1")}, pods: []*corev1.Pod{pod}}
 	e := quietExecutor(io.Discard)
 	// A ReplicaSet on trial reports no ready pod, to keep Helm waiting.
 	e.Diagnose = func(context.Context, *client.Client, string, string, string) (holtapi.Diagnosis, error) {
@@ -68,7 +69,7 @@ func TestOnlyAPlanWithoutTrialsSkipsOne(t *testing.T) {
 		s := serving(t, webAndWorker)
 		web := s.deployment("web")
 		for revision, state := range map[string]guard.State{"1": guard.Passed, "2": guard.Trying} {
-			set := newObject(replicaSetKind, "shop", "web-"+revision)
+			set := newObject(apply.ReplicaSet, "shop", "web-"+revision)
 			set.SetAnnotations(map[string]string{revisions.Annotation: revision, guard.StateAnnotation: string(state)})
 			set.SetOwnerReferences([]metav1.OwnerReference{{UID: web.GetUID(), Controller: new(true)}})
 			set.Object["spec"] = web.Object["spec"]

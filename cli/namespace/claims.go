@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/contract/volumes/volumebackup"
@@ -53,7 +54,7 @@ type claimStep struct {
 
 // claim returns the saved claim with a name, or nil.
 func (s *source) claim(name string) object {
-	at := slices.IndexFunc(s.saved.Objects, func(u object) bool { return u.GetName() == name && is(u, claimKind) })
+	at := slices.IndexFunc(s.saved.Objects, func(u object) bool { return u.GetName() == name && is(u, apply.Claim) })
 	if at < 0 {
 		return nil
 	}
@@ -91,7 +92,7 @@ func lastRestoreOf(u object) volumebackup.Restored {
 
 func (p *plan) planClaims(copier *copier) {
 	for _, u := range p.source.saved.Objects {
-		if is(u, claimKind) && !isEphemeral(u) {
+		if is(u, apply.Claim) && !isEphemeral(u) {
 			c := p.planClaim(u, copier)
 			p.claims = append(p.claims, c)
 			p.adviseOn(c)
@@ -222,7 +223,7 @@ func (p *plan) usesEmptyClaim(workload object) bool {
 }
 
 func usesClaim(workload object, claim string) bool {
-	for _, v := range mapsAt(podSpecOf(workload), "volumes") {
+	for _, v := range mapsAt(apply.PodSpec(workload), "volumes") {
 		if field[string](v, "persistentVolumeClaim.claimName") == claim {
 			return true
 		}

@@ -66,21 +66,21 @@ func (c *copier) edit(u object) (omitted string) {
 		return "its operator could act on the original's outside services"
 	case is(u, siteKinds...):
 		return "a copy shares no host name with the original"
-	case is(u, secretKind) && isIssued(u):
+	case is(u, apply.Secret) && isIssued(u):
 		return "it has the certificate of the original's host"
-	case is(u, serviceKind):
+	case is(u, apply.Service):
 		c.editService(u)
-	case is(u, secretKind):
+	case is(u, apply.Secret):
 		if err := c.editSecret(u); err != nil {
 			return "Helm's record of the release cannot be read: " + err.Error()
 		}
-	case is(u, configMapKind) && u.GetLabels()["owner"] == "helm" && field[string](u.Object, "data.release") != "":
+	case is(u, apply.ConfigMap) && u.GetLabels()["owner"] == "helm" && field[string](u.Object, "data.release") != "":
 		record, err := c.editHelmRelease([]byte(field[string](u.Object, "data.release"))) // HELM_DRIVER=configmap
 		if err != nil {
 			return "Helm's record of the release cannot be read: " + err.Error()
 		}
 		field[map[string]any](u.Object, "data")["release"] = string(record)
-	case is(u, configMapKind):
+	case is(u, apply.ConfigMap):
 		if err := deploy.EditForCopy(u, func(released object) bool { return c.edit(released) == "" }); err != nil {
 			return "the project's saved releases cannot be read: " + err.Error()
 		}
@@ -119,9 +119,9 @@ func (c *copier) editService(u object) {
 
 // editPodSpec takes away the ports and the storage that a workload would share with the original.
 func (c *copier) editPodSpec(u object) {
-	spec := podSpecOf(u)
+	spec := apply.PodSpec(u)
 	notef := func(format string, args ...any) {
-		if !isControlledBy(u, deploymentKind, statefulSetKind, daemonSetKind, cronJobKind) {
+		if !isControlledBy(u, apply.Deployment, apply.StatefulSet, apply.DaemonSet, apply.CronJob) {
 			c.plan.notef("%s "+format, append([]any{apply.Name(u)}, args...)...)
 		}
 	}

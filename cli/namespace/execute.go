@@ -163,7 +163,7 @@ func (r *restorer) backUpPresent(ctx context.Context) error {
 // pass for the way back. Only the volumes are saved again, because pods may have written to them since.
 func (r *restorer) takeOver(ctx context.Context, replaced *journal) error {
 	r.journal.Undo = replaced.Undo
-	all, err := r.list(ctx, claimKind)
+	all, err := r.list(ctx, apply.Claim)
 	if err != nil {
 		return err
 	}
@@ -235,7 +235,7 @@ func (r *restorer) post(ctx context.Context, path string, query url.Values) erro
 // restoreConfiguration deletes the newer objects, and writes all that start no pods.
 func (r *restorer) restoreConfiguration(ctx context.Context) error {
 	err := together(r.plan.deletes, func(u object) error {
-		if is(u, claimKind) {
+		if is(u, apply.Claim) {
 			return r.deleteClaim(ctx, u)
 		}
 		return r.delete(ctx, u)
@@ -299,7 +299,7 @@ func (r *restorer) awaitWorkloads(ctx context.Context) error {
 	var pending []object
 	for _, s := range r.plan.steps {
 		hasServed := wasServing(s.saved) || s.live != nil && wasServing(s.live)
-		if is(s.saved, deploymentKind, statefulSetKind, daemonSetKind) && !s.isStopped && hasServed {
+		if is(s.saved, apply.Deployment, apply.StatefulSet, apply.DaemonSet) && !s.isStopped && hasServed {
 			pending = append(pending, s.desired)
 		}
 	}
@@ -335,7 +335,7 @@ func (r *restorer) printResult(ctx context.Context) error {
 	}
 	var addresses []string
 	for _, s := range r.plan.steps {
-		isPublished := is(s.desired, siteKinds...) || is(s.desired, serviceKind) && field[string](s.desired.Object, "spec.type") != "ClusterIP"
+		isPublished := is(s.desired, siteKinds...) || is(s.desired, apply.Service) && field[string](s.desired.Object, "spec.type") != "ClusterIP"
 		if !isPublished || r.isCopy() { // a copy is stopped, so nothing would answer
 			continue
 		}
@@ -358,7 +358,7 @@ func (r *restorer) printResult(ctx context.Context) error {
 // delete deletes an object without its dependents. The plan decides about each of those, and some are claims.
 func (r *restorer) delete(ctx context.Context, live object) error {
 	policy := metav1.DeletePropagationOrphan
-	if is(live, podKind, serviceKind, endpointsKind, gatewayKind, claimKind) { // their dependents are derived
+	if is(live, apply.Pod, apply.Service, endpointsKind, apply.Gateway, apply.Claim) { // their dependents are derived
 		policy = metav1.DeletePropagationBackground
 	}
 	if err := r.applier.Delete(ctx, live, policy); err != nil {

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/volumes/restorejournal"
 )
@@ -57,7 +58,7 @@ func decodeJournal(annotations map[string]string) *journal {
 
 func journalMap(namespace string) object {
 	u := &unstructured.Unstructured{}
-	u.SetGroupVersionKind(configMapKind.WithVersion("v1"))
+	u.SetGroupVersionKind(apply.ConfigMap.WithVersion("v1"))
 	u.SetNamespace(namespace)
 	u.SetName(journalName)
 	return u

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/contract/workloads/images"
 )
 
@@ -21,36 +22,22 @@ const (
 )
 
 var (
-	podKind         = schema.GroupKind{Kind: "Pod"}
-	claimKind       = schema.GroupKind{Kind: "PersistentVolumeClaim"}
-	serviceKind     = schema.GroupKind{Kind: "Service"}
-	secretKind      = schema.GroupKind{Kind: "Secret"}
-	configMapKind   = schema.GroupKind{Kind: "ConfigMap"}
 	endpointsKind   = schema.GroupKind{Kind: "Endpoints"}
 	quotaKind       = schema.GroupKind{Kind: "ResourceQuota"}
 	limitRangeKind  = schema.GroupKind{Kind: "LimitRange"}
 	replicationKind = schema.GroupKind{Kind: "ReplicationController"}
-	deploymentKind  = schema.GroupKind{Group: "apps", Kind: "Deployment"}
-	replicaSetKind  = schema.GroupKind{Group: "apps", Kind: "ReplicaSet"}
-	statefulSetKind = schema.GroupKind{Group: "apps", Kind: "StatefulSet"}
-	daemonSetKind   = schema.GroupKind{Group: "apps", Kind: "DaemonSet"}
-	revisionKind    = schema.GroupKind{Group: "apps", Kind: "ControllerRevision"}
-	jobKind         = schema.GroupKind{Group: "batch", Kind: "Job"}
-	cronJobKind     = schema.GroupKind{Group: "batch", Kind: "CronJob"}
-	ingressKind     = schema.GroupKind{Group: "networking.k8s.io", Kind: "Ingress"}
 	sliceKind       = schema.GroupKind{Group: "discovery.k8s.io", Kind: "EndpointSlice"}
 	roleKind        = schema.GroupKind{Group: rbacGroup, Kind: "Role"}
 	bindingKind     = schema.GroupKind{Group: rbacGroup, Kind: "RoleBinding"}
-	gatewayKind     = schema.GroupKind{Group: gatewayGroup, Kind: "Gateway"}
 
 	// workloadLayers has the kinds that run pods, each owner before its dependents.
 	workloadLayers = [][]schema.GroupKind{
-		{deploymentKind, statefulSetKind, daemonSetKind, cronJobKind, replicationKind},
-		{replicaSetKind, jobKind},
-		{podKind},
+		{apply.Deployment, apply.StatefulSet, apply.DaemonSet, apply.CronJob, replicationKind},
+		{apply.ReplicaSet, apply.Job},
+		{apply.Pod},
 	}
 	// siteKinds are the kinds that claim host names.
-	siteKinds = []schema.GroupKind{ingressKind, gatewayKind, {Group: gatewayGroup, Kind: "HTTPRoute"},
+	siteKinds = []schema.GroupKind{apply.Ingress, apply.Gateway, {Group: gatewayGroup, Kind: "HTTPRoute"},
 		{Group: gatewayGroup, Kind: "GRPCRoute"}, {Group: gatewayGroup, Kind: "TLSRoute"}}
 	// transientGroups have objects that describe the moment, or that the servers restore themselves.
 	transientGroups = []string{"events.k8s.io", "coordination.k8s.io", "certificates.k8s.io", "storage.k8s.io", "metrics.k8s.io", images.Group}
@@ -95,7 +82,7 @@ func isTransient(kind schema.GroupKind) bool {
 
 // isCustom reports whether a kind is one that Holt itself does not act on.
 func isCustom(kind schema.GroupKind) bool {
-	known := []string{ingressKind.Group, sliceKind.Group, rbacGroup, gatewayGroup, snapshotGroup, "resource.k8s.io"}
+	known := []string{apply.Ingress.Group, sliceKind.Group, rbacGroup, gatewayGroup, snapshotGroup, "resource.k8s.io"}
 	return strings.Contains(kind.Group, ".") && !slices.Contains(known, kind.Group) && !isTransient(kind)
 }
 
@@ -120,16 +107,6 @@ func typed[T any](u object) *T {
 	value := new(T)
 	_ = runtime.DefaultUnstructuredConverter.FromUnstructured(u.Object, value) // the API has validated it
 	return value
-}
-
-// podSpecOf returns the pod spec of a workload or a revision without copying it. It is nil for other objects.
-func podSpecOf(u object) map[string]any {
-	for _, path := range []string{"spec", "spec.template.spec", "spec.jobTemplate.spec.template.spec", "data.spec.template.spec"} {
-		if spec := field[map[string]any](u.Object, path); spec["containers"] != nil {
-			return spec
-		}
-	}
-	return nil
 }
 
 // annotate sets an annotation, or removes it if the value is empty.

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/contract/volumes/restorejournal"
 )
 
@@ -46,7 +47,7 @@ func (p *plan) planMissing(copier *copier) {
 			continue
 		}
 		reason := "workloads and PVCs come back only together with the data"
-		if !isWorkload(u) && !is(u, claimKind) {
+		if !isWorkload(u) && !is(u, apply.Claim) {
 			reason = p.adapt(s.desired, copier)
 		}
 		if reason != "" {

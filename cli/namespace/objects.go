@@ -27,29 +27,29 @@ import (
 func isDerived(u object, neighbors map[key]object) bool {
 	isAPI := u.GetNamespace() == metav1.NamespaceDefault && u.GetName() == "kubernetes"
 	switch kindOf(u) {
-	case podKind:
+	case apply.Pod:
 		return metav1.GetControllerOf(u) != nil || u.GetAnnotations()[corev1.MirrorPodAnnotationKey] != ""
-	case claimKind:
+	case apply.Claim:
 		return isEphemeral(u)
-	case serviceKind:
-		return isAPI || isControlledBy(u, gatewayKind)
+	case apply.Service:
+		return isAPI || isControlledBy(u, apply.Gateway)
 	case endpointsKind:
-		service := neighbors[key{serviceKind, u.GetName()}]
+		service := neighbors[key{apply.Service, u.GetName()}]
 		return isAPI || service != nil && len(field[map[string]any](service.Object, "spec.selector")) > 0
 	case sliceKind:
-		return isAPI || isControlledBy(u, serviceKind, endpointsKind) || strings.HasSuffix(u.GetLabels()[discoveryv1.LabelManagedBy], ".k8s.io")
-	case configMapKind, secretKind:
+		return isAPI || isControlledBy(u, apply.Service, endpointsKind) || strings.HasSuffix(u.GetLabels()[discoveryv1.LabelManagedBy], ".k8s.io")
+	case apply.ConfigMap, apply.Secret:
 		isKept := u.GetAnnotations()["holt.dev/kept-name"] != ""
-		isOwn := is(u, configMapKind) && (u.GetName() == "kube-root-ca.crt" || u.GetName() == journalName)
+		isOwn := is(u, apply.ConfigMap) && (u.GetName() == "kube-root-ca.crt" || u.GetName() == journalName)
 		return isKept || isOwn || field[string](u.Object, "type") == "holt.dev/acme-order"
 	}
-	return isTransient(kindOf(u)) || kindOf(u).Group == "resource.k8s.io" && isControlledBy(u, podKind)
+	return isTransient(kindOf(u)) || kindOf(u).Group == "resource.k8s.io" && isControlledBy(u, apply.Pod)
 }
 
 // isEphemeral reports whether a claim is that of a pod's generic ephemeral volume. A StatefulSet can also give a claim to a pod, but
 // the name of such a claim ends in that of the pod. claim may be nil.
 func isEphemeral(claim object) bool {
-	return claim != nil && isControlledBy(claim, podKind) && strings.HasPrefix(claim.GetName(), metav1.GetControllerOf(claim).Name+"-")
+	return claim != nil && isControlledBy(claim, apply.Pod) && strings.HasPrefix(claim.GetName(), metav1.GetControllerOf(claim).Name+"-")
 }
 
 // isIssued reports whether Holt has obtained the certificate in a Secret.
@@ -76,13 +76,13 @@ func isManagedElsewhere(job object) bool {
 // asNew removes what the cluster has added to an object, so that it can be created again.
 func asNew(u object) {
 	switch kindOf(u) {
-	case jobKind:
+	case apply.Job:
 		asNewJob(u)
-	case podKind:
+	case apply.Pod:
 		for _, name := range []string{"nodeName", "ephemeralContainers", "priority", "preemptionPolicy"} {
 			unstructured.RemoveNestedField(u.Object, "spec", name)
 		}
-	case secretKind:
+	case apply.Secret:
 		if field[string](u.Object, "type") == string(corev1.SecretTypeServiceAccountToken) { // the token is of the old ServiceAccount
 			delete(u.Object, "data")
 			annotate(u, corev1.ServiceAccountUIDKey, "")
@@ -127,17 +127,17 @@ func (p *plan) stop(s *step, projects deploy.Projects) bool {
 	finished := strings.FieldsFunc(u.GetAnnotations()[composepod.FinishedReplicasAnnotation], func(r rune) bool { return r == ',' })
 	switch {
 	case isHandled:
-	case is(u, podKind):
+	case is(u, apply.Pod):
 		p.omit(u, "a pod cannot be created stopped")
 		return false
-	case is(u, jobKind):
+	case is(u, apply.Job):
 		if !jobHasOutcome(u) && !field[bool](spec, "suspend") {
 			spec["suspend"] = true
 			start = fmt.Sprintf(`kubectl patch %s -p '{"spec":{"suspend":false}}'`, subject)
 		}
 	case replicas > int64(len(finished)):
 		spec["replicas"] = int64(0)
-		if !isControlledBy(u, deploymentKind) {
+		if !isControlledBy(u, apply.Deployment) {
 			start = fmt.Sprintf("kubectl scale %s --replicas=%d", subject, replicas)
 		}
 	}
@@ -149,7 +149,7 @@ func (p *plan) stop(s *step, projects deploy.Projects) bool {
 
 // hostsOf returns the host names that an Ingress, a Gateway or a route asks for.
 func hostsOf(u object) []string {
-	if is(u, ingressKind) {
+	if is(u, apply.Ingress) {
 		return ingress.Hosts(typed[networkingv1.Ingress](u))
 	}
 	hosts, _, _ := unstructured.NestedStringSlice(u.Object, "spec", "hostnames")
@@ -187,7 +187,7 @@ func sharesHostsWith(site object, namespace string) bool {
 }
 
 func isAttachedTo(route, gateway object) bool {
-	return is(gateway, gatewayKind) && slices.ContainsFunc(mapsAt(route.Object, "spec.parentRefs"), func(parent map[string]any) bool {
+	return is(gateway, apply.Gateway) && slices.ContainsFunc(mapsAt(route.Object, "spec.parentRefs"), func(parent map[string]any) bool {
 		return parent["name"] == gateway.GetName() && parent["namespace"] == gateway.GetNamespace()
 	})
 }

@@ -81,7 +81,7 @@ func makePlan(from *source, cluster *survey, o Restore) (*plan, error) {
 	}
 	saved := byKey(from.saved.Objects)
 	for _, u := range from.saved.Objects {
-		if is(u, claimKind) || isDerived(u, saved) || p.wasBeingDeleted(u) {
+		if is(u, apply.Claim) || isDerived(u, saved) || p.wasBeingDeleted(u) {
 			continue
 		}
 		desired := u.DeepCopy()
@@ -167,13 +167,13 @@ func (p *plan) whyOmitted(u object) string {
 		return fmt.Sprintf("the cluster has no CRD for %s in %s", u.GetKind(), u.GetAPIVersion())
 	case p.whyUntouchable(u) != "":
 		return p.whyUntouchable(u)
-	case is(u, podKind) && hasEnded(u):
+	case is(u, apply.Pod) && hasEnded(u):
 		return "it had finished, and would run again"
-	case is(u, jobKind) && jobHasOutcome(u) && isManagedElsewhere(u):
+	case is(u, apply.Job) && jobHasOutcome(u) && isManagedElsewhere(u):
 		return "it had finished, and its controller would run it again"
-	case is(u, jobKind) && !jobHasOutcome(u) && isControlledBy(u, cronJobKind):
+	case is(u, apply.Job) && !jobHasOutcome(u) && isControlledBy(u, apply.CronJob):
 		return "it may have finished since, so its CronJob continues with the next run"
-	case is(u, secretKind) && live != nil && isIssued(live):
+	case is(u, apply.Secret) && live != nil && isIssued(live):
 		return "it has a certificate that may have been renewed since"
 	case is(u, bindingKind) && !p.options.RoleBindings:
 		return p.limitBinding(u, live)
@@ -247,11 +247,11 @@ func (p *plan) planDeletions(saved map[key]object) {
 		isLeftOut := saved[keyOf(u)] != nil && (!isWorkload(u) || p.sparesPod(u))
 		switch {
 		case restored.Has(keyOf(u)) || isLeftOut || isDerived(u, p.live) || u.GetDeletionTimestamp() != nil:
-		case is(u, revisionKind), is(u, secretKind) && isIssued(u):
+		case is(u, apply.ControllerRevision), is(u, apply.Secret) && isIssued(u):
 		case p.whyUntouchable(u) != "":
 			p.omit(u, p.whyUntouchable(u))
 		case p.survey.resumed.hasFilledVolumes(): // the restored workloads may have created it
-		case is(u, claimKind) && !p.options.DeleteNewerClaims:
+		case is(u, apply.Claim) && !p.options.DeleteNewerClaims:
 			p.omit(u, "it is newer, and keeps its data until you delete it with kubectl")
 		case is(u, bindingKind) && hasOthers, is(u, roleKind) && neededRoles.Has(u.GetName()):
 			p.omit(u, "it is newer, but somebody's access depends on it")
@@ -263,7 +263,7 @@ func (p *plan) planDeletions(saved map[key]object) {
 
 // sparesPod reports whether a live object is a pod that had already finished when the source was saved.
 func (p *plan) sparesPod(live object) bool {
-	if !is(live, podKind) || !hasEnded(live) {
+	if !is(live, apply.Pod) || !hasEnded(live) {
 		return false
 	}
 	return slices.ContainsFunc(p.source.saved.Objects, func(u object) bool { return u.GetUID() == live.GetUID() && hasEnded(u) })
@@ -277,7 +277,7 @@ func actionFor(s *step) action {
 	asNew(present)
 	isSame := equality.Semantic.DeepEqual(contentOf(present), contentOf(s.desired))
 	switch {
-	case !isSame && !is(s.live, revisionKind):
+	case !isSame && !is(s.live, apply.ControllerRevision):
 		return changes
 	case isWorkload(s.live):
 		return restarts
@@ -303,7 +303,7 @@ func (p *plan) noteLimits() {
 	if len(withheld) > 0 {
 		p.notef("You may not read these resources, so they stay as they are: %s.", strings.Join(sets.List(withheld), ", "))
 	}
-	if unfinishedIn(&saved.Namespace, byKey(saved.Objects)[key{configMapKind, journalName}]) != nil {
+	if unfinishedIn(&saved.Namespace, byKey(saved.Objects)[key{apply.ConfigMap, journalName}]) != nil {
 		p.notef("WARNING: the namespace was saved in the middle of another restore, so workloads may be missing. Consider an earlier --point.")
 	}
 	if !p.options.isCopy() {
@@ -311,7 +311,7 @@ func (p *plan) noteLimits() {
 	}
 	var secrets []string
 	for _, s := range p.steps {
-		if is(s.desired, secretKind) && !isHelmRelease(s.desired) {
+		if is(s.desired, apply.Secret) && !isHelmRelease(s.desired) {
 			secrets = append(secrets, s.desired.GetName())
 		}
 	}

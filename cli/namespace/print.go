@@ -99,7 +99,7 @@ func (p *plan) headline(now time.Time) string {
 	if !o.isCopy() {
 		text = fmt.Sprintf("This restores the existing namespace %s from %s.\nAll of its pods stop.", o.Namespace, from)
 	}
-	if unfinished := unfinishedIn(p.survey.namespace, p.live[key{configMapKind, journalName}]); unfinished != nil {
+	if unfinished := unfinishedIn(p.survey.namespace, p.live[key{apply.ConfigMap, journalName}]); unfinished != nil {
 		text += " This replaces another restore, which has not finished."
 		if unfinished.Undo == "" {
 			return text + "\nNo recovery point has the state from just before that one, so this CANNOT be undone."
@@ -128,7 +128,7 @@ func (p *plan) remainingSteps() (text string) {
 
 // isHistory reports whether an object is a revision of a workload, which the plan does not mention.
 func isHistory(u object) bool {
-	return is(u, revisionKind) || is(u, replicaSetKind) && isControlledBy(u, deploymentKind)
+	return is(u, apply.ControllerRevision) || is(u, apply.ReplicaSet) && isControlledBy(u, apply.Deployment)
 }
 
 // printNames writes sorted names after a prefix, and wraps long lines.

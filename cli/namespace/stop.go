@@ -30,7 +30,7 @@ func (r *restorer) stopWriters(ctx context.Context) error {
 			return err
 		}
 		doomed = slices.DeleteFunc(doomed, r.plan.sparesPod)
-		if slices.Contains(layer, podKind) && len(doomed) > 0 {
+		if slices.Contains(layer, apply.Pod) && len(doomed) > 0 {
 			r.Note("Stopping the pods.")
 			if err := r.detachClaims(ctx); err != nil {
 				return err
@@ -74,13 +74,13 @@ func (r *restorer) holdClaims(ctx context.Context) error {
 
 // detachClaims takes away the claims that a StatefulSet has given to its pods, which would be deleted along with them.
 func (r *restorer) detachClaims(ctx context.Context) error {
-	all, err := r.list(ctx, claimKind)
+	all, err := r.list(ctx, apply.Claim)
 	if err != nil {
 		return err
 	}
 	return together(all, func(claim object) error {
 		owners := claim.GetOwnerReferences()
-		others := slices.DeleteFunc(slices.Clone(owners), func(ref metav1.OwnerReference) bool { return keyOfOwner(ref).GroupKind == podKind })
+		others := slices.DeleteFunc(slices.Clone(owners), func(ref metav1.OwnerReference) bool { return keyOfOwner(ref).GroupKind == apply.Pod })
 		if isEphemeral(claim) || len(others) == len(owners) {
 			return nil
 		}
@@ -91,11 +91,11 @@ func (r *restorer) detachClaims(ctx context.Context) error {
 func (r *restorer) deleteWorkload(ctx context.Context, u object) error {
 	var patch map[string]any
 	switch {
-	case is(u, statefulSetKind): // or its controller could make it the owner of a claim again just before it disappears
+	case is(u, apply.StatefulSet): // or its controller could make it the owner of a claim again just before it disappears
 		retain := appsv1.RetainPersistentVolumeClaimRetentionPolicyType
 		policy := appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy{WhenDeleted: retain, WhenScaled: retain}
 		patch = map[string]any{"spec": map[string]any{"persistentVolumeClaimRetentionPolicy": policy}}
-	case is(u, podKind): // no other pod takes over, so its clients need no time to move
+	case is(u, apply.Pod): // no other pod takes over, so its clients need no time to move
 		patch = map[string]any{"metadata": map[string]any{"annotations": map[string]any{composepod.SkipPauseAnnotation: "true"}}}
 	}
 	if patch != nil {

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/holtapi"
@@ -198,7 +199,7 @@ func (r *restorer) surveyVolumes(ctx context.Context, s *survey) error {
 	return together(r.source.saved.Volumes, func(pv corev1.PersistentVolume) error {
 		name := pv.Spec.ClaimRef.Name
 		backup, _ := r.source.backupOf(name)
-		claim := live[key{claimKind, name}]
+		claim := live[key{apply.Claim, name}]
 		keepsOtherVolume := r.source.point != nil && claim != nil && field[string](claim.Object, "spec.volumeName") != pv.Name
 		if backup != nil && !backup.Dump || keepsOtherVolume || isEphemeral(r.source.claim(name)) {
 			return nil

@@ -52,7 +52,7 @@ func (r *restorer) tryWrites(ctx context.Context) error {
 	return together(r.plan.steps, func(s *step) error {
 		// A pod or a binding may need objects that do not exist yet.
 		awaitsRole := is(s.desired, bindingKind) && roles[field[string](s.desired.Object, "roleRef.name")] == creates
-		if s.action == keeps || awaitsRole || is(s.desired, podKind) && s.live == nil {
+		if s.action == keeps || awaitsRole || is(s.desired, apply.Pod) && s.live == nil {
 			return nil
 		}
 		var err error
@@ -112,7 +112,7 @@ func (r *restorer) put(ctx context.Context, s *step) (object, error) {
 		return r.createAgain(ctx, s, live)
 	case r.OnlyMissing && s.live == nil: // it has been created since the plan was made
 		return live, nil
-	case is(live, podKind, jobKind, replicaSetKind, revisionKind): // the old ones are gone, so an earlier run has created it
+	case is(live, apply.Pod, apply.Job, apply.ReplicaSet, apply.ControllerRevision): // the old ones are gone, so an earlier run has created it
 		return live, nil
 	case actionFor(&step{desired: s.desired, live: live}) == keeps:
 		return live, nil
@@ -123,7 +123,7 @@ func (r *restorer) put(ctx context.Context, s *step) (object, error) {
 	}
 	// An immutable field may differ. The old object goes only if the new one is acceptable.
 	_, trialErr := r.send(ctx, http.MethodPost, s.desired, true)
-	if trialErr != nil && !apierrors.IsAlreadyExists(trialErr) && !is(live, serviceKind) {
+	if trialErr != nil && !apierrors.IsAlreadyExists(trialErr) && !is(live, apply.Service) {
 		return nil, err
 	}
 	return r.createAgain(ctx, s, live)
@@ -132,7 +132,7 @@ func (r *restorer) put(ctx context.Context, s *step) (object, error) {
 // mayCreateAgain reports whether an object that cannot be updated may be deleted instead. The operator of a custom resource could
 // delete its data along with it.
 func mayCreateAgain(u object) bool {
-	return !is(u, statefulSetKind) && !isCustom(kindOf(u))
+	return !is(u, apply.StatefulSet) && !isCustom(kindOf(u))
 }
 
 func (r *restorer) createAgain(ctx context.Context, s *step, live object) (object, error) {
@@ -158,7 +158,7 @@ func asUpdate(s *step, live object) object {
 // giveUpAddresses removes from a Service the addresses or ports that the server has rejected, and reports whether there were any.
 func (r *restorer) giveUpAddresses(u object, err error) (changed bool) {
 	status, ok := errors.AsType[*apierrors.StatusError](err)
-	if !ok || !is(u, serviceKind) || status.ErrStatus.Details == nil {
+	if !ok || !is(u, apply.Service) || status.ErrStatus.Details == nil {
 		return false
 	}
 	for _, cause := range status.ErrStatus.Details.Causes {
