@@ -83,7 +83,7 @@ func (r *restorer) readJournal(ctx context.Context, namespace *corev1.Namespace)
 	return j, nil
 }
 
-// readUnfinished returns the journal of a restore that has left the namespace half done, whoever has begun it, or nil.
+// readUnfinished returns the journal of a restore that has left the namespace half done, or nil. Any user may have begun it.
 func (r *restorer) readUnfinished(ctx context.Context) (*journal, error) {
 	stored, err := r.applier.Get(ctx, journalMap(r.target()))
 	if err != nil {
