@@ -433,6 +433,12 @@ func (d Disks) Offer(f Found, next, command string) (offeredNext, offeredCommand
 		return next, command
 	}
 	own := d.around.volume(claim.Spec.VolumeName)
+	// Only a restore of the state leaves data without any record, and gives the claim back a volume that it had before.
+	isOrphan := !f.InTrash() && !d.around.volume(f.Volume).Exists() && !placeOf(f).Rejected
+	if isOrphan && own.PV != nil && f.Claimed.After(own.PV.CreationTimestamp.Time) {
+		return fmt.Sprintf("PVC %s/%s got this volume after its present one, so it may have NEWER data; to use it, stop the PVC's pods and adopt it",
+			f.Namespace, f.Claim), command
+	}
 	if !own.Exists() || d.Usable(own) {
 		return next, command
 	}

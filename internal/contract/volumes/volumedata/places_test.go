@@ -45,6 +45,19 @@ func shop(backedUp time.Time, others ...Volume) Surroundings {
 	}
 }
 
+func TestAVolumeThatARestoreOfTheStateHasOrphanedMayBeNewer(t *testing.T) {
+	const adopt = "holt volume adopt later db -n shop"
+	later := Found{Node: "b", Data: directory("later")}
+	later.Claimed = minutesAgo(5)
+	for _, isReady := range []bool{true, false} {
+		disks := disksOf(Report{}, Report{}).In(shop(minutesAgo(9)))
+		disks.ready["a"] = isReady
+		if next, command := disks.Offer(later, "discard it", adopt); command != adopt+" --replace" || !strings.Contains(next, "NEWER") {
+			t.Errorf("got %q and %q", next, command)
+		}
+	}
+}
+
 func TestAnOutageDoesNotLeadToAVolumeThatTheClaimGaveUp(t *testing.T) {
 	empty := localOn("b")
 	empty.Name = "empty"
