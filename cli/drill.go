@@ -104,6 +104,9 @@ func (d *drillFlags) run(cmd *cobra.Command, source string) error {
 	bar.End()
 	report.File = found.Address
 	report.Skipped = found.Skipped
+	if found.SkippedUnreadable {
+		report.AddUnreadableState()
+	}
 	return d.print(cmd, report)
 }
 

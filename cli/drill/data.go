@@ -32,6 +32,13 @@ func (r *Report) OnlyDataFailed() bool {
 	return r.dataProblems > 0 && r.dataProblems == len(r.Problems)
 }
 
+// AddUnreadableState fails a drill that had to pass over a newer backup of the state.
+func (r *Report) AddUnreadableState() {
+	r.Problems = append(r.Problems, "the newest backup of the state cannot be read, so a recovery would use an older one; "+
+		"if a key is missing, get a new file with holt keys export --new-recovery-key")
+	r.dataProblems++
+}
+
 // printVolumes writes a table, whose columns are separated by tabs.
 func (r *Report) printVolumes(w io.Writer) {
 	if r.Volumes == nil {

@@ -40,6 +40,8 @@ type FoundBackup struct {
 	Address string
 	// Skipped explains why each newer backup cannot be used.
 	Skipped []string
+	// SkippedUnreadable is set if one of those is damaged, or needs another key.
+	SkippedUnreadable bool
 
 	cluster location.Location
 	name    string
@@ -99,6 +101,9 @@ func FindBackup(ctx context.Context, store s3.Config, address string, choice Bac
 			return FoundBackup{}, fmt.Errorf("%s: %w", found.Address, err)
 		}
 		found.Skipped = append(found.Skipped, fmt.Sprintf("%s: %v", found.Address, err))
+		if errors.Is(err, backup.ErrDamaged) || errors.Is(err, backup.ErrSealed) {
+			found.SkippedUnreadable = true
+		}
 	}
 	if len(found.Skipped) == 0 {
 		oldest := cluster.backups[len(cluster.backups)-1].Created.In(choice.At.Location())

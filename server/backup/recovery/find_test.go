@@ -80,6 +80,9 @@ func TestFindBackup(t *testing.T) {
 		if got := fmt.Sprintf("%s, %d skipped, %v", found.Address, len(found.Skipped), err); !strings.Contains(got, test.want) {
 			t.Errorf("got %s\nwant %s", got, test.want)
 		}
+		if found.SkippedUnreadable != (len(found.Skipped) > 0) {
+			t.Errorf("%s: a drill would misjudge the skipped backups %v", test.want, found.Skipped)
+		}
 	}
 	if !recovery.IsLocation(ctx, store, address) || recovery.IsLocation(ctx, store, root.Address(own+"/"+backupAt(day(2)))) {
 		t.Error("IsLocation confuses the location and a file")
