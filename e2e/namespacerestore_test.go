@@ -113,10 +113,16 @@ func TestRestoreANamespace(t *testing.T) {
 	unfinished := restorejournal.Journal{ID: "1", Stage: restorejournal.Workloads, From: "shop", Point: "34cd", Undo: "12ab"}
 	kubectl(t, s.c, "create", "-n", "shop", "configmap", restorejournal.ConfigMap)
 	kubectl(t, s.c, "annotate", "-n", "shop", "configmap", restorejournal.ConfigMap, restorejournal.Annotation+"="+unfinished.Encode())
+	s.apply("shop", `---
+{apiVersion: v1, kind: PersistentVolumeClaim, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}},
+  metadata: {name: held, annotations: {holt.dev/restore-run: "1", volumes.holt.dev/incomplete: "true"}}}`)
 	if out := s.holt("namespace", "restore", "shop", "--yes"); !strings.Contains(out, "holt namespace restore shop --point 12ab") {
 		t.Errorf("the takeover has printed:\n%s", out)
 	}
 	s.wantRestored("shop")
+	if marks := s.get("shop", "pvc/held", "-o=jsonpath={.metadata.annotations}"); strings.Contains(marks, "incomplete") {
+		t.Errorf("a PVC that only the unfinished restore covered has %s", marks)
+	}
 
 	s.deploy("v2")
 	kubectl(t, s.c, "delete", "-n", "shop", "service/db")

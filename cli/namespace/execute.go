@@ -20,7 +20,6 @@ import (
 	"github.com/holt-project/holt/cli/urls"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/volumes/restorejournal"
-	"github.com/holt-project/holt/internal/contract/volumes/transfer"
 	"github.com/holt-project/holt/internal/holtapi"
 )
 
@@ -157,26 +156,6 @@ func (r *restorer) backUpPresent(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// takeOver replaces an unfinished restore, whose point already has the namespace as it was. A new point would lack workloads, and yet
-// pass for the way back. Only the volumes are saved again, because pods may have written to them since.
-func (r *restorer) takeOver(ctx context.Context, replaced *journal) error {
-	r.journal.Undo = replaced.Undo
-	all, err := r.list(ctx, apply.Claim)
-	if err != nil {
-		return err
-	}
-	for _, claim := range all {
-		hasData := field[string](claim.Object, "spec.volumeName") != "" && claim.GetAnnotations()[transfer.IncompleteAnnotation] == ""
-		if r.NoBackup || !hasData {
-			continue
-		}
-		if _, err := r.volumes.Backup(ctx, r.target(), claim.GetName()); err != nil {
-			r.Note(fmt.Sprintf("Warning: what was written to PVC %s since the unfinished restore began is not saved: %v", claim.GetName(), err))
-		}
-	}
-	return r.advance(ctx, restorejournal.Volumes)
 }
 
 func (r *restorer) restoreImages(ctx context.Context) error {

@@ -2,7 +2,6 @@ package namespace
 
 import (
 	"context"
-	"encoding/hex"
 	"fmt"
 	"net/http"
 	"time"
@@ -81,30 +80,6 @@ func (r *restorer) readJournal(ctx context.Context, namespace *corev1.Namespace)
 		return nil, nil
 	}
 	return j, nil
-}
-
-// readUnfinished returns the journal of a restore that has left the namespace half done, or nil. Any user may have begun it.
-func (r *restorer) readUnfinished(ctx context.Context) (*journal, error) {
-	stored, err := r.applier.Get(ctx, journalMap(r.target()))
-	if err != nil {
-		return nil, err
-	}
-	return unfinishedIn(r.namespace, stored), nil
-}
-
-// unfinishedIn is readUnfinished for a Namespace and its journal's ConfigMap, which may be nil.
-func unfinishedIn(namespace *corev1.Namespace, configMap object) *journal {
-	j := decodeJournal(namespace.Annotations)
-	if (j == nil || !j.IsHalfDone()) && configMap != nil {
-		j = decodeJournal(configMap.GetAnnotations())
-	}
-	if j == nil || !j.IsHalfDone() {
-		return nil
-	}
-	if _, err := hex.DecodeString(j.Undo); err != nil { // an editor may have written it, and it is printed as part of a command
-		j.Undo = ""
-	}
-	return j
 }
 
 // advance records that the restore has reached a stage.

@@ -193,9 +193,9 @@ func TestATakeoverNamesThePointFromBeforeTheUnfinishedRestore(t *testing.T) {
 	for undo, want := range map[string]string{"12ab": "The recovery point 12ab has the state from before", "x; reboot": "CANNOT be undone"} {
 		for _, stage := range []restorejournal.Stage{restorejournal.Volumes, restorejournal.Workloads} {
 			ofUser := journalMap("shop")
-			annotate(ofUser, restorejournal.Annotation, restorejournal.Journal{ID: "1", Stage: stage, From: "shop", Point: "p0", Undo: undo}.Encode())
+			annotate(ofUser, restorejournal.Annotation, restorejournal.Journal{ID: "1", Stage: stage, From: "shop", Point: "34cd", Undo: undo}.Encode())
 			f.survey.objects = []object{ofUser}
-			f.want(want, "!a new recovery point", "!reboot")
+			f.want(want, "going back to the recovery point 34cd", "!a new recovery point", "!reboot")
 		}
 	}
 }

@@ -101,6 +101,9 @@ func (p *plan) headline(now time.Time) string {
 	}
 	if unfinished := unfinishedIn(p.survey.namespace, p.live[key{apply.ConfigMap, journalName}]); unfinished != nil {
 		text += " This replaces another restore, which has not finished."
+		if unfinished.Point != "" && unfinished.From == o.target() {
+			text += "\nThat one was going back to the recovery point " + unfinished.Point + "; to do the same, pass it with --point."
+		}
 		if unfinished.Undo == "" {
 			return text + "\nNo recovery point has the state from just before that one, so this CANNOT be undone."
 		}

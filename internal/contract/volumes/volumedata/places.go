@@ -446,7 +446,7 @@ func (d Disks) Offer(f Found, next, command string) (offeredNext, offeredCommand
 	if len(places) == 0 || places[0].Volume == f.Volume || places[0].Kind == Retained && places[0].Command == "" {
 		return next, command
 	}
-	return fmt.Sprintf("leave it alone, because the best data of PVC %s/%s is in %s", f.Namespace, f.Claim, places[0].Description), ""
+	return fmt.Sprintf("leave it alone, because PVC %s/%s has better data in %s", f.Namespace, f.Claim, places[0].Description), ""
 }
 
 // Silent returns the nodes that may hold data which their reports do not show, in alphabetical order.
