@@ -78,7 +78,10 @@ func (r *Replica) ask(ctx context.Context, s Server, k blobs.Key) holder {
 
 func (r *Replica) askWith(ctx context.Context, s Server, k blobs.Key, header http.Header) holder {
 	timeout := askTimeout
-	if !s.Alive {
+	// A server that has just offered blobs is alive, even if gossip has yet to say so, as it may after a start.
+	offered, _ := r.lastOffer.Load(s.Name)
+	lastOffer, _ := offered.(time.Time)
+	if !s.Alive && time.Since(lastOffer) > askTimeout {
 		timeout = askDeadTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)

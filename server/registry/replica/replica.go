@@ -5,6 +5,7 @@ import (
 	"iter"
 	"log/slog"
 	"net/http"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
@@ -48,6 +49,8 @@ type Replica struct {
 	slots    *semaphore.Weighted
 	missing  atomic.Pointer[[]Missing]
 	restorer atomic.Pointer[Restorer]
+	// lastOffer has the time at which each server last asked this one to hold blobs, by the server's name.
+	lastOffer sync.Map
 }
 
 // New creates a Replica.

@@ -20,6 +20,9 @@ import (
 // Path begins the routes for other servers. The API opens them only to servers and administrators.
 const Path = "/holt/v1/blobs/"
 
+// headerSender names the server that posts a list of blobs.
+const headerSender = "Holt-Sender"
+
 // maxList bounds the bytes of a posted list.
 const maxList = 1 << 20
 
@@ -46,6 +49,10 @@ func (r *Replica) serveHold(w http.ResponseWriter, req *http.Request, space stri
 	if err != nil || !validSpace || slices.ContainsFunc(list, invalidDigest) {
 		http.Error(w, "the request must include a namespace UID and a list of digests and sizes", http.StatusBadRequest)
 		return
+	}
+	sender := req.Header.Get(headerSender)
+	if slices.ContainsFunc(r.Servers(), func(s Server) bool { return s.Name == sender }) {
+		r.lastOffer.Store(sender, time.Now())
 	}
 	err = r.obtain(req.Context(), space, list, r.Blobs.Hold)
 	switch {

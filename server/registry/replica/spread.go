@@ -52,7 +52,7 @@ func (r *Replica) holdOn(ctx context.Context, s Server, space string, list []ima
 		return r.obtain(ctx, space, list, r.Blobs.Hold)
 	}
 	body, _ := json.Marshal(list) // strings and numbers cannot fail
-	resp, err := r.request(ctx, http.MethodPost, s, blobs.Key{Space: space}, nil, body)
+	resp, err := r.request(ctx, http.MethodPost, s, blobs.Key{Space: space}, http.Header{headerSender: {r.Name}}, body)
 	if err != nil {
 		return err
 	}
