@@ -114,7 +114,16 @@ func TestRevokedTokenAdmitsNobody(t *testing.T) {
 	if _, _, err := join.Join(t.Context(), admin.Servers(), join.Applicant{Token: token, Name: "b", Address: c.Bind.String()}); err == nil || !strings.Contains(err.Error(), "not valid") {
 		t.Errorf("joining with a revoked token: %v", err)
 	}
-	if left, err := credentials.ListTokens(t.Context(), admin); err != nil || len(left) != 1 || left[0].Role != pki.RoleServer {
+	// The server may already have put a new token into its file agent-token.
+	left, err := credentials.ListTokens(t.Context(), admin)
+	hasServerToken := false
+	for _, other := range left {
+		hasServerToken = hasServerToken || other.Role == pki.RoleServer
+		if other.ID == token.ID {
+			t.Errorf("the revoked token is still listed: %v", left)
+		}
+	}
+	if err != nil || !hasServerToken {
 		t.Errorf("left are %v, %v", left, err)
 	}
 }
