@@ -39,7 +39,7 @@ func ExplainOldServers(err error) error {
 		return err
 	}
 	return &apierrors.StatusError{ErrStatus: metav1.Status{Code: http.StatusNotFound, Reason: metav1.StatusReasonNotFound,
-		Message: "some servers are too old for recovery points; run holt upgrade, or use holt volume backup and restore instead"}}
+		Message: "some servers are too old for recovery points; run holt upgrade, or back up and restore single volumes instead"}}
 }
 
 // Taken is the result of BackupAll.
