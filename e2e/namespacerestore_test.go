@@ -120,8 +120,8 @@ func TestRestoreANamespace(t *testing.T) {
 		t.Errorf("the takeover has printed:\n%s", out)
 	}
 	s.wantRestored("shop")
-	if marks := s.get("shop", "pvc/held", "-o=jsonpath={.metadata.annotations}"); strings.Contains(marks, "incomplete") {
-		t.Errorf("a PVC that only the unfinished restore covered has %s", marks)
+	if mark := s.get("shop", "pvc/held", `-o=jsonpath={.metadata.annotations.volumes\.holt\.dev/incomplete}`); mark != "" {
+		t.Errorf("a PVC that only the unfinished restore covered has the mark %q", mark)
 	}
 
 	s.deploy("v2")

@@ -62,7 +62,7 @@ func (r *restorer) takeOver(ctx context.Context, replaced *journal) error {
 		if r.NoBackup || !hasData {
 			continue
 		}
-		if _, err := r.volumes.Backup(ctx, r.target(), claim.GetName()); err != nil {
+		if _, err := r.volumes.BackUpClaim(ctx, r.target(), claim.GetName()); err != nil {
 			r.Note(fmt.Sprintf("Warning: what was written to PVC %s since the unfinished restore began is not saved: %v", claim.GetName(), err))
 		}
 	}

@@ -63,14 +63,15 @@ func (c Cluster) follow(ctx context.Context, path string, query url.Values, labe
 
 // Backup backs up a claim and the other claims of its pods, and then the cluster's state.
 func (c Cluster) Backup(ctx context.Context, namespace, claim string) ([]holtapi.BackedUpClaim, error) {
-	taken, err := c.backUpClaim(ctx, namespace, claim)
+	taken, err := c.BackUpClaim(ctx, namespace, claim)
 	if err != nil {
 		return nil, err
 	}
 	return taken, c.BackUpState(ctx)
 }
 
-func (c Cluster) backUpClaim(ctx context.Context, namespace, claim string) ([]holtapi.BackedUpClaim, error) {
+// BackUpClaim is Backup without the cluster's state.
+func (c Cluster) BackUpClaim(ctx context.Context, namespace, claim string) ([]holtapi.BackedUpClaim, error) {
 	return c.run(ctx, holtapi.PathVolumeBackup, url.Values{holtapi.ParamNamespace: {namespace}, holtapi.ParamClaim: {claim}}, claim)
 }
 

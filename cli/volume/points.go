@@ -39,7 +39,7 @@ func ExplainOldServers(err error) error {
 		return err
 	}
 	return &apierrors.StatusError{ErrStatus: metav1.Status{Code: http.StatusNotFound, Reason: metav1.StatusReasonNotFound,
-		Message: "some servers are too old for recovery points; run holt upgrade, or back up and restore single volumes instead"}}
+		Message: "some servers are too old for recovery points; finish the upgrade, or back up and restore single volumes instead"}}
 }
 
 // Taken is the result of BackupAll.
@@ -84,7 +84,7 @@ func (c Cluster) BackupAll(ctx context.Context, namespace string) (taken Taken, 
 		if claim.Protection == nil || claim.Protection.State == volumebackup.Excluded || taken.covers(claim) {
 			continue
 		}
-		more, err := c.backUpClaim(ctx, claim.Namespace, claim.Name)
+		more, err := c.BackUpClaim(ctx, claim.Namespace, claim.Name)
 		if ctx.Err() != nil {
 			return taken, errors.Join(errs, err)
 		}
