@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -98,10 +99,9 @@ func (r *restorer) addMissing(ctx context.Context) error {
 		successors[s.saved.GetUID()] = s.stored.GetUID()
 	}
 	err := together(r.plan.steps, func(s *step) error {
-		regainsOwner := false
-		for _, ref := range s.saved.GetOwnerReferences() {
-			regainsOwner = regainsOwner || added.Has(ref.UID) && len(s.stored.GetOwnerReferences()) == 0
-		}
+		isAdded := func(ref metav1.OwnerReference) bool { return added.Has(ref.UID) }
+		isOrphan := len(s.stored.GetOwnerReferences()) == 0
+		regainsOwner := isOrphan && slices.ContainsFunc(s.saved.GetOwnerReferences(), isAdded)
 		if s.action != creates && !regainsOwner {
 			return nil
 		}

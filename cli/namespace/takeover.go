@@ -48,6 +48,7 @@ func (r *restorer) takeOver(ctx context.Context, replaced *journal) error {
 	if err != nil {
 		return err
 	}
+	hasFailed := false
 	for _, claim := range all {
 		isMarked := claim.GetAnnotations()[transfer.IncompleteAnnotation] != ""
 		// A claim that was held, but has not asked for a backup, still has its data. This restore may not cover it, so it is let go.
@@ -62,8 +63,14 @@ func (r *restorer) takeOver(ctx context.Context, replaced *journal) error {
 		if r.NoBackup || !hasData {
 			continue
 		}
-		if _, err := r.volumes.BackUpClaim(ctx, r.target(), claim.GetName()); err != nil {
-			r.Note(fmt.Sprintf("Warning: what was written to PVC %s since the unfinished restore began is not saved: %v", claim.GetName(), err))
+		if _, err := r.volumes.BackUpClaim(ctx, r.target(), claim.GetName()); err != nil && !lacksBackups(err) {
+			r.Note(fmt.Sprintf("The backup of PVC %s has failed: %v", claim.GetName(), err))
+			hasFailed = true
+		}
+	}
+	if hasFailed {
+		if err := r.ConfirmWithoutBackup(); err != nil {
+			return err
 		}
 	}
 	return r.advance(ctx, restorejournal.Volumes)
